@@ -25,6 +25,7 @@ import collections
 import itertools
 import json
 import logging
+import math
 import os
 import re
 import time
@@ -64,8 +65,6 @@ FLAP_WINDOW_S = 120
 FLAP_RECENT_S = 45
 #: the seconds for which lost pings and retransmits count.
 RECENT_S = 30
-#: a link loses packets after so many separate runs of unanswered pings; a cut or a reboot is one run.
-LOSS_RUNS = 2
 #: so many recent looks must have found new retransmits; a sound network has some after a new membership.
 RETRANSMIT_LOOKS = 3
 
@@ -108,14 +107,14 @@ class History:
     def find_flapping(self, now: float) -> dict[str, dict[str, dict[str, int]]]:
         """Return ``{node: {link: {"failures", "sent", "lost"}}}`` of the links that keep failing.
 
-        A node that stood still may call its links down, but it has lost no pings: it sent none.
+        A pause takes links down, too, but loses no ping: its node sends none, and answers late.
         """
         flapping: dict[str, dict[str, dict[str, int]]] = {}
         for (node, link), samples in self.links.items():
             last = samples[-1]
             failures, lost = last.downs - samples[0].downs, last.lost - samples[0].lost
             is_recent = any(row.downs < last.downs for row in samples if now - row.at <= FLAP_RECENT_S)
-            if is_recent and FLAP_FAILURES <= failures <= lost:
+            if is_recent and FLAP_FAILURES <= failures <= 1 + _count_lost([*samples]):
                 first = max(row for row in samples if row.lost <= samples[0].lost)  # before the first failure
                 counts = {"failures": failures, "sent": last.sent - first.sent, "lost": lost}
                 flapping.setdefault(node, {})[link] = counts
@@ -134,6 +133,15 @@ class History:
                 since = disturbed.setdefault(node, {})[link] = at
         return disturbed
 
+    def count_lost_pings(self, now: float) -> dict[str, dict[str, dict[str, int]]]:
+        """Return ``{node: {link: {"sent", "lost"}}}`` of the links that have recently lost pings."""
+        counts: dict[str, dict[str, dict[str, int]]] = {}
+        for (node, link), samples in self.links.items():
+            rows = [row for row in samples if now - row.at <= RECENT_S]
+            if lost := _count_lost(rows):
+                counts.setdefault(node, {})[link] = {"sent": rows[-1].sent - rows[0].sent, "lost": lost}
+        return counts
+
     def describe_faults(self, now: float) -> list[str]:
         """Return what suggests an unstable network, one text each. The master measures before it acts."""
         flapping = self.find_flapping(now)
@@ -141,7 +149,7 @@ class History:
         for (node, link), samples in sorted(self.links.items()):
             if link in flapping.get(node, ()):
                 texts.append(f"link {link} to {node} keeps failing")
-            elif _count_loss_runs([row for row in samples if now - row.at <= RECENT_S]) >= LOSS_RUNS:
+            elif _count_lost([row for row in samples if now - row.at <= RECENT_S]):
                 texts.append(f"link {link} to {node} loses packets")
         counts = [count for _at, count in self.retransmits]
         if sum(old < new for old, new in itertools.pairwise(counts)) >= RETRANSMIT_LOOKS:
@@ -160,17 +168,18 @@ def _settle(samples: list[LinkSample]) -> list[LinkSample]:
     return [row._replace(lost=count) for row, count in zip(samples[:-1], lost)]
 
 
-def _count_loss_runs(samples: list[LinkSample]) -> int:
-    """Return how often pings were lost, with answered ones in between."""
-    runs = 0
-    is_losing = False
+def _count_lost(samples: list[LinkSample]) -> int:
+    """Return the lost pings, without the longest silence: that may be a cut, a reboot or a pause.
+
+    This is the rule of ``cluster/networks/samples.py``. A test keeps the two equal.
+    """
+    silences = [0]
     for old, new in itertools.pairwise(_settle(samples)):
-        if new.lost > old.lost:
-            runs += not is_losing
-            is_losing = True
-        elif new.sent > old.sent:
-            is_losing = False
-    return runs
+        has_ended = silences[-1] and new.sent - old.sent > new.lost - old.lost
+        silences[-1] += new.lost - old.lost
+        if has_ended:
+            silences.append(0)
+    return sum(silences) - max(silences)
 
 
 def __virtual__() -> str:
@@ -206,13 +215,12 @@ def beacon(config: list[dict]) -> list[dict]:
     if look["state"] == "busy":
         return []
     booted = time.clock_gettime(time.CLOCK_BOOTTIME)
-    pongs = _heard(look, booted)
+    note: dict[str, dict] = {**_track_links(look, booted)}
     history = _update_history(look, booted)
     look = {key: value for key, value in look.items() if key not in COUNTS}
     kind, changes = _news(look, _wrong(look, now) + history.describe_faults(booted), now, options)
-    dead, alive = _since(look, pongs, booted)
-    note: dict[str, dict] = {"dead": dead, "alive": alive, "flapping": history.find_flapping(booted)}
-    note["disturbed"] = history.find_disturbed(booted)
+    note["flapping"] = history.find_flapping(booted)
+    note |= {"disturbed": history.find_disturbed(booted), "lost_pings": history.count_lost_pings(booted)}
     if kind or _SEEN.get("noted") != note:
         _keep_note(booted, note)
     if kind is None:
@@ -266,58 +274,30 @@ def _news(look: dict, wrong: list[str], now: float, options: dict) -> tuple[str 
     return kind, changes
 
 
-def _heard(look: dict, now: float) -> Times:
-    """Return ``{node: {link: the first look that saw its count of answered pings}}``, in seconds since the
-    boot.
+def _track_links(look: dict, now: float) -> dict[str, Times]:
+    """Return since when links are ``dead``, and since when ``alive``.
 
-    The last answer came before that look, and the first ping without one was sent an interval after it at the
-    latest.
+    A link is dead since the latest time at which its first unanswered ping can have been sent: one interval
+    after the first look that saw its count of answers.
     """
-    looked = _SEEN.get("looked", now)
-    rows: dict[str, dict[str, tuple[int, float]]] = {}
-    before = _SEEN.get("heard", {}) if now - looked <= GAP_S else {}  # this node may have stood still
-    for node, links in (look.get("pongs") or {}).items():
-        rows[node] = {}
-        for link, count in links.items():
-            known = before.get(node, {}).get(link)
-            rows[node][link] = known if known and known[0] == count else (count, now)
-    _SEEN.update(heard=rows, looked=now)
-    return {node: {link: at for link, (_count, at) in links.items()} for node, links in rows.items()}
-
-
-def _since(look: dict, heard: Times, now: float) -> tuple[Times, Times]:
-    """Return since when links are dead, and since when alive: each ``{node: {link: seconds since the
-    boot}}``."""
-    dead: Times = {}
-    alive: Times = {}
-    before = _SEEN.get("since", ({}, {}))
-    for node, links in (look.get("links") or {}).items():
-        for link, up in links.items():
-            kept = before[0 if up is False else 1].get(node, {}).get(link)
-            if up:
-                alive.setdefault(node, {})[link] = now if kept is None else kept
-            else:
-                last = heard.get(node, {}).get(link)
-                dead.setdefault(node, {})[link] = _dead_since(look, link, kept, last, now)
-    _SEEN["since"] = (dead, alive)
-    return dead, alive
-
-
-def _dead_since(look: dict, link: str, kept: float | None, last: float | None, now: float) -> float:
-    """Return since when a link is dead for sure: the latest that its first unanswered ping can have been
-    sent.
-
-    kept
-        What was returned at the look before, None at the first.
-    last
-        The first look that saw its count of answered pings, None if that is not known.
-    """
-    if kept is not None and (last is None or last < now):
-        return kept
-    # knet waits for its timeout before it calls a link dead: it was so before this look
-    by_knet = now - (look.get("silent") or {}).get(link, 0) if kept is None else now
-    interval = (look.get("interval") or {}).get(link)
-    return by_knet if last is None or interval is None else min(by_knet, last + interval)
+    before, _SEEN["links"] = _SEEN.get("links", {}), {}
+    has_gap = now - _SEEN.get("looked", now) > GAP_S  # this node may have stood still
+    _SEEN["looked"] = now
+    times: dict[str, Times] = {"dead": {}, "alive": {}}
+    for (node, link), is_up in _links(look).items() if "links" in look else ():
+        pongs = (look.get("pongs") or {}).get(node, {}).get(link)
+        was_up, since, earlier_pongs, heard = before.get((node, link), (None, now, None, now))
+        heard = heard if pongs == earlier_pongs and not has_gap else now
+        if is_up:
+            since = since if was_up else now
+        elif was_up is not False:  # knet waits for its timeout before it calls a link dead
+            interval = (look.get("interval") or {}).get(link, math.inf) if pongs is not None else math.inf
+            since = min(now - (look.get("silent") or {}).get(link, 0), heard + interval)
+        elif pongs is not None and heard == now:
+            since = now
+        _SEEN["links"][node, link] = is_up, since, pongs, heard
+        times["alive" if is_up else "dead"].setdefault(node, {})[link] = since
+    return times
 
 
 def _keep_note(now: float, note: dict[str, dict]) -> None:

@@ -131,8 +131,9 @@ def stats_rows(state):
                 "u32",
                 state.get("down_counts", {}).get(link, 0),
             )
-            yield f"stats.knet.node{nodeid}.link{link}.tx_ping_packets", "u64", 400
-            yield f"stats.knet.node{nodeid}.link{link}.rx_pong_packets", "u64", 400 if up else 380
+            lost = state.get("lost_pings", {}).get(link, 0)  # every other one
+            yield f"stats.knet.node{nodeid}.link{link}.tx_ping_packets", "u64", 400 + 2 * lost
+            yield f"stats.knet.node{nodeid}.link{link}.rx_pong_packets", "u64", (400 if up else 380) + lost
     yield "stats.srp.mcast_retx", "u64", 0
 
 

@@ -107,7 +107,6 @@ def test_with_one_link_left_it_ends_and_lifts_its_block(guarded, guard, monkeypa
     ids=["a slow disk", "loss", "large packets are dropped", "a filter limits echoes"],
 )
 def test_echoes_decide_while_a_write_fails(guard, monkeypatch, burst, state):
-    monkeypatch.setattr("pve_corosync.cluster.networks.write_guard.FAILED_AFTER_S", 5)
     result = {"sent": 100, "limit": None, "mtu": 1500} | burst
     monkeypatch.setattr("pve_corosync.node.burst._measure_path", lambda *ends: ends == PATH and result)
     guard.check()
@@ -125,7 +124,8 @@ def test_it_blocks_while_another_link_is_up_and_rolls_back_only_with_a_peer(guar
         return guarded.salt["corosync.facts"]()["guard"].get("blocked")
 
     assert not check()
-    guard.rule.lost_since = {"pve2": time.monotonic() - 60}
+    assert not check(0)
+    guard.rule.samples = [sample._replace(at=sample.at - 60) for sample in guard.rule.samples]
     assert check(0) == VRACK["pve1"] and is_blocking(guarded)
     with pytest.raises(write_guard.NetworkFailed):
         write_guard.check_address(VRACK["pve1"])

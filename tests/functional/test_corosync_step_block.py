@@ -57,11 +57,13 @@ def test_writes_during_which_the_link_failed_do_not_count(staged, read_rules, mo
 
     def write_over_other_link(count, _end):
         counts.append(count)
-        staged.daemon(down_counts={"2": min(len(counts), failures)})
+        failed = {"2": min(len(counts), failures)}
+        staged.daemon(down_counts=failed, lost_pings=failed)
         return ""
 
     monkeypatch.setattr("pve_corosync.node.trial._write_samples", write_over_other_link)
     monkeypatch.setattr("pve_corosync.node.trial.TRIAL_S", 3)
+    monkeypatch.setattr("pve_corosync.node.sampler.PAUSE_S", 0.05)
     assert run_trial(staged).get("code") == code
     assert counts[:2] == [6, 24] and bool(read_rules()) == bool(code)
 
@@ -71,8 +73,8 @@ def test_a_link_that_fails_its_trial_is_blocked_unless_it_is_the_last(
     staged, read_rules, monkeypatch, dead_links
 ):
     monkeypatch.setattr("pve_corosync.node.trial._write_samples", lambda *_: "they hang")
-    monkeypatch.setattr("pve_corosync.node.burst.start_bursts", lambda *_: dict)
-    monkeypatch.setattr("pve_corosync.node.trial.are_echoes_lost", lambda *_: True)
+    burst = {"sent": 100, "lost": 50, "limit": None, "mtu": 1500, "scattered": True}
+    monkeypatch.setattr("pve_corosync.node.burst._measure_path", lambda *_: burst)
     staged.daemon(dead_links=dead_links)
     assert run_trial(staged)["code"] == "writes-stalled"
     is_blocked = any("198.51.100.10 . 5407 timeout 30s" in line for line in read_rules()[-1:])

@@ -137,7 +137,7 @@ def test_a_cut_is_looked_at_twice_and_the_whole_way_is_gone(world):
     world.sim.dead.add("vrack")
     report = look(world)
     assert (report["retcode"], report["result"]) == (0, "watch-failover"), report
-    assert list_questions(world) == [False, True, True]
+    assert list_questions(world) == [False, True]
     assert world.watch_runs == [("degraded", [])]
     first = ["corosync.ping", "corosync.stage", "corosync.step"]  # the ping is of the substitute
     assert list_work(world)[:3] == first, "planned from what the first look saw"
@@ -399,7 +399,7 @@ def test_a_failover_of_an_operator_goes_first(world):
 
 @pytest.mark.parametrize(
     ("call", "first", "second"),
-    [(QUICK, "watch-failover", "watch-by-hand"), ("corosync.step", "watch-run-under-way", "watch-failover")],
+    [(QUICK, "watch-failover", "watch-healing"), ("corosync.step", "watch-run-under-way", "watch-failover")],
 )
 def test_of_two_masters_one_moves_the_cluster(world, tmp_path, call, first, second):
     """The other master comes to it during the hold, or while a run of this one holds the nodes."""

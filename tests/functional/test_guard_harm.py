@@ -51,7 +51,7 @@ def write_slowly(world, node):
     world.sim.slow_down(node, seconds=7)
     world.nodes.sleep(3)
     if guard := world.nodes.guards.get(node):
-        guard.retransmits += 1
+        guard.sampler.retransmits += 1
     world.nodes.sleep(4)
     world.sim.slow_down()
 

@@ -132,7 +132,9 @@ def test_a_watch_that_does_not_act_names_the_command_of_status(watched, failover
 def test_the_cause_names_each_network_once(watched):
     world = watched("recommended", 3, failover=None)
     world.sim.dead = {"ring0", "ring1"}
-    cause = format_message("cause/quorum", cause=format_message("cause", networks=["ring0", "ring1"]))
+    cause = format_message(
+        "cause/quorum", cause=format_message("down", networks=["ring0", "ring1"], nodes=world.running)
+    )
     assert look(world)["summary"].startswith(cause)
 
 

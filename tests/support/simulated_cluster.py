@@ -25,7 +25,8 @@ import json
 
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster import compat
-from pve_corosync.cluster.networks.carrier import CHECK_AFTER_S
+from pve_corosync.cluster.networks import blame, carrier
+from pve_corosync.cluster.networks.samples import collect_evidence, count_lost_pings
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.step_outcome import CARRIER_FAILED, WRITES_STALLED, make_outcome
 from pve_corosync.cluster.writes import HANGING_S
@@ -47,6 +48,7 @@ from tests.support.clusters import as_cluster
 from tests.support.simulated_followup import NOT_MOUNTED, FollowupFunctions
 from tests.support.simulated_guards import GuardFunctions
 from tests.support.simulated_members import NO_HA, MemberFunctions
+from tests.support.simulated_samples import SimulatedSampler
 
 NODES = ("pve1", "pve2")
 SETTINGS = parse_settings(None)
@@ -381,7 +383,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         if not self.sim.daemons[name].hung and self.sim.write_seconds(name) <= HANGING_S:
             return {"write_hangs": False}
         pressure = 80.0 if name in self.sim.slow_disks else 0.0
-        return {"write_hangs": True, "is_resending": self.sim.is_resending(name), "io_pressure": pressure}
+        pings = count_lost_pings(SimulatedSampler(self.sim, name).list_samples(HANGING_S))
+        evidence = {"is_resending": self.sim.is_resending(name), "write_pings": pings}
+        return {"write_hangs": True, "io_pressure": pressure} | evidence
 
     def corosync_wait(self, name, deadline, version=None, quorate=False, writable=False, connected=None):
         daemon = self.sim.daemons[name]
@@ -507,7 +511,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             }
             outcome["seconds"] = {"version": 0.1, "quorate": 0.1, "total": 0.2}
             if step.get("trial"):
-                if self.sim.write_seconds(name) > TRIAL_S and self.sim.is_resending(name):
+                if self.sim.write_seconds(name) > TRIAL_S and self.fails_trial(name, step["trial"]):
                     self.wait_in_step(name, TRIAL_S)
                     self.block(name, step["trial"], link_block.ABANDONED_S)
                     return outcome | {"error": "the test writes hang", "code": WRITES_STALLED}
@@ -541,14 +545,37 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         if self.blocked_until:
             self.sim.muted, self.blocked_until = frozenset(), 0
 
+    def probe(self, sample, addresses):
+        """Return a sample with what echoes and pings show of a network."""
+        name, sim = sample.node.name, self.sim
+        bursts = sim.facts(name, sim.find_partition(name))["bursts"]
+        peers = {at: peer for peer, at in addresses.items() if peer != name and peer in sim.daemons}
+        pings = {
+            at: sim.alive(sim.nets[at], name, peer) and not sim.daemons[peer].off
+            for at, peer in peers.items()
+        }
+        return sample._replace(node=sample.node.with_facts(bursts=bursts, pings=pings))
+
+    def fails_trial(self, name, trial):
+        """Return whether a node blames the network for test writes that hang."""
+        addresses = {node: sockets[0][0] for node, sockets in trial["sockets"].items()}
+        *samples, last = SimulatedSampler(self.sim, name).list_samples(TRIAL_S)
+        evidence = collect_evidence([*samples, self.probe(last, addresses)], addresses, hangs=True)
+        return blame.find_culprit(evidence) is blame.Culprit.NETWORK
+
     def gives_up(self, name, step):
-        """Return whether a node gives a step up because its carrier has failed, after waiting for that."""
-        carrier = step.get("carrier", {})
-        is_cut_off = name in carrier and not all(self.sim.up(name, peer) for peer in carrier if peer != name)
-        if not is_cut_off and not (name in carrier and self.sim.network_seconds(name) > CHECK_AFTER_S):
+        """Return whether a node gives a step up by its check of the carrier, after waiting for that."""
+        addresses = step.get("carrier", {})
+        if name not in addresses:
             return False
-        self.wait_in_step(name, CHECK_AFTER_S)
-        return True
+        is_cut_off = not all(self.sim.up(name, peer) for peer in addresses if peer != name)
+        hangs_s = step["deadline_s"] if is_cut_off else min(step["deadline_s"], self.sim.write_seconds(name))
+        samples = SimulatedSampler(self.sim, name).list_samples(hangs_s) if hangs_s else []
+        for second in range(int(carrier.CHECK_AFTER_S), int(hangs_s), int(carrier.CHECK_EVERY_S)):
+            if carrier.has_failed([*samples[:second], self.probe(samples[second], addresses)], addresses):
+                self.wait_in_step(name, second)
+                return True
+        return False
 
     def send_through_totem(self, name, step):
         """Wait for a reload or a write of a node; return whether it got through in the step's time."""

@@ -5,11 +5,11 @@ import json
 import re
 
 from pve_corosync.cluster.networks.write_guard import list_preferred_addresses
-from pve_corosync.node import burst, daemon, runs, subprocesses, write_guard
+from pve_corosync.node import burst, runs, sampler, subprocesses, write_guard
 from pve_corosync.node.systemd_timer import GUARD, ROLLBACK
-from pve_corosync.tools import pause_record
 
 from tests.support.simulated_machine import on_node, replaced
+from tests.support.simulated_samples import SimulatedSampler
 
 #: seconds after which the guards have reacted to a fault, and to each other.
 REACTION_S = 30
@@ -21,7 +21,7 @@ class GuardedNode:
     def __init__(self, backend, name):
         self.backend, self.sim, self.name = backend, backend.sim, name
         self.program = None
-        self.retransmits = 0
+        self.sampler = SimulatedSampler(self.sim, name)
         self.blocked = set()  # the networks on which nft drops Corosync's packets
         self.rollback = None  # the record of the one that the guard has started
         self.facts = {}
@@ -35,10 +35,7 @@ class GuardedNode:
         """Run the product's code on this node."""
         changes = [
             (subprocesses, "run", self._run),
-            (daemon, "query", self._query),
-            (daemon, "parse_runtime", lambda results: self.facts["runtime"]),
-            (daemon, "parse_links", lambda results, runtime: self.facts["links"]),
-            (pause_record, "parse_stats", lambda stats, now: self.facts.get("pauses")),
+            (sampler, "take_sample", self._take_sample),
             (burst, "_measure_path", lambda source, peer: self.facts["bursts"].get(peer)),
             (runs, "holder", lambda: self.backend.get_lock(self.name)),
             (runs, "give_back", self._give_back),
@@ -59,15 +56,13 @@ class GuardedNode:
         """Do what the guard's thread does."""
         sim, program, now = self.sim, self.program, self.backend.clock
         group = sim.find_partition(self.name)
-        # the others wait behind the first lost message
-        self.retransmits += group[:1] == [self.name] and sim.is_resending(self.name)
         since = program.unwritten_since or now - 1
         is_written = sim.quorate(group) and sim.write_seconds(self.name) < now - since
         program.unwritten_since = since if program.is_writing and not is_written else None
 
-    def _query(self, *_keys, timeout):
+    def _take_sample(self):
         self.facts = self.sim.facts(self.name, self.sim.find_partition(self.name))
-        return {"stats": subprocesses.Result(0, f"stats.srp.mcast_retx (u64) = {self.retransmits}", "", 0.0)}
+        return self.sampler.take_sample(self.backend.clock, self.facts)
 
     def _run(self, argv, timeout=5.0, data=None, kill=True):
         if argv[0] == "nft":

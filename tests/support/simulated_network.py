@@ -40,6 +40,9 @@ class Networks:
     echo_rates: dict = {}
     #: networks on which a stateless filter passes only Corosync's UDP ports.
     no_test_ports: frozenset = frozenset()
+    #: networks whose loss spares the echoes, as throttled UDP does, and the exchange, as a bond's hash may.
+    spared_echoes: frozenset = frozenset()
+    spared_exchanges: frozenset = frozenset()
 
     # -- faults and filters
 
@@ -124,14 +127,16 @@ class Networks:
         """What the UDP exchange shows. It ignores a router's report, so it finds either kind of limit."""
         size = self.get_path_mtu(net)
         limit = size if size < self.get_interface_mtu(net) else None
-        return {"sent": 100, "lost": _count_lost(100, self.loss(net, one, two)), "limit": limit}
+        percent = 0 if net in self.spared_exchanges else self.loss(net, one, two)
+        return {"sent": 100, "lost": _count_lost(100, percent), "limit": limit}
 
     def measure_echoes(self, net, one, two):
         """What the product's burst of echoes returns; None if it has no result."""
         if net in self.no_echo or not self.alive(net, one, two):
             return None
         sizes = self.get_route_mtu(net), self.get_path_mtu(net)
-        result = _measure_echoes(self.loss(net, one, two), *sizes, self.echo_rates.get(net))
+        percent = 0 if net in self.spared_echoes else self.loss(net, one, two)
+        result = _measure_echoes(percent, *sizes, self.echo_rates.get(net))
         return result and dict(result)
 
 

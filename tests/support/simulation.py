@@ -208,8 +208,10 @@ class Sim(Networks, PongCounts, Stalls):
         return max(self.network_seconds(name), self.node_seconds(name))
 
     def is_resending(self, name):
-        """Whether Totem keeps resending in the membership of a node."""
-        return self.network_seconds(name) > 0
+        """Whether Totem keeps resending in the membership of a node; not for loss on the only link."""
+        seconds = self.network_seconds(name)
+        pairs = itertools.permutations(self.find_partition(name) if seconds else (), 2)
+        return seconds == STALL_S or any(self.is_black_hole(self.rank_connected(*pair)[0]) for pair in pairs)
 
     def network_seconds(self, name):
         """How long a write of a node takes for faults of the networks."""

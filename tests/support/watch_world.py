@@ -1,15 +1,17 @@
 """Facts of a watched cluster as plain data, for tests of the watch's decision."""
 
-import copy
+import functools
 import itertools
 import json
 
+from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.watch import decisions
-from pve_corosync.watch.snapshot import ClusterSnapshot, DaemonStatus
 from pve_corosync.watch.state import State
+from pve_corosync.watch.watched_cluster import WatchedCluster
 
 from tests.support import simulation
+from tests.support.clusters import as_cluster, with_link
 
 POLICY = {
     "failover": "degraded",
@@ -59,10 +61,34 @@ def seen(layout="nominal", nodes=("pve1", "pve2"), dead=(), age=1e6, locked=Fals
     }
 
 
-def as_watched(found):
-    """What the watch decides on, of such plain data."""
-    nodes = {name: row and DaemonStatus(**copy.deepcopy(row)) for name, row in found["nodes"].items()}
-    return ClusterSnapshot(**(found | {"nodes": nodes}))
+def as_watched(found, home="nominal", optional=()):
+    """What the watch decides on, of such plain data; ``optional`` has links of the layout ``double``."""
+    looks = {name: row for name, row in found["nodes"].items() if row}
+    keys = ("state", "links", "quorate", "armed")
+    nodes = {name: row and {key: row[key] for key in keys} for name, row in found["nodes"].items()}
+    diagnosis = _diagnose(json.dumps([found["networks"], nodes, home, sorted(optional)]))
+    held = [name for name, row in looks.items() if row["busy"]]
+    others = {key: found[key] for key in found.keys() - {"layout", "networks", "nodes"}}
+    return WatchedCluster(diagnosis, found["layout"], json.loads(json.dumps(looks)), held, **others)
+
+
+@functools.cache
+def _diagnose(text):
+    networks, rows, home, optional = json.loads(text)
+    sim = simulation.Sim({int(number): network for number, network in networks.items()}, [*rows])
+    observed = sim.observed(silent=[name for name, row in rows.items() if not row])
+    for name, facts in observed["nodes"].items():
+        row = rows[name]
+        for peer, links in facts["links"].items():
+            for number, link in links.items():
+                link["connected"] = row["links"][peer][str(number)]
+        facts["quorum"]["quorate"], facts["ha"]["armed"], facts["bursts"] = row["quorate"], row["armed"], {}
+        if row["state"] != "running":
+            facts.update(runtime=None, quorum=None, links={})
+    known = layouts([*rows])
+    for number in optional:
+        known["double"] = with_link(known["double"], number, optional=True)
+    return Diagnosis(as_cluster(observed), known, home)
 
 
 class Watch:
@@ -78,7 +104,12 @@ class Watch:
         self.now += after
         state = State.from_dict(json.loads(json.dumps(self.state)))
         self.decision, state = decisions.decide(
-            as_watched(found), WatchPolicy(**self.policy), self.layouts, self.home, state, self.now
+            as_watched(found, self.home, self.layouts["double"].optional),
+            WatchPolicy(**self.policy),
+            self.layouts,
+            self.home,
+            state,
+            self.now,
         )
         self.state = state.to_dict()
         return self.decision.to_dict()

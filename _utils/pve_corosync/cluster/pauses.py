@@ -13,6 +13,8 @@ from pve_corosync.tools.pause_record import KEPT
 RECOVERY_TOKENS = 2.2
 #: so many seconds after a pause, a daemon that does not answer or has paused before is still at it.
 RECENT_S = 45
+#: seconds after a pause within which its late answers have arrived, and the beacon has noted them.
+ANSWER_S = 2.0
 
 
 def has_just_paused(node: Node) -> bool:
@@ -21,6 +23,11 @@ def has_just_paused(node: Node) -> bool:
     if node.is_unresponsive or not token_ms:
         return _has_paused_within(node, RECENT_S)
     return _has_paused_within(node, RECOVERY_TOKENS * token_ms / 1000)
+
+
+def has_run_within(node: Node, seconds: float) -> bool:
+    """Return whether a pause has ended within some seconds, and the daemon has had time to answer since."""
+    return any(ANSWER_S <= pause["ago"] < seconds for pause in node.pauses)
 
 
 def keeps_pausing(node: Node) -> bool:

@@ -239,8 +239,14 @@ PINGS = {text: maybe(flag)}
 #: the bursts in what ``pve_probe.links`` returns.
 EXCHANGED_WITH_PEER = {"sent lost limit route_mtu": COUNT, "out": flag}
 EXCHANGED = {"links!": {text: {"interface_mtu": COUNT, "peers": {text: EXCHANGED_WITH_PEER}}}}
+LOST_PINGS = {text: {LINK: {"sent! lost!": COUNT}}}
 #: as ``corosync.time_write`` returns it.
-TIMED_WRITE = {"write_hangs!": flag, "is_resending": flag, "io_pressure": number, "write_refused": text}
+TIMED_WRITE = {
+    "write_hangs! is_resending": flag,
+    "io_pressure": number,
+    "write_refused": text,
+    "write_pings": LOST_PINGS,
+}
 #: the beacon's counts of the links that keep failing.
 FLAP_PINGS = {text: {link_word: {"failures! sent! lost!": COUNT}}}
 VMID = fits("a VMID", lambda value: isinstance(value, str) and value.isdecimal())
@@ -275,7 +281,7 @@ _FACTS = {
     },
     "ha": HA,
     "busy": {"txn by": text, "since": number},
-    "alive_for": {text: {LINK: number}},
+    "alive_for dead_for": {text: {LINK: number}},
     "routes": [{"from! to! peer dev": text, "link": LINK}],
     "database": {"version! mtime!": COUNT, "files!": {text: text}},
     "package": {"version! release!": text},
@@ -286,6 +292,7 @@ _FACTS = {
     "flaps": {text: {LINK: COUNT}},
     "bursts": {text: {"sent! lost!": COUNT, "limit!": maybe(COUNT), "mtu": COUNT, "scattered": flag}},
     "flap_pings": FLAP_PINGS,
+    "lost_pings write_pings": LOST_PINGS,
     "pauses": [{"ago! seconds!": number}],
     "write_hangs is_resending": flag,
     "io_pressure": number,
@@ -349,6 +356,7 @@ EXIT = {
     "storages": {text: flag},
     "write_hangs is_resending": flag,
     "io_pressure": number,
+    "write_pings": LOST_PINGS,
     "services error write_refused": text,
 }
 #: as ``corosync.fleet_facts`` returns it in brief.

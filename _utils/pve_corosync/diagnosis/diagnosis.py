@@ -202,11 +202,18 @@ class Diagnosis:
         """
         if self.networks.disturbing.keys() & self.failed_networks.keys():
             return True
+        if pauses.list_just_paused(self.observed):
+            return bool(self.separated_pairs)
+        return bool(self.list_inquorate() or self.separated_pairs)
+
+    @cached_property
+    def separated_pairs(self) -> set[Pair]:
+        """The pairs of nodes that have no link left, unless a pause explains that."""
         connected = self.topology.connected
         apart = {pair for pair in connected if not connected[pair] and {*pair}.isdisjoint(self.skip)}
         if pauses.list_just_paused(self.observed):
-            return not apart <= {pair for _network, pair in self.networks.excused}
-        return bool(self.list_inquorate() or apart)
+            return apart - {pair for _network, pair in self.networks.excused}
+        return apart
 
     def describe_unreachable(self) -> str:
         """Describe why nodes reported no facts: no response, offline, no key, no code, or an error."""

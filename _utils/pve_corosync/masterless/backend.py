@@ -19,7 +19,8 @@ from pve_corosync.adapters import base, terminal
 from pve_corosync.adapters.node_journal import NodeJournal
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.networks.carrier import CHECK_AFTER_S, is_cut_off, shows_failed_carrier
+from pve_corosync.cluster.networks.carrier import CHECK_AFTER_S, has_failed, is_cut_off
+from pve_corosync.cluster.networks.samples import Sample
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
@@ -329,6 +330,7 @@ class LocalBackend(base.BaseBackend):
         outcomes, or why one did not answer."""
         peers = self.sight.peers
         by_node: dict[str, StepResult] = {}
+        samples: list[Sample] = []
         began, here = time.monotonic(), self.request.node_name
         while True:
             own_facts = self.functions["corosync.facts"]()
@@ -341,7 +343,8 @@ class LocalBackend(base.BaseBackend):
             node = Node(here, own_facts)
             if is_cut_off(node, step.carrier):  # or a firewall drops the echoes
                 node = node.with_facts(pings=self.functions["corosync.ping"](networks=[step.carrier]))
-            limit = CHECK_AFTER_S if shows_failed_carrier(node, step.carrier) else step.deadline_s
+            samples.append(Sample(time.monotonic(), node))
+            limit = CHECK_AFTER_S if has_failed(samples, step.carrier) else step.deadline_s
             if not names or not is_success(own) or time.monotonic() >= began + limit:
                 return by_node
             time.sleep(PAUSE_S)

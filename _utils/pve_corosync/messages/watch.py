@@ -2,8 +2,6 @@
 
 TEXT = """
 # why it acts
-cause | {networks:and} {networks:is|are} down
-cause/pairs | {network} is down between {pairs:and}
 cause/quorum | {cause}; no quorum
 cause/quorum-of | {cause}; no quorum on {nodes:and}
 cause/stalls | {cause}; writes stall

@@ -66,7 +66,10 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         _add_open_vswitch(report, rows["addresses"].text)
     uptime = time.clock_gettime(time.CLOCK_BOOTTIME)
     report["alive_for"] = runs.alive_for(uptime)
-    report["flap_pings"] = runs.read_beacon_note(uptime).get("flapping") or {}
+    note = runs.read_beacon_note(uptime)
+    report["flap_pings"] = note.get("flapping") or {}
+    if note:
+        report |= {"dead_for": runs.alive_for(uptime, "dead"), "lost_pings": note.get("lost_pings") or {}}
     report["routes"] = _query_routes(report["runtime"], report["links"])
     report["database"] = _index_database(report["quorum"], report["runtime"], report["problems"])
     report["package"] = files.package("corosync")
@@ -78,7 +81,8 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     report["disk_folder"], report["disk"] = files.find_unwritable(map(files.path, files.WRITTEN))
     report["noout"] = ceph.read_undo_record()
     report["damaged"] = _find_damaged()
-    report["flaps"] = _count_flaps(node)
+    # the log cannot tell a short pause from a flap, so it only stands in for the beacon
+    report["flaps"] = node.flaps if "flapping" in note else _count_flaps(node)
     if node.state == "active" and not node.links:  # the daemon may stand still now
         logged = subprocesses.run(pause_record.LOG_COMMAND, timeout=0.5).out
         report["pauses"] = pause_record.parse_log(logged, time.time())

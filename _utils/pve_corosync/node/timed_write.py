@@ -3,23 +3,16 @@
 from __future__ import annotations
 
 import contextlib
-import contextvars
 import errno
 import os
-import threading
 import time
-from collections.abc import Iterator
 from typing import Any
 
 from pve_corosync.cluster import writes
-from pve_corosync.cluster.networks import blame
-from pve_corosync.node import daemon, etc_pve, etc_pve_client, files
-from pve_corosync.tools import corosync, system
+from pve_corosync.cluster.networks.samples import count_lost_pings, is_resending
+from pve_corosync.node import etc_pve, etc_pve_client, files, sampler
+from pve_corosync.tools import system
 
-#: seconds between two samples of Totem's retransmits. A sound write has ended before the first.
-SAMPLE_S = 0.6
-#: so many count. Over a longer time, harmless losses would add up.
-SAMPLES = 7
 #: the errors of a pmxcfs that has quorum; without, it is EACCES (dcdb.c dcdb_send_fuse_message).
 REFUSALS = (errno.EBUSY, errno.EIO, errno.EPERM, errno.ENOSPC)
 #: seconds between two tries of a write that was refused.
@@ -30,16 +23,16 @@ IO_PRESSURE = "/proc/pressure/io"
 
 
 def time_write() -> dict[str, Any]:
-    """Return ``{"write_hangs"}``; if it does, also ``is_resending`` and ``io_pressure``.
+    """Return ``{"write_hangs"}``; if it does, also ``is_resending``, ``write_pings`` and ``io_pressure``.
 
     ``write_refused`` has the error if pmxcfs has quorum, and refuses every try for as long as a write may
     take. After an error of its database, it does so until its restart (dcdb.c dcdb_deliver).
     """
-    with sample_retransmits() as counts:
+    with sampler.sampling() as samples:
         error = _try_writes()
     if error and error.late:
-        evidence = {"is_resending": blame.is_resending(counts), "io_pressure": _read_io_pressure()}
-        return {"write_hangs": True} | evidence
+        evidence = {"is_resending": is_resending(samples), "write_pings": count_lost_pings(samples)}
+        return {"write_hangs": True, "io_pressure": _read_io_pressure()} | evidence
     return {"write_hangs": False} | ({"write_refused": str(error)} if error else {})
 
 
@@ -69,26 +62,6 @@ def _try_writes() -> etc_pve_client.NoAnswer | None:
             refusal = exc
         time.sleep(RETRY_S)
     return refusal
-
-
-@contextlib.contextmanager
-def sample_retransmits() -> Iterator[list[int]]:
-    """Yield a list that gets Totem's count of retransmits again and again, and keeps the latest ones."""
-    counts: list[int] = []
-    has_ended = threading.Event()
-    run = contextvars.copy_context().run  # with the options of Salt, which files.root asks
-    threading.Thread(target=run, args=(_keep_sampling, counts, has_ended), daemon=True).start()
-    try:
-        yield counts
-    finally:
-        has_ended.set()
-
-
-def _keep_sampling(counts: list[int], has_ended: threading.Event) -> None:
-    while not has_ended.wait(SAMPLE_S):
-        stats = daemon.parse_output(corosync.cmap, daemon.query("stats", timeout=SAMPLE_S)["stats"]) or {}
-        if (count := stats.get("stats.srp.mcast_retx")) is not None:
-            counts[:] = [*counts, count][-SAMPLES:]
 
 
 def _read_io_pressure() -> float | None:

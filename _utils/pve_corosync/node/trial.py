@@ -10,12 +10,11 @@ import time
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.networks import blame, quality
-from pve_corosync.cluster.node import Node
-from pve_corosync.node import burst, daemon, etc_pve_client, timed_write
+from pve_corosync.addresses import canonical
+from pve_corosync.cluster.networks import blame
+from pve_corosync.cluster.networks.samples import collect_evidence
+from pve_corosync.node import etc_pve_client, sampler
 from pve_corosync.node.wait import CHECK_TIMEOUT
-from pve_corosync.tools import corosync, pause_record
 
 #: the seconds for all writes. Each lost token costs almost a second, and a sound link loses none.
 TRIAL_S = 10.0
@@ -34,61 +33,14 @@ def run_trial(name: str, trial: Mapping[str, Any], paths: Paths) -> tuple[str, b
 
     :param name: this node. :param trial: that of the step.
     """
-    began = time.monotonic()
-    before = query_daemon()
-    with timed_write.sample_retransmits() as counts:
+    with sampler.sampling() as samples:
         error = _write_over_links(paths)
     if not error:
         return "", False
-    after = query_daemon()
-    peers = [peer for peer in after.links if any(before.links.get(peer, {}).values())]
-    steady = [_list_steady_links(before, after, peer) for peer in peers if peer in trial["sockets"]]
-    has_paused = any(pause["ago"] <= time.monotonic() - began for pause in after.pauses)
-    addresses = {node: sockets[0][0] for node, sockets in trial["sockets"].items()}
-    evidence = blame.Evidence(
-        loses_packets=are_echoes_lost(add_bursts(after, name, addresses), name, addresses),
-        has_link_failed=any(not links.issuperset(trial["links"]) for links in steady),
-        is_resending=blame.is_resending(counts),
-        has_paused=has_paused or not all(steady),  # a peer that pauses or dies is lost on all links
-    )
+    addresses = {node: canonical(sockets[0][0]) for node, sockets in trial["sockets"].items()}
+    last = sampler.add_bursts(sampler.take_sample(CHECK_TIMEOUT), name, addresses)
+    evidence = collect_evidence([*samples, last], addresses, hangs=True)
     return error, blame.find_culprit(evidence) is blame.Culprit.NETWORK
-
-
-def _list_steady_links(before: Node, after: Node, peer: str) -> set[int]:
-    """Return the links to a peer that are connected, and have not failed between two queries."""
-    earlier = before.measured.get(peer, {})
-    return {
-        number
-        for number, row in after.measured[peer].items()
-        if row["connected"] and row["down_count"] == earlier.get(number, row)["down_count"]
-    }
-
-
-def add_bursts(node: Node, name: str, addresses: Mapping[str, str]) -> Node:
-    """Return this node with the result of a burst of echoes to each peer.
-
-    :param name: this node's key in ``addresses``. :param addresses: ``{node: address}`` of the network.
-    """
-    return node.with_facts(bursts=burst.start_bursts(name, [dict(addresses)])(), lacks_exchange=True)
-
-
-def are_echoes_lost(node: Node, name: str, addresses: Mapping[str, str]) -> bool | None:
-    """Return whether a network loses echoes that Corosync would need; None if a filter may have stopped them.
-
-    :param node: of :func:`add_bursts`.
-    """
-    cluster = Cluster({node.name: node})
-    paths = [{node.name: addresses[name], peer: at} for peer, at in addresses.items() if peer != name]
-    measured = [ends for ends in paths if quality.list_bursts(cluster, ends)]
-    return any(quality.is_disturbing(cluster, node, ends) for ends in measured) if measured else None
-
-
-def query_daemon() -> Node:
-    """Return the links and pauses of the daemon on this node."""
-    results = daemon.query("cmap", "stats", timeout=CHECK_TIMEOUT)
-    stats = daemon.parse_output(corosync.cmap, results["stats"]) or {}
-    links = daemon.parse_links(results, daemon.parse_runtime(results))
-    return Node("", {"links": links, "pauses": pause_record.parse_stats(stats, time.time())})
 
 
 def _write_over_links(paths: Paths) -> str:
@@ -110,7 +62,7 @@ def _write_over_links(paths: Paths) -> str:
 
 def _count_failures(paths: Paths) -> int | None:
     """Return how often the paths have gone down so far; None unless all are connected now."""
-    links = query_daemon().measured
+    links = sampler.take_sample(CHECK_TIMEOUT).node.measured
     rows = [links.get(peer, {}).get(number, {}) for number, peers in paths.items() for peer in peers]
     if not all(row.get("connected") for row in rows):
         return None

@@ -14,7 +14,6 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import replace
 
 if __name__ == "__main__":
     # isolated (-I): nothing but the standard library is on the path, until this puts the package's root there
@@ -22,12 +21,11 @@ if __name__ == "__main__":
 
 from pve_corosync.addresses import canonical
 from pve_corosync.cluster.networks import write_guard
-from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.networks.samples import FAILED_AFTER_S
 from pve_corosync.cluster.step_outcome import WRITES_STALLED
 from pve_corosync.conf import ConfError
-from pve_corosync.node import daemon, etc_pve_client, etc_pve_lock, files, link_block, runs, trial
+from pve_corosync.node import etc_pve_client, etc_pve_lock, files, link_block, runs, sampler
 from pve_corosync.node.systemd_timer import GUARD, ROLLBACK
-from pve_corosync.tools import corosync, pause_record
 
 log = logging.getLogger(__name__)
 
@@ -89,7 +87,7 @@ class Guard:
 
     def __init__(self, record: dict):
         self.record = record
-        self.rule = write_guard.GuardRule()
+        self.rule = write_guard.GuardRule(record["address"])
         self.began = time.monotonic()
         #: when the oldest write began that is not followed by a success.
         self.unwritten_since: float | None = None
@@ -116,13 +114,14 @@ class Guard:
         """Take one sample, and act on it; return whether the guard goes on."""
         if not GUARD.read_record():
             return False
-        unwritten_s = time.monotonic() - (self.unwritten_since or time.monotonic())
-        sample = self._take_sample(
-            sends_packets=self.is_writing and unwritten_s >= write_guard.FAILED_AFTER_S
-        )
-        if not sample and self._has_one_network():
+        hangs = time.monotonic() - (self.unwritten_since or time.monotonic()) >= FAILED_AFTER_S
+        sample = sampler.take_sample()
+        if not sample.node.links and self._has_one_network():
             return False
-        self.rule.update(time.monotonic(), sample, unwritten_s)
+        if hangs and self.is_writing and (addresses := self.rule.find_addresses(sample.node)):
+            name = next(name for name in addresses if addresses[name] == self.record["address"])
+            sample = sampler.add_bursts(sample, name, addresses)
+        self.rule.update(sample, hangs)
         if self.rule.has_failed:
             self.record.setdefault("failed", time.time())
             for act in (self._renew_block, self._save_record, self._roll_back_if_due):
@@ -143,22 +142,6 @@ class Guard:
             text = files.read_text(files.path(files.LOCAL_CONF))
             return not write_guard.has_spare_link(text, self.record["address"])
         return False
-
-    def _take_sample(self, sends_packets: bool) -> write_guard.GuardSample | None:
-        results = daemon.query("cmap", "stats", timeout=PAUSE_S)
-        runtime = daemon.parse_runtime(results)
-        if not (links := daemon.parse_links(results, runtime)):
-            return None
-        stats = daemon.parse_output(corosync.cmap, results["stats"])
-        facts = {"runtime": runtime, "links": links, "pauses": pause_record.parse_stats(stats, time.time())}
-        node, address = Node("", facts), self.record["address"]
-        sample = write_guard.sample_links(node, address, stats.get("stats.srp.mcast_retx", 0))
-        if not sends_packets:
-            return sample
-        link = next((ends for ends in node.running.values() if address in ends.values()), {})
-        addresses = {node.name: address} | {peer: link[peer] for peer in sample.peers & link.keys()}
-        node = trial.add_bursts(node, node.name, addresses)
-        return replace(sample, loses_packets=trial.are_echoes_lost(node, node.name, addresses))
 
     def _save_record(self) -> None:
         if GUARD.read_record() not in (None, self.record):

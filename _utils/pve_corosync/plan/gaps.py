@@ -141,7 +141,11 @@ def list_doubtful(view: reach.NetworkView) -> list[str]:
             return False  # the path to an absent member is judged by the exchange of the others
         measured = quality.measure_path(cluster, ends)
         is_final = any(cluster.node(name).has_exchanged(at) for name in ends for at in ends.values())
-        return not is_final and (measured is None or measured.is_unstable)
+        return not is_final and (measured is None or measured.is_unstable or may_spare_echoes(ends))
+
+    def may_spare_echoes(ends: dict[str, str]) -> bool:
+        is_stalled = any(writes.is_membership_stalled(cluster, cluster.node(name)) for name in ends)
+        return is_stalled or any(row["lost"] for row in quality.list_ping_counts(cluster, ends))
 
     return [
         name

@@ -16,7 +16,7 @@ from pve_corosync.report import Report
 from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.guest_disks import add_missing_disks
-from pve_corosync.run.survey import Purpose, complete_facts, time_writes
+from pve_corosync.run.survey import Purpose, complete_facts, examine_writes, time_writes
 
 #: after so many seconds, status does not wait for a write that only confirms a fault. The wait for an
 #: offline node takes as long.
@@ -53,6 +53,7 @@ def examine_cluster(
         examined = time_writes(request, backend, observed, purpose)
     else:
         examined = checks.add_exit_facts(request, backend, observed)  # they include a timed write
+        examined = examine_writes(request, backend, examined)
     if examined is not observed:
         report = build_status(name, pillar, examined, findings, skip=skip, **history)
     return report, examined

@@ -31,14 +31,17 @@ def complete_facts(
     :param findings: those that came with the facts.
     """
     if not gaps.can_hurry(request, observed, purpose, findings):
-        observed = _add_pings(request, backend, observed)
-        measured = exchange.measure_doubtful(backend, observed, observed.toward(request.layout, request.skip))
-        # a fault that only the exchange shows makes the unused networks matter
-        is_news = quality.has_losses(measured) and not quality.has_losses(observed)
-        observed = _add_pings(request, backend, measured) if is_news else measured
+        observed = _add_exchange(request, backend, _add_pings(request, backend, observed))
     observed = time_writes(request, backend, observed, purpose)
     required = gaps.list_required(request, observed, purpose)
     return _add_pings(request, backend, observed, required) if required else observed
+
+
+def _add_exchange(request: Request, backend: NodeCaller, observed: Cluster) -> Cluster:
+    """Measure the doubtful networks with UDP. A fault that only this shows makes the unused ones matter."""
+    measured = exchange.measure_doubtful(backend, observed, observed.toward(request.layout, request.skip))
+    is_news = quality.has_lost_test_packets(measured) and not quality.has_lost_test_packets(observed)
+    return _add_pings(request, backend, measured) if is_news else measured
 
 
 def _add_pings(
@@ -60,17 +63,36 @@ def _add_pings(
 
 
 def time_writes(request: Request, backend: NodeCaller, observed: Cluster, purpose: Purpose) -> Cluster:
-    """Have nodes time a write. An earlier release lacks the function, which is no error."""
+    """Have nodes time a write, and examine those that fail."""
     nodes = gaps.list_writers(request, observed, purpose)
-    if not nodes:
-        return observed
+    return (
+        examine_writes(request, backend, _ask_for_writes(request, backend, observed, nodes))
+        if nodes
+        else observed
+    )
+
+
+def examine_writes(request: Request, backend: NodeCaller, observed: Cluster) -> Cluster:
+    """Return the cluster with what explains the writes that have just failed.
+
+    After a short loss of quorum, pmxcfs refuses writes for up to 7 s, so only a second refusal counts.
+    A network on which all writes hang may lose UDP packets and spare the echoes.
+    """
+    if refusing := [name for name, node in observed.answered.items() if node.write_refused]:
+        observed = _ask_for_writes(request, backend, observed, refusing)
+    is_stalled = any(writes.is_membership_stalled(observed, node) for node in observed.answered.values())
+    return _add_exchange(request, backend, observed) if is_stalled else observed
+
+
+def _ask_for_writes(request: Request, backend: NodeCaller, observed: Cluster, nodes: list[str]) -> Cluster:
+    """An earlier release lacks the function, which is no error."""
     responses = backend.call_nodes(nodes, "corosync.time_write", {}, writes.HANGING_S + WAIT_S)
     values, errors = phases.values(nodes, responses)
     for node in map(observed.node, nodes):
         answer, unfit = response_schemas.checked(values.get(node.name), response_schemas.TIMED_WRITE)
         error = errors.get(node.name, unfit)
         if answer:
-            observed = observed.with_nodes(node.with_facts(**answer))
+            observed = observed.with_nodes(node.with_timed_write(answer))
         elif salt_errors.classify_error(error) != "unavailable" and not request.console:  # it asks only some
             observed = observed.with_nodes(node.with_facts(write_error=error))
     return observed

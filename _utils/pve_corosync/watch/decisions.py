@@ -7,26 +7,29 @@ the master changes nothing. Times are seconds of the epoch.
 
 from __future__ import annotations
 
-import itertools
 from dataclasses import dataclass, replace
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.cluster import ha
+from pve_corosync.cluster import absent_members, ha
+from pve_corosync.cluster.layouts.layout_record import WATCH
 from pve_corosync.cluster.networks import stability
+from pve_corosync.cluster.networks.reach import NetworkState
+from pve_corosync.cluster.node import Presence
+from pve_corosync.cluster.pauses import list_just_paused
 from pve_corosync.diagnosis.network_users import list_fixed_users, list_users
-from pve_corosync.diagnosis.node_faults import NodeFault
+from pve_corosync.diagnosis.node_faults import NodeFault, find_pauses, find_refused_writes, find_slow_writes
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import rank_links
+from pve_corosync.rules.networks import describe_instability
 from pve_corosync.texts import lasting, on_purpose
 from pve_corosync.watch import auto_layout, suspicion
-from pve_corosync.watch.causes import classify_trouble, describe_cause, describe_quorum_loss
-from pve_corosync.watch.snapshot import ClusterSnapshot, WatchedLink
 from pve_corosync.watch.state import DAY_S, Goal, State
+from pve_corosync.watch.watched_cluster import Fault, WatchedCluster
 
 #: a daemon younger than this shows dead links and no quorum whatever the network is (1 to 2 s measured).
 FRESH_S = 15
@@ -77,7 +80,7 @@ Decided = tuple[Decision, State]
 
 
 def decide(
-    seen: ClusterSnapshot,
+    seen: WatchedCluster,
     policy: WatchPolicy,
     layouts: dict[str, Layout],
     home: str,
@@ -98,30 +101,31 @@ def decide(
     case = case.noted()
     known = Layouts(layouts, case.home)
     edited = known.base if known.is_edited else None  # what runs, while an edit of the pillar is pending
-    kind, links = classify_trouble(seen, known[seen.layout] if seen.layout else edited, case.may_choose)
-    if seen.may_displace and kind != "quorum":
+    fault = seen.find_fault(known[seen.layout] if seen.layout else edited, case.may_choose)
+    is_outage = fault.kind == "quorum"
+    if seen.may_displace and not is_outage:
         return left_to_run
-    case = case.with_faults(kind, links)
-    if seen.stalled_by_skipped and kind != "quorum":
-        cause = format_message("cause/may-stall", cause=seen.stalled_by_skipped)
-        cause = f"{describe_cause(seen, links)}; {cause}" if links else cause
-        return case.rule_out_failover(cause, "skipped")
-    if case.planned and not case.plan_is_over and kind != "quorum" and not case.half_way():
+    case = case.with_faults(fault)
+    if not is_outage and (stalling := absent_members.find_stalling(seen.view)):
+        causes = seen.diagnosis.describe_down_networks(fault.networks)
+        causes += [describe_instability(seen.view, name, pairs) for name, pairs in stalling.items()]
+        return case.rule_out_failover(format_message("cause/may-stall", cause="; ".join(causes)), "skipped")
+    if case.planned and not case.plan_is_over and not is_outage and not case.half_way():
         return case.stay()
     # if writes hang on a second network that loses no packet, the cause is in the nodes, as with slow disks
-    is_futile = case.state.blamed and {*seen.blamed} - {*case.state.blamed} and not seen.cut_pairs
-    if kind in ("quorum", "primary") and not case.failed_over and not is_futile:
-        return case.down(kind, links)
+    blamed = case.state.blamed
+    is_futile = blamed and {*seen.presumed_networks} - {*blamed} and not seen.diagnosis.separated_pairs
+    if fault.kind in ("quorum", "primary") and not case.failed_over and not is_futile:
+        return case.down(fault)
     case = case.keep(suspect=None)
-    if (fault := seen.pauses or seen.slow_writes) and (is_futile or kind != "quorum"):
-        # a pause could hide a cut, and no event says when the pauses are over
-        return case.report_node_fault(fault, DISAGREE_S if seen.excused else LATER_S if seen.pauses else None)
-    decision, state = case.away(kind, links) if case.is_away else case.at_home(kind, links)
-    if kind == "quorum" and decision.layout is None and decision.why["severity"] == "info":
-        cause = describe_quorum_loss(seen, links)  # waiting to fail back does not make stalled writes go on
+    if (is_futile or not is_outage) and (decided := case.report_node_fault()):
+        return decided
+    decision, state = case.away(fault) if case.is_away else case.at_home(fault)
+    if is_outage and decision.layout is None and decision.why["severity"] == "info":
+        cause = seen.describe_outage(fault.networks)  # waiting to fail back ends no stall
         why = found("watch-nothing-left", words={"cause": cause, "layout": seen.layout})
         return replace(decision, why=why), state
-    if decision.do == "nothing" and kind != "quorum" and (stopped := case.report_stopped_users(links)):
+    if decision.do == "nothing" and not is_outage and (stopped := case.report_stopped_users(fault)):
         return Decision("nothing", stopped), state
     return decision, state
 
@@ -130,7 +134,7 @@ def decide(
 class Situation:
     """What one decision is made from. A rule that notes something goes on with a new case."""
 
-    seen: ClusterSnapshot
+    seen: WatchedCluster
     policy: WatchPolicy
     layouts: dict[str, Layout]
     home: str
@@ -195,17 +199,22 @@ class Situation:
     def noted(self) -> Situation:
         """Return the case with what a check notes that could tell everything."""
         case = self.keep(lost=self._find_fault_time())
-        if self.layout == self.home and not case.state.lost:
+        can_write = all(node.write_hangs is False for node in self.seen.view.cluster.members.values())
+        if not case.state.lost and (can_write or self.layout == self.home):
             case = case.keep(blamed=[])
-        if self.layout != self.home and self.state.blamed:  # it stays, although another layout seems to fit
+        if self.layout != self.home and case.state.blamed:  # it stays, although another layout seems to fit
             return case
-        # between two layouts it is as much away as before
-        return case if self.layout is None or self.is_away else case.keep(away=None, healthy=None, told=None)
+        if self.layout is not None and not self.is_away:  # between two layouts it is as much away as before
+            return case.keep(away=None, healthy=None, told=None)
+        pin = self.seen.pin  # the nodes know who has moved them, also if this master has forgotten it
+        if pin and (pin.by, pin.layout) == (WATCH, self.layout) and not (self.state.away or self.half_way()):
+            return case.keep(away={"since": pin.since, "layout": pin.layout})
+        return case
 
-    def with_faults(self, kind: str | None, links: list[WatchedLink]) -> Situation:
+    def with_faults(self, fault: Fault) -> Situation:
         """Return the case with the present faults. One that has ended counts as new when it returns."""
-        faults = {link.network or link.number for link in links if kind != "backup"}
-        case = replace(self, faults=frozenset(faults | {"*"} if kind == "quorum" else faults))
+        faults = set(fault.networks if fault.kind != "backup" else ())
+        case = replace(self, faults=frozenset(faults | {"*"} if fault.kind == "quorum" else faults))
         goal = self.state.goal
         if not goal or not goal.faults:
             return case
@@ -213,13 +222,13 @@ class Situation:
 
     def _find_fault_time(self) -> float | None:
         """Return since when some node cannot write, None if all can. Nodes report quorum for a while more."""
-        cut = self.seen.cut_pairs
-        if not cut and not self.seen.stalling and all(row.quorate for row in self.seen.answered.values()):
+        seen, cut = self.seen, self.seen.diagnosis.separated_pairs
+        if not cut and not seen.view.disturbing and all(row.get("quorate") for row in seen.daemons.values()):
             return None
         down_for: dict[tuple[str, str], list[float]] = {}
-        for link in self.seen.links:
-            if link.pair in cut:
-                down_for.setdefault(link.pair, []).append(max(seconds or 0 for seconds in link.dead_for))
+        for link in seen.list_links():
+            if link[0] in cut:
+                down_for.setdefault(link[0], []).append(max(s or 0 for s in seen.measure_downtime(link)))
         return min(self.state.lost or self.now, self.now - max(map(min, down_for.values()), default=0))
 
     def half_way(self) -> bool:
@@ -237,81 +246,88 @@ class Situation:
     def unclear(self) -> Decided | None:
         """Decide where nothing is clear, or someone else is at work."""
         left = self.state.paused_until - self.now
-        rows = sorted(self.seen.nodes.items())
+        seen = self.seen
         if left > 0:
             return self._do_nothing("watch-paused", seconds=round(left))
         case = self.keep(suspect=None)
-        held = [name for name, row in rows if row and row.busy]
-        silent = [name for name, row in rows if row is None]
-        states = {name: row.state for name, row in rows if row and row.state != "running"}
-        if self.seen.stalling:  # a change of the membership can last as long as the loss
+        silent = [name for name in sorted(seen.diagnosis.members) if name not in seen.daemons]
+        states = {name: row["state"] for name, row in seen.daemons.items() if row["state"] != "running"}
+        if seen.view.disturbing:  # a change of the membership can last as long as the loss
             states = {name: state for name, state in states.items() if state not in ("busy", "hung")}
         bad = [f"{name} ({state})" for name, state in states.items() if state != "busy"]
-        if held or (self.seen.locked and not self.seen.may_displace):
+        held = [name for name in seen.daemons if name in seen.held]
+        if held or (seen.locked and not seen.may_displace):
             return case._do_nothing("watch-run-under-way", "" if held else "master", nodes=held)
-        if states and not silent and self.seen.pauses:
-            return self.report_node_fault(self.seen.pauses, BUSY_S)
+        if states and not silent and (pauses := find_pauses(seen.view.cluster)):
+            return self._name_node_fault(pauses, BUSY_S)
         if silent or bad:
             code, nodes = ("watch-silent", silent) if silent else ("watch-daemon", bad)
             if self._loses_quorum():
                 return case._wait(code, LOSES_S, nodes=nodes)
-            upgraded = silent and set(silent) <= set(self.seen.upgraded)
+            upgraded = silent and set(silent) <= set(seen.diagnosis.list_nodes(Presence.UPGRADES))
             return case._do_nothing(code, "upgrade" if upgraded else "", nodes=nodes)
         if states:  # as for a second around every new membership; a suspicion goes on
             return self._wait("watch-busy", BUSY_S, nodes=[*states])
-        for link in self.seen.links:
-            if len(set(link.connected)) > 1 and link.network not in self.seen.unstable:
-                return self._wait("watch-disagree", DISAGREE_S, nodes=[*link.pair], link=link.number)
+        unstable = seen.list_links(seen.view.unstable)
+        for pair, number in seen.list_links():
+            if {*seen.read_ends((pair, number), "links")} == {True, False} and (pair, number) not in unstable:
+                return self._wait("watch-disagree", DISAGREE_S, nodes=[*pair], link=str(number))
         return None
 
     def _loses_quorum(self) -> bool:
         """Tell whether running nodes have just lost a link.
 
         Their quorum goes some seconds later, and only then are the others left out
-        (``snapshot.choose_nodes_to_skip``).
+        (``watched_cluster.choose_nodes_to_skip``).
         """
-        for link in self.seen.links:
-            if any(seconds is not None and seconds < LOST_S for seconds in link.dead_for):
-                return True
-        return False
+        times = map(self.seen.measure_downtime, self.seen.list_links())
+        return any(seconds is not None and seconds < LOST_S for ends in times for seconds in ends)
 
-    def report_stopped_users(self, links: list[WatchedLink]) -> Finding | None:
-        """Return what has stopped with some links, but for what a failover had to leave behind."""
-        links = [link for link in links if link.network not in self.seen.tolerated]
-        usages = [
-            usage
-            for usage in self.seen.get_usage(links)
-            if usage.has_movable_users or (usage.has_fixed_users and usage.network not in self.seen.left)
+    def report_stopped_users(self, fault: Fault) -> Finding | None:
+        """Return what has stopped with some networks, but for what a failover had to leave behind."""
+        seen = self.seen
+        down = {name: pairs for name, pairs in fault.networks.items() if name not in seen.view.tolerated}
+        users = [
+            user
+            for usage in seen.list_usages(down)
+            if usage.has_movable_users or (usage.has_fixed_users and usage.network not in seen.left_networks)
+            for user in list_users(usage)
         ]
-        if not usages:
-            return None
-        users = dict.fromkeys(user for usage in usages for user in list_users(usage))
-        return found(
-            "watch-backup-dead", "used", words={"cause": describe_cause(self.seen, links), "users": [*users]}
-        )
+        words = {"cause": seen.describe(down), "users": [*dict.fromkeys(users)]}
+        return found("watch-backup-dead", "used", words=words) if users else None
+
+    def report_node_fault(self) -> Decided | None:
+        """Decide if a node pauses or cannot write. Between two pauses, an unfinished failover goes on."""
+        cluster = self.seen.view.cluster
+        if (pauses := find_pauses(cluster)) and (list_just_paused(cluster) or not self.half_way()):
+            # a pause could hide a cut, and no event says when the pauses are over
+            is_urgent = self.seen.view.excused or self.half_way()
+            return self._name_node_fault(pauses, DISAGREE_S if is_urgent else LATER_S)
+        writes = find_slow_writes(cluster) or find_refused_writes(cluster)
+        return self._name_node_fault(writes, None) if writes else None
 
     # -- what the cluster depends on is down
 
-    def down(self, kind: str, links: list[WatchedLink]) -> Decided:
+    def down(self, fault: Fault) -> Decided:
         """Decide where the cluster needs another layout: fail over if that helps, after a second check."""
-        cause = (describe_quorum_loss if kind == "quorum" else describe_cause)(self.seen, links)
-        if fixed := [user for usage in self.seen.get_usage(links) for user in list_fixed_users(usage)]:
+        seen, kind, networks = self.seen, str(fault.kind), set(fault.networks)
+        cause = (seen.describe_outage if kind == "quorum" else seen.describe)(fault.networks)
+        if fixed := [user for usage in seen.list_usages(networks) for user in list_fixed_users(usage)]:
             cause = format_message("cause/fixed-users", cause=cause, users=dict.fromkeys(fixed))
         failover = self.failover_layout
         case = self.keep(suspect=None)
         if failover is None and self.may_choose:
-            if busy := [name for name, row in self.seen.answered.items() if row.state != "running"]:
+            if busy := [name for name, row in seen.daemons.items() if row["state"] != "running"]:
                 return self._wait("watch-busy", BUSY_S, nodes=busy)  # no layout is chosen without their links
             return case.rule_out_failover(cause)
         if failover is None:
             return case._do_nothing("watch-only-tells", cause=cause)
         if self.layout == failover:
             return case._do_nothing("watch-nothing-left", cause=cause, layout=failover)
-        networks = {link.network for link in links}
         goal = self.layouts[failover]
         other = {row.network for row in goal.links.values()}
         # of two unstable networks, the chosen layout has the better one first
-        is_ranked = self.may_choose and not networks.isdisjoint(self.seen.unstable)
+        is_ranked = self.may_choose and not networks.isdisjoint(seen.view.unstable)
         if (other <= networks and not is_ranked) if kind == "quorum" else goal.primary in networks:
             return case._do_nothing("watch-same-network", cause=cause, layout=failover)
         if refusal := case._check_improvement(kind, networks, goal, cause):
@@ -319,20 +335,20 @@ class Situation:
         if fresh := self._young_daemon(cause):
             return fresh
         hold = self.policy.hold if kind == "quorum" else self.policy.primary_hold
-        suspect, left = suspicion.judge_fault(self.state.suspect, self.seen, kind, links, hold, self.now)
+        suspect, left = suspicion.judge_fault(self.state.suspect, seen, fault, hold, self.now)
         case = self.keep(suspect=suspect)
         return case._wait("watch-second-look", left, cause=cause) if left else case._fail_over(cause)
 
     def _check_improvement(self, kind: str, networks: set, goal: Layout, cause: str) -> Decided | None:
         """Decide where the pillar's failover layout would be no better than an unstable network."""
-        unstable = [row for name, row in self.seen.unstable.items() if name in networks]
+        unstable = networks & self.seen.view.unstable.keys()
         if self.may_choose or not unstable:
             return None
-        if not any(row.has_better for row in unstable):
+        if unstable.isdisjoint(self.seen.view.down):
             return self.rule_out_failover(cause)
         ranked = rank_links({number: link.options for number, link in goal.links.items()})
         network = goal.links[ranked[0]].network if kind == "quorum" else goal.primary
-        if network not in self.seen.avoided:
+        if network not in self.seen.view.down:
             return None
         return self._do_nothing(
             "watch-same-network", "unstable", cause=cause, layout=goal.name, network=network
@@ -340,12 +356,12 @@ class Situation:
 
     def _young_daemon(self, cause: str) -> Decided | None:
         """Decide where a daemon is too young to know its links."""
-        running = [(name, row) for name, row in self.seen.answered.items() if row.state == "running"]
-        age, name = min(((row.age or 0, name) for name, row in running), default=(FRESH_S, ""))
+        running = [(name, row) for name, row in self.seen.daemons.items() if row["state"] == "running"]
+        age, name = min(((row.get("age") or 0, name) for name, row in running), default=(FRESH_S, ""))
         if age >= FRESH_S:
             return None
         case = self.keep(suspect=None)
-        if self.seen.answered[name].age is None:
+        if self.seen.daemons[name].get("age") is None:
             return case._do_nothing("watch-fresh", "unknown", cause=cause, node=name)
         return case._wait("watch-fresh", FRESH_S - age, cause=cause, node=name, age=age)
 
@@ -375,7 +391,7 @@ class Situation:
             return self._wait("watch-back-off", left, cause=cause, seconds=left)
         return self._act("go-on", "watch-go-on", goal.layout, cause, kind=goal.kind)
 
-    def at_home(self, kind: str | None, links: list[WatchedLink]) -> Decided:
+    def at_home(self, fault: Fault) -> Decided:
         """Decide where the cluster is not failed over and depends on nothing that is down."""
         goal = self.state.goal
         if goal and self.layout in (None, goal.layout):
@@ -383,68 +399,61 @@ class Situation:
         if self.layout is None:
             return self._do_nothing("watch-between")
         case = self.keep(goal=None)
-        if kind == "backup":
-            variant = "slight" if {link.network for link in links} <= self.seen.tolerated else ""
-            return case._do_nothing("watch-backup-dead", variant, cause=describe_cause(self.seen, links))
+        if fault.kind == "backup":
+            variant = "slight" if fault.networks.keys() <= self.seen.view.tolerated else ""
+            return case._do_nothing("watch-backup-dead", variant, cause=self.seen.describe(fault.networks))
         return case._do_nothing("watch-healthy", layout=self.layout)
 
     # -- the failover layout is active
 
-    def away(self, kind: str | None, links: list[WatchedLink]) -> Decided:
+    def away(self, fault: Fault) -> Decided:
         """Decide where the cluster is failed over: finish that, then fail back when home is healthy."""
         goal = self.state.goal
         layout = self.layout
-        case = self
+        case, view = self, self.seen.view
         rows = self.layouts[self.home].links.values()
         wanted = {row.network for row in [row for row in rows if not row.optional] or rows}
-        wanted.update(self.seen.left)
+        wanted.update(self.seen.left_networks)
         # if writes stall on the substitute alone, a failback ends that
-        is_home_sound = wanted.isdisjoint([*self.seen.avoided, *self.seen.unstable])
-        if kind == "quorum" and (self.seen.cut_pairs or not (self.state.away and is_home_sound)):
-            cause = describe_quorum_loss(self.seen, links)
+        is_home_sound = wanted.isdisjoint([*view.down, *view.unstable])
+        is_cut = bool(self.seen.diagnosis.separated_pairs)
+        if fault.kind == "quorum" and (is_cut or not (self.state.away and is_home_sound)):
+            cause = self.seen.describe_outage(fault.networks)
             return self._do_nothing("watch-nothing-left", cause=cause, layout=layout)
-        if goal and goal.kind == "failover" and kind != "quorum":
+        if goal and goal.kind == "failover" and fault.kind != "quorum":
             return self._go_on(goal, format_message("cause/links-only", layout=layout))
         if self.plan_is_over and not self.state.away:  # the usual rule counts again
             case = self.keep(away={"since": self.planned["until"], "layout": layout})
         if not case.state.away or (self.seen.pin and self.seen.pin.is_held(self.now)):
             return self._do_nothing("watch-by-hand", layout=layout)
-        networks = {number: name for number, name in self.seen.networks.items() if name in wanted}
-        if unstable := self.seen.list_unstable_paths(wanted):
-            cause = describe_cause(self.seen, unstable)
+        if unstable := {name: pairs for name, pairs in view.unstable.items() if name in wanted}:
+            cause = self.seen.describe(unstable)
             return case.keep(healthy=None, told=None)._do_nothing(
                 "watch-healing", "unstable", cause=cause, layout=layout
             )
-        unlinked = wanted - set(networks.values())
-        if unseen := unlinked - self.seen.pinged.keys():
+        unlinked = {name for name in wanted if not view.linked.get(name)}
+        if unseen := [name for name in unlinked if view.state(name) is NetworkState.UNKNOWN]:
             return case._do_nothing("watch-unseen", layout=layout, networks=sorted(unseen))
-        return case._fail_back(networks, unlinked)
+        return case._fail_back(sorted(wanted), unlinked)
 
-    def _fail_back(self, networks: dict[str, str], unlinked: set[str]) -> Decided:
+    def _fail_back(self, names: list[str], unlinked: set[str]) -> Decided:
         """Decide to fail back once the networks of home have been healthy for long enough.
 
-        :param networks: those with a link, by its number. :param unlinked: the others.
+        :param unlinked: those of the networks that have no link.
         """
-        pairs = itertools.combinations(sorted(self.seen.nodes), 2)
-        links = {(link.pair, link.number): link for link in self.seen.links}
-        down = {name for name in unlinked if not self.seen.pinged[name]}
-        up = []
-        for pair, number in itertools.product(pairs, sorted(networks)):
-            link = links.get((pair, number))
-            if link and all(link.connected):
-                up.append(link)
-            else:
-                down.add(networks[number])
-        if down:
+        seen, view = self.seen, self.seen.view
+        if down := [name for name in names if not (view.is_up(name) and all(view.linked[name].values()))]:
             case = self.keep(healthy=None, told=None)
-            return case._do_nothing("watch-healing", "dead", networks=sorted(down), layout=self.layout)
-        names = sorted({*networks.values(), *unlinked})
-        marks = [[*link.pair, link.number, link.downs] for link in up]
-        fresh = stability.StablePeriod(since=self.now, marks=marks, pings=self.seen.count_pings(up))
+            return case._do_nothing("watch-healing", "dead", networks=down, layout=self.layout)
+        links = seen.list_links({name: view.linked[name] for name in names})
+        marks = [[*link[0], str(link[1]), seen.read_ends(link, "downs")] for link in links]
+        ends = (zip(seen.read_ends(link, "pings"), seen.read_ends(link, "pongs")) for link in links)
+        pings = [[0, 0] if None in end else [end[0], end[0] - end[1]] for pair in ends for end in pair]
+        fresh = stability.StablePeriod(since=self.now, marks=marks, pings=pings)
         kept = stability.extend_period(self.state.healthy, fresh)
         told = self.state.told if kept["since"] < self.now else None
         # a daemon that is younger has forgotten what was before it
-        youngest = self.now - min(row.age or 0 for row in self.seen.answered.values())
+        youngest = self.now - min(row.get("age") or 0 for row in seen.daemons.values())
         since = max(kept["since"], youngest)
         case = self.keep(healthy=kept | {"since": since}, told=told)
         relapses = max(self.state.count_relapses(), (self.seen.pin and self.seen.pin.relapses) or 0)
@@ -473,14 +482,14 @@ class Situation:
         if self.state.suspect and self.state.suspect.is_unstable:
             goal = replace(goal, unstable=True)
         why = found(code, words={"cause": cause, "layout": layout})
-        blamed = self.state.blamed or self.seen.blamed
+        blamed = self.state.blamed or self.seen.presumed_networks
         return Decision(do, why, layout), self.keep(goal=goal, blamed=blamed).state
 
     def rule_out_failover(self, cause: str, case: str = "no-layout") -> Decided:
         why = found("watch-nothing-left", case, words={"cause": cause})
         return Decision("nothing", why, rules_out_failover=True), self.state
 
-    def report_node_fault(self, fault: NodeFault, again_in: float | None) -> Decided:
+    def _name_node_fault(self, fault: NodeFault, again_in: float | None) -> Decided:
         why = found("watch-nothing-left", "no-layout", remedy=fault.command, words={"cause": fault.text})
         do = "wait" if again_in else "nothing"
         return Decision(do, why, again_in=again_in, rules_out_failover=True), self.state
@@ -518,7 +527,7 @@ def due(decision: Decision, state: State, now: float) -> float:
     return now + (LATER_S if state.away and not state.told else DAY_S)
 
 
-def ha_refuses(expected_loss_s: float, seen: ClusterSnapshot, state: State, now: float) -> Finding | None:
+def ha_refuses(expected_loss_s: float, seen: WatchedCluster, state: State, now: float) -> Finding | None:
     """Return why HA's watchdog does not allow a plan, None where it does.
 
     The watch never releases HA by itself, and no loss may last longer than the watchdog allows, counted from
@@ -526,7 +535,7 @@ def ha_refuses(expected_loss_s: float, seen: ClusterSnapshot, state: State, now:
 
     :param expected_loss_s: of the plan.
     """
-    armed = sorted(name for name, row in seen.answered.items() if row.armed)
+    armed = [name for name in seen.daemons if seen.diagnosis.observed.node(name).armed]
     if not armed or expected_loss_s <= 0:
         return None
     left = ha.SAFE_LOSS - (now - state.lost if state.lost else 0)

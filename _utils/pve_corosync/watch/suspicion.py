@@ -8,15 +8,15 @@ With Proxmox VE's timers that is at most 1.3 s after a cut, and never before it.
 An unstable network counts as down. Its links come and go, so a suspicion of it lasts while each check finds
 the network unstable, whatever pings were answered in between. If Corosync sends on it, the beacon knows since
 when pings are lost or messages resent.
+
+If the beacons have seen the fault for longer than the hold, they stand for the first check.
 """
 
 from __future__ import annotations
 
-import itertools
-
 from pve_corosync.cluster.writes import HANGING_S
-from pve_corosync.watch.snapshot import ClusterSnapshot, WatchedLink
 from pve_corosync.watch.state import Suspicion
+from pve_corosync.watch.watched_cluster import Fault, Link, WatchedCluster
 
 #: two checks of one suspicion are at most so far apart; while something is wrong an event comes every 10 s.
 SUSPECT_GAP_S = 30
@@ -31,85 +31,65 @@ SECOND_LOOK_PINGS = 1.25
 
 
 def judge_fault(
-    before: Suspicion | None,
-    seen: ClusterSnapshot,
-    kind: str,
-    links: list[WatchedLink],
-    hold: float,
-    now: float,
+    before: Suspicion | None, seen: WatchedCluster, fault: Fault, hold: float, now: float
 ) -> tuple[Suspicion, float]:
     """Return the suspicion after a check, and the seconds until the next one; 0 if the fault is confirmed.
 
-    What the nodes know of the time before counts for the hold; a second check follows all the same.
-
-    :param before: that of the check before. :param kind, links: of ``causes.classify_trouble``.
+    :param before: that of the check before.
     """
-    before = before if before and _has_lasted(before, seen, kind, links, now) else None
-    asked = now - min(row.ago for row in seen.answered.values())
-    networks = [*dict.fromkeys(link.network for link in links)]
-    is_unstable = any(name in seen.unstable for name in networks)
-    since = now - min(hold, _measure_downtime(links))
-    if is_unstable:  # the seconds of the measurement count
-        since = min(since, asked - (min(hold, _measure_disturbance(seen)) if kind == "quorum" else 0))
+    view = seen.view
+    unstable = fault.networks.keys() & view.unstable.keys()
+    links = seen.list_links({name: pairs for name, pairs in fault.networks.items() if name not in unstable})
+    links = links or [link for link in seen.list_links() if link[0] in seen.diagnosis.separated_pairs]
+    # no beacon reports the changes of what the master has measured
+    is_measured = bool(unstable) or not all(view.linked.get(name, True) for name in fault.networks)
+    marks = [_mark_link(seen, link) for link in links]
+    gap_s = PING_GAP_S if is_measured else SUSPECT_GAP_S
+    if before and not (
+        before.first <= now <= before.seen + gap_s and _is_same(before, fault, marks, unstable)
+    ):
+        before = None
+    asked = now - min(look.get("ago") or 0 for look in seen.daemons.values())
+    intervals = ((look.get("interval") or {}).values() for look in seen.daemons.values())
+    second = max([SECOND_LOOK_S, *(SECOND_LOOK_PINGS * seconds for row in intervals for seconds in row)])
+    downtimes = [seen.measure_downtime(link) for link in links]
+    if unstable:  # the seconds of the measurement count
+        disturbed_s = _measure_disturbance(seen) if fault.kind == "quorum" else 0
+        since = asked - min(hold, disturbed_s)
+        # a pause of one node has messages resent and writes hang, too
+        recorded_s = 0 if any(view.quality(name).stalls for name in unstable) else disturbed_s
+    else:  # an answer needs both directions and both ends, so the end that knows longer counts
+        known = [[seconds or 0 for seconds in ends] for ends in downtimes if not is_measured] or [[0]]
+        since, recorded_s = now - min(hold, *map(max, known)), min(map(min, known))
     since, first = (min(before.since, since), before.first) if before else (since, asked)
-    second = max([SECOND_LOOK_S, *(SECOND_LOOK_PINGS * link.interval for link in links)])
     due = max(since + hold, first + second)
-    marks = before.links if before else _list_marks(links)
-    suspicion = Suspicion(kind, first, marks, now, since, due, networks, is_unstable)
-    if before and due <= (asked if is_unstable else now):  # test packets tell of the moment they were sent
+    marks = before.links if before else marks
+    suspicion = Suspicion(str(fault.kind), first, marks, now, since, due, [*fault.networks], bool(unstable))
+    # test packets tell of the moment they were sent, and a beacon notes an answer up to a second late
+    if (before and due <= (asked if unstable else now)) or recorded_s >= hold + second + SECOND_LOOK_S:
         return suspicion, 0
-    # a node that does not know of it yet does so a second later, as its beacon looks each second
-    is_unknown = not is_unstable and (not links or any(None in link.dead_for for link in links))
-    longest = SECOND_LOOK_S if is_unknown and not before else min(hold, PING_S) if _has_pings(links) else hold
+    is_unknown = not unstable and (is_measured or not links or any(None in ends for ends in downtimes))
+    longest = SECOND_LOOK_S if is_unknown and not before else min(hold, PING_S) if is_measured else hold
     return suspicion, max(0.1, min(longest, due - now))
 
 
-def adopt_outage(networks: list[str | None], now: float) -> Suspicion:
-    """Return the suspicion after a run that has stopped for an outage: its own check was the first one."""
-    since = now - HANGING_S
-    return Suspicion("quorum", since, [], now, since, now, networks)
+def adopt_outage(hold: float, now: float) -> Suspicion:
+    """Return the suspicion after a run that has ended in an outage: the next check confirms it."""
+    return Suspicion("quorum", now - HANGING_S, [], now, now - hold, now)
 
 
-def _has_lasted(
-    before: Suspicion, seen: ClusterSnapshot, kind: str, links: list[WatchedLink], now: float
-) -> bool:
+def _is_same(before: Suspicion, fault: Fault, marks: list[list], unstable: set[str]) -> bool:
     """Return whether the same links have been down or unstable since an earlier check."""
-    marks, networks = _list_marks(links), {link.network for link in links}
-    is_same = all(row in marks for row in before.links) and networks.issuperset(before.networks)
-    return (
-        before.kind == kind
-        and before.first <= now <= before.seen + (PING_GAP_S if _has_pings(links) else SUSPECT_GAP_S)
-        and (is_same or not (seen.unstable.keys() & networks).isdisjoint(before.networks))
-    )
+    is_same = all(row in marks for row in before.links) and fault.networks.keys() >= {*before.networks}
+    return before.kind == fault.kind and (is_same or not unstable.isdisjoint(before.networks))
 
 
-def _measure_downtime(links: list[WatchedLink]) -> float:
-    """Return for how long all of some links are known to be down.
-
-    An answered ping needs both directions and both ends, so of two ends the one that knows longer counts.
-    """
-    return min((max(seconds or 0 for seconds in link.dead_for) for link in links), default=0)
-
-
-def _measure_disturbance(seen: ClusterSnapshot) -> float:
+def _measure_disturbance(seen: WatchedCluster) -> float:
     """Return for how long a beacon has seen trouble on an unstable path that Corosync sends on."""
-    times = [
-        seen.answered[name].disturbed_for.get(peer, {}).get(link.number, 0)
-        for link in seen.links
-        if link.network in seen.stalling and link.pair in seen.unstable[link.network].pairs
-        for name, peer in itertools.permutations(link.pair)
-    ]
-    return max(times, default=0)
+    times = (seen.read_ends(link, "disturbed_for") for link in seen.list_links(seen.view.disturbing))
+    return max((seconds or 0 for ends in times for seconds in ends), default=0)
 
 
-def _has_pings(links: list[WatchedLink]) -> bool:
-    """Return whether some are paths that the master has measured: no beacon reports their changes."""
-    return any(not link.number for link in links)
-
-
-def _list_marks(links: list[WatchedLink]) -> list[list]:
-    """Return by what a link is known that was up in between.
-
-    knet calls a link down 1 to 2 s late and up as late; one answered ping is a sign of life.
-    """
-    return sorted([*link.pair, link.number, link.downs, link.pongs] for link in links)
+def _mark_link(seen: WatchedCluster, link: Link) -> list:
+    """Return what changes if a link is up in between. knet notices that late, so one answered ping counts."""
+    return [*link[0], str(link[1]), seen.read_ends(link, "downs"), seen.read_ends(link, "pongs")]

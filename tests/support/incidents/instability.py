@@ -83,7 +83,9 @@ class StabilityJudge(Judge):
     def check_quorum(self):
         super().check_quorum()
         present = self.world.present
-        stalled = [name for name in list_quorate(self.sim) if name in present and self.sim.is_resending(name)]
+        stalled = [
+            name for name in list_quorate(self.sim) if name in present and self.sim.network_seconds(name)
+        ]
         if stalled and (networks := self.list_sound(self.sim.find_partition(stalled[0]))):
             raise BrokenRule("stability", f"writes stall on {stalled[0]}, though {networks[0]} is sound")
         if len(movable := self.list_movable()) > 1 and (networks := self.list_sound(list_quorate(self.sim))):

@@ -18,6 +18,23 @@ def is_on_duty(world):
     return all(world.is_connected(name) and sim.daemons[name].runs for name in world.running)
 
 
+def has_stopped_for_outage(world, report):
+    """Return whether a check has begun a run that failed, and a network now keeps nodes from writing."""
+    sim = world.sim
+    can_write = all(sim.has_quorum(name) and not sim.network_seconds(name) for name in world.running)
+    return bool(report.get("steps") and report["retcode"]) and not can_write
+
+
+def check_next_run(called):
+    """After a run that a failed network has stopped, the next check is enough to begin the next one.
+
+    :param called: the functions that the watch has called since.
+    """
+    before = called[: called.index("corosync.stage")] if "corosync.stage" in called else []
+    if (checks := before.count("corosync.watch_facts") + before.count("corosync_look.look")) > 1:
+        raise BrokenRule("watch", f"after its run had stopped for an outage, it checked {checks} times")
+
+
 def check_duty(judge):
     """Judge the cluster after the watch has checked it."""
     try:

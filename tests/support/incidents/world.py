@@ -21,6 +21,7 @@ import pve_corosync
 import salt.utils.args
 from pve_corosync.adapters import base, master, node_journal, salt_master
 from pve_corosync.cluster import compat
+from pve_corosync.cluster.networks.samples import PINGS_S, count_lost_pings
 from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.diagnosis import next_outage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
@@ -40,6 +41,7 @@ from tests.support.network_designs import build_site
 from tests.support.simulated_cluster import SimulatedCluster
 from tests.support.simulated_machine import Clock, replace_everywhere, replaced
 from tests.support.simulated_minion import Minion, load_folder, set_dunders
+from tests.support.simulated_samples import SimulatedSampler
 
 #: the functions of nodes by which a run changes the cluster.
 CHANGING = {"corosync.step", "pve_node.names", "pve_node.restart_pve_cluster", "pve_node.data_network"}
@@ -66,6 +68,7 @@ class Nodes(SimulatedCluster):
         self.locked_at = {}
         self.cut = set()  # (network, node, peer) of the paths that are down
         self.failures = collections.Counter()  # how often each was
+        self.faulty_since = {}  # of read_beacon
         self.first_release = set()  # the nodes that run it
 
     def report_facts(self, name):
@@ -80,7 +83,27 @@ class Nodes(SimulatedCluster):
             for number, row in links.items():
                 network = self.sim.nets.get(self.sim.daemons[name].links[number].get(name))
                 row["down_count"] += self.failures[network, name, peer]
+        if isinstance(self.get_pillar().get("watch"), dict):
+            facts |= self.read_beacon(name, facts)
         return {key: facts[key] for key in facts if name not in self.first_release or key not in current}
+
+    def read_beacon(self, name, facts):
+        """What a beacon knows. It has seen each fault since a command first met it, or the links changed."""
+        sim, began, times = self.sim, self.faulty_since, {"dead_for": {}, "disturbed_for": {}}
+        known = {key: began.pop(key) for key in [*began] if key[0] == name}
+        for peer, links in (facts.get("links") or {}).items():
+            for number in links:
+                network = sim.nets.get(sim.daemons[name].links[number].get(name))
+                kind = "disturbed_for" if number in sim.list_answering(name, peer) else "dead_for"
+                if kind == "dead_for" or sim.loss(network, name, peer):
+                    key = name, peer, network, kind, sim.daemons[name].version
+                    began[key] = known.get(key, self.clock)
+                    times[kind].setdefault(peer, {})[number] = self.clock - began[key]
+        lossy_s = max(
+            (seconds for row in times["disturbed_for"].values() for seconds in row.values()), default=0
+        )
+        samples = SimulatedSampler(sim, name).list_samples(min(lossy_s, PINGS_S)) if lossy_s else []
+        return times | {"lost_pings": count_lost_pings(samples)}
 
     def count_failures(self):
         """Count the paths that have failed since the last call, as knet does for its links."""
@@ -154,8 +177,15 @@ class Nodes(SimulatedCluster):
             peer: {str(number): row["connected"] for number, row in rows.items()}
             for peer, rows in facts["links"].items()
         }
+        noted = {
+            key: {
+                peer: {str(n): seconds for n, seconds in row.items()}
+                for peer, row in facts.get(key, {}).items()
+            }
+            for key in ("dead_for", "disturbed_for")
+        }
         pongs = {True: int(self.clock), False: 0}
-        return {
+        return noted | {
             "state": "running",
             "age": 500.0 + self.clock - self.sim.daemons[name].booted,
             "quorate": facts["quorum"]["quorate"],

@@ -1,9 +1,10 @@
 """Whether a network or the nodes are at fault, and the evidence for that."""
 
 import pytest
-from pve_corosync.cluster.networks import blame
+from pve_corosync.cluster.networks import blame, samples
 from pve_corosync.cluster.networks.blame import Culprit, Evidence
 from pve_corosync.cluster.networks.quality import Quality, combine, rate_bursts
+from pve_corosync.cluster.node import Node
 from pve_corosync.tools import corosync, pause_record
 
 NOW = 1763900000.0
@@ -38,9 +39,14 @@ def test_the_culprit(evidence, culprit):
     assert blame.find_culprit(Evidence(**evidence)) is culprit
 
 
-def test_retransmits_count_only_in_several_samples():
-    assert not blame.is_resending([7, 7, 900, 901, 901])
-    assert blame.is_resending([7, 8, 8, 9, 10])
+@pytest.mark.parametrize(
+    ("counts", "is_resending"),
+    [([7, 8, 8, 9, 10], True), ([7, 7, 900, 901, 901], False), ([1, 2, 3, 4, *[4] * 5], False)],
+    ids=["it keeps resending", "a new membership", "that is over"],
+)
+def test_retransmits_count_only_in_several_recent_samples(counts, is_resending):
+    node = Node("", {"links": {"pve2": {0: {"connected": True}}}})
+    assert samples.is_resending([samples.Sample(at, node, n) for at, n in enumerate(counts)]) is is_resending
 
 
 def test_the_stats_and_the_log_have_the_same_recent_pauses():

@@ -1,33 +1,59 @@
 """What sets a node's guard off, and what must not."""
 
-from dataclasses import replace
+import collections
+import itertools
 
 import pytest
-from pve_corosync.cluster.networks.write_guard import (
-    RUN_FIRST_S,
-    STRANDED_S,
-    GuardRule,
-    GuardSample,
-    is_rollback_due,
-)
+from pve_corosync.cluster.networks.samples import FAILED_AFTER_S, Sample
+from pve_corosync.cluster.networks.write_guard import RUN_FIRST_S, STRANDED_S, GuardRule, is_rollback_due
+from pve_corosync.cluster.node import Node
 
 BOTH, ONE, NONE = frozenset({"pve2", "pve3"}), frozenset({"pve2"}), frozenset()
-SOUND = GuardSample(is_preferred=True, reached=BOTH, spare=BOTH, retransmits=7, token_s=3.65)
+ADDRESSES = {f"pve{n}": {0: f"10.66.0.{n}", 1: f"192.0.2.{n}"} for n in (1, 2, 3)}
+#: ``reached`` and ``spare`` have the peers that links 0 and 1 connect. ``answers`` repeats whether the pings
+#: of link 0 are answered, if that differs; ``lost_echoes`` is of 100.
+SOUND = {"reached": BOTH, "spare": BOTH, "is_preferred": True, "token_s": 3.65, "retransmits": 0}
+
+
+class Daemon:
+    """The daemon on pve1, which pings once a second."""
+
+    def __init__(self):
+        self.counts = collections.defaultdict(collections.Counter)
+        self.retransmits = 0
+
+    def sample(self, now, state):
+        self.retransmits += state["retransmits"]
+        connected = {0: state["reached"]} | ({} if state["spare"] is None else {1: state["spare"]})
+        links = {peer: {} for peer in BOTH}
+        for peer, number in itertools.product(BOTH, connected):
+            is_up, row = peer in connected[number], self.counts[peer, number]
+            answers = state.get("answers", [is_up]) if number == 0 else [is_up]
+            row.update(pings=1, pongs=answers[now % len(answers)], down_count=row["connected"] > is_up)
+            row["connected"] = is_up
+            links[peer][number] = dict(row)
+        nodes = {name: {"addresses": {n: row[n] for n in connected}} for name, row in ADDRESSES.items()}
+        interfaces = {1: {"knet_link_priority": "0" if state["is_preferred"] else "9"}}
+        facts = {"runtime": {"nodes": nodes, "token": state["token_s"] * 1000, "interfaces": interfaces}}
+        facts |= {"links": links, "pauses": [{"ago": 1, "seconds": 6}] * state.get("has_paused", 0)}
+        if "lost_echoes" in state:
+            burst = {"sent": 100, "lost": state["lost_echoes"], "limit": None, "scattered": True}
+            facts["bursts"] = {ADDRESSES[peer][0]: burst for peer in BOTH}
+        return Sample(now, Node("pve1", facts), self.retransmits)
 
 
 def play(*periods):
-    """Return the state after ``(seconds, whether writes fail, changes of the sample)`` of each period.
+    """Return the state after ``(seconds, whether writes fail, changes of SOUND)`` of each period.
 
     ``retransmits`` is their number in each second. Without changes, the daemon does not answer.
     """
-    rule, now, unwritten_s, count = GuardRule(), 0, 0, 0
+    rule, daemon, now, unwritten_s = GuardRule(ADDRESSES["pve1"][0]), Daemon(), 0, 0
     for seconds, fails, changes in periods:
         for _ in range(seconds):
             now += 1
             unwritten_s = (unwritten_s + 1) * fails
-            count += (changes or {}).get("retransmits", 0)
-            sample = None if changes is None else replace(SOUND, **changes | {"retransmits": count})
-            rule.update(now, sample, unwritten_s)
+            sample = Sample(now, Node("", {})) if changes is None else daemon.sample(now, SOUND | changes)
+            rule.update(sample, unwritten_s >= FAILED_AFTER_S)
     return rule.state
 
 
@@ -35,7 +61,7 @@ CUT = (6, False, {"reached": NONE})
 PEER_OFF = {"reached": ONE, "spare": ONE}
 ALONE = {"reached": NONE, "spare": NONE}
 RESENT = {"retransmits": 1}
-PASSING = {"loses_packets": False}
+PASSING = {"lost_echoes": 0}
 CASES = {
     "pve-cluster restarts": ("watching", (60, True, {})),
     "messages are resent": ("watching", (60, False, RESENT)),
@@ -59,9 +85,21 @@ CASES = {
     ),
     "it returns link by link": ("watching", (20, False, PEER_OFF), (8, False, {"reached": ONE})),
     "all peers die": ("watching", (60, True, ALONE | RESENT)),
-    "test packets are lost": ("blocking", (5, True, {"loses_packets": True})),
+    "a short pause loses no ping": (
+        "watching",
+        (4, True, {}),
+        (2, True, {"reached": ONE, "answers": [1]}),
+        (9, True, {}),
+    ),
+    "a link is counting its answers": ("watching", (60, False, {"reached": NONE, "answers": [1]})),
+    "one flap": ("watching", (3, False, {"answers": [0]}), (20, True, PASSING)),
+    "a peer restarts twice": ("watching", *[(3, True, PEER_OFF), (5, True, {})] * 2),
+    "one burst shows a slight loss": ("watching", (9, True, {"lost_echoes": 8})),
+    "test packets are lost": ("blocking", (5, True, {"lost_echoes": 50})),
+    "only knet's pings are": ("blocking", (5, True, PASSING | {"answers": [1, 0]})),
+    "a lossy link stays down": ("blocking", (9, False, {"reached": NONE, "answers": [1, 0, 0]})),
     "messages are resent while writes fail": ("blocking", (5, True, RESENT)),
-    "a link keeps failing": ("blocking", (3, True, {"reached": ONE}), (2, True, {})),
+    "a link keeps failing": ("blocking", *[(2, True, {"reached": ONE}), (2, True, {})] * 2),
     "a peer blocks": ("blocking", (6, False, {"reached": ONE})),
     "a good sample follows": ("blocking", CUT, (60, False, {})),
     "a peer is off before the loss": ("blocking", (20, False, PEER_OFF), (5, True, PEER_OFF | RESENT)),

@@ -2,14 +2,16 @@
 failover onto a network that cannot work."""
 
 import pytest
+from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.members.reboot import gather_readiness
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar_generator import adopt
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import checks, failover
-from pve_corosync.watch import decisions, snapshot
+from pve_corosync.watch import decisions
 from pve_corosync.watch.state import State
+from pve_corosync.watch.watched_cluster import WatchedCluster
 
 from tests.support import simulation
 from tests.support.storage_site import NODES, judge, render, site
@@ -85,19 +87,19 @@ def test_ready_names_a_network_that_is_down_and_does_not_refuse_for_it():
     ],
 )
 def test_the_watch_names_what_is_down_with_a_link(subnet, down, key, users):
-    links = {"0": "vrack" not in down, "1": "third" not in down}
     backend, tree = site(subnet=subnet)
     tree["layouts"]["nominal"]["links"][1] = {"network": "third"}
     for daemon in backend.sim.daemons.values():
         daemon.start(simulation.conf({0: "vrack", 1: "third"}, NODES, 5))
     config = load_config(tree | {"watch": {}})
     layouts = config.layouts
-    seen = snapshot.build_snapshot(layouts, ["nominal"], [*NODES], backend.gather()[0])
-    seen.nodes.update(
-        dict.fromkeys(NODES, snapshot.DaemonStatus("running", 600, links=dict.fromkeys(NODES, links)))
-    )
+    backend.sim.dead = set(down)
+    looks = {
+        name: {"state": "running", "age": 600, "quorate": backend.sim.has_quorum(name)} for name in NODES
+    }
+    seen = WatchedCluster(Diagnosis(backend.gather()[0], layouts, "nominal"), "nominal", looks)
     decision, _state = decisions.decide(seen, config.watch, layouts, "nominal", State(), 1000.0)
-    cause = format_message("cause", networks=down)
+    cause = format_message("down", networks=down, nodes=NODES)
     if "vrack" in down:
         cause = format_message("cause/quorum", cause=cause)
     assert format_message(key, cause=cause, users=users) in decision.why["text"]

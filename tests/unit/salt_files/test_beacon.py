@@ -6,7 +6,8 @@ import pathlib
 import pytest
 import yaml
 from pve_corosync import timespec
-from pve_corosync.cluster.networks import flapping
+from pve_corosync.cluster.networks import flapping, samples
+from pve_corosync.cluster.node import Node
 from pve_corosync.tools import link_log
 
 from _beacons import corosync as beacon
@@ -114,7 +115,7 @@ def test_versions_may_differ_for_a_while_as_in_a_change_but_not_for_long(minion)
 
 def test_since_when_links_are_dead_is_kept_for_who_asks_the_node(minion):
     minion.tick()
-    well = {"dead": {}, "flapping": {}, "disturbed": {}}
+    well = {"dead": {}, "flapping": {}, "disturbed": {}, "lost_pings": {}}
     assert json.loads(minion.note.read_text()) == well | {"at": 1000.0, "alive": {"pve2": {"0": 1000.0}}}
     minion.tick(CUT)
     minion.tick(LOST, seconds=12)
@@ -229,6 +230,28 @@ def test_it_notes_since_when_a_link_loses_pings_without_a_pause(minion, seconds,
     Link(minion).play(seconds)
     noted = json.loads(minion.note.read_text())["disturbed"]
     assert noted == ({} if ago is None else {"pve2": {"0": minion.clock - 1 - ago}})
+
+
+def test_short_pauses_of_a_peer_are_no_flapping(minion):
+    link = Link(minion)
+    for _ in range(6):
+        assert link.play("." * 11 + "xxxX") == []
+        link.counts["pongs"] += 4
+    assert link.flapping == {}
+
+
+@pytest.mark.parametrize("seconds", ["..x.xx.x..", "..xxxx....", ".x2.x.x2.xx.x.."])
+def test_it_counts_lost_pings_as_the_guard_does(minion, seconds):
+    link, taken = Link(minion), []
+    for second in seconds:
+        link.play(second)
+        taken.append(
+            samples.Sample(
+                minion.clock, Node("", {"links": {"pve2": {0: link.counts | {"connected": True}}}})
+            )
+        )
+    noted = json.loads(minion.note.read_text())["lost_pings"]
+    assert noted == json.loads(json.dumps(samples.count_lost_pings(taken)))
 
 
 def test_it_notes_since_when_messages_are_resent(minion):

@@ -204,7 +204,7 @@ class Day:
         if life != self.life:
             return
         decision, self.state = decisions.decide(
-            as_watched(self.seen()),
+            as_watched(self.seen(), self.home),
             WatchPolicy(**self.policy),
             self.layouts,
             self.home,

@@ -30,6 +30,14 @@ def test_what_the_nodes_saw_before_counts_for_the_hold_but_a_second_look_follows
     assert made.look(found, 1)["do"] == "failover"
 
 
+@pytest.mark.parametrize(("seconds", "do"), [(6.9, "wait"), (7, "failover")])
+def test_both_beacons_stand_for_the_first_check_once_the_hold_is_well_over(seconds, do):
+    found = seen(**CUT)
+    for here, there in (("pve1", "pve2"), ("pve2", "pve1")):
+        found["nodes"][here]["dead_for"] = {there: {"0": seconds}}
+    assert Watch().look(found)["do"] == do
+
+
 def test_what_a_node_knows_of_the_time_before_counts_when_it_is_told_at_a_later_look():
     """The beacons of two nodes look up to a second apart: the first look comes before one of them knew."""
     made, found = Watch(), seen(**CUT)
@@ -57,7 +65,7 @@ def test_a_second_look_leaves_time_for_a_ping_to_be_answered():
     """With a long token knet pings less often: a look before the next ping proves nothing."""
     made, found = Watch(), seen(**CUT)
     for here, there in (("pve1", "pve2"), ("pve2", "pve1")):
-        found["nodes"][here] |= {"dead_for": {there: {"0": 60}}, "interval": {"0": 2.4}}
+        found["nodes"][here] |= {"dead_for": {there: {"0": 6}}, "interval": {"0": 2.4}}
     assert made.look(found)["again_in"] == 3
     assert made.code(found, 1) == "watch-second-look"
     assert made.look(found, 2)["do"] == "failover"
@@ -223,8 +231,7 @@ def test_one_card_of_three_nodes_moves_all():
     made, found = Watch(nodes), seen(nodes=nodes, dead=[("vrack", "pve3")])
     assert made.code(found) == "watch-second-look"
     decision = made.look(found, 5)
-    assert decision["do"] == "failover" and "pve1-pve3" in decision["text"]
-    assert "pve1-pve2" not in decision["text"]
+    assert decision["do"] == "failover" and "vrack is down on pve3" in decision["text"]
 
 
 def test_with_two_links_the_primary_network_moves_after_a_hold_of_its_own():

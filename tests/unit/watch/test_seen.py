@@ -5,8 +5,9 @@ import copy
 import pytest
 from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.responses import decode_cluster
+from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.pillar.config import WatchPolicy
-from pve_corosync.watch import decisions, snapshot
+from pve_corosync.watch import decisions, watched_cluster
 from pve_corosync.watch.state import State
 
 from tests.support.node_answers import VALUES, changed, places, world
@@ -41,16 +42,15 @@ GOOD = told()
 def look(rows):
     """Do what the watch does with answers; return what it decides on."""
     events = {name: {"return": row} for name, row in rows.items()}
-    known, facts = snapshot.parse_responses(events)
+    known, facts = watched_cluster.parse_responses(events)
     cluster = decode_cluster(MINIONS, facts)[0]
-    seen = snapshot.build_snapshot(LAYOUTS, ["nominal"], list(NODES), cluster).with_status(known)
+    looks = {name: row["look"] | {"ago": row.get("ago")} for name, row in known.items()}
+    seen = watched_cluster.WatchedCluster(Diagnosis(cluster, LAYOUTS, "nominal"), "nominal", looks)
     decisions.decide(seen, WatchPolicy(**POLICY), LAYOUTS, "nominal", State(), 1_800_000_000.0)
     good = {name: {"return": row["look"]} for name, row in GOOD.items()}
-    snapshot.refresh_status(known, good)
+    watched_cluster.refresh_status(known, good)
     bad = {name: {"return": row.get("look") if isinstance(row, dict) else row} for name, row in rows.items()}
-    made = snapshot.refresh_status(GOOD, bad)
-    if made is not None:
-        seen.with_status(made)
+    watched_cluster.refresh_status(GOOD, bad)
     return seen
 
 
@@ -62,7 +62,7 @@ def test_no_changed_value_is_a_traceback_and_none_costs_another_node(part, dead)
     for path in places(rows["pve2"]):
         for value in VALUES if (path[0] if path else None) == part else ():
             seen = look(rows | {"pve2": changed(rows["pve2"], path, value)})
-            assert seen.nodes["pve1"] == good.nodes["pve1"], (path, value)
+            assert seen.daemons["pve1"] == good.daemons["pve1"], (path, value)
 
 
 @pytest.mark.parametrize(
@@ -73,18 +73,18 @@ def test_a_node_with_bad_facts_gave_no_answer_and_says_why(bad):
     good = look(rows)
     rows["pve2"]["facts"] |= bad
     seen = look(rows)
-    assert seen.nodes == good.nodes | {"pve2": None} and seen.layout == good.layout
+    assert seen.daemons == {"pve1": good.daemons["pve1"]} and seen.diagnosis.active_layouts == ["nominal"]
     events = {name: {"return": row} for name, row in rows.items()}
-    observed, found = decode_cluster(MINIONS, snapshot.parse_responses(events)[1])
+    observed, found = decode_cluster(MINIONS, watched_cluster.parse_responses(events)[1])
     assert observed.silent == ["pve2"] and next(iter(bad)) in found[0]["text"], found
 
 
 def test_a_bad_look_is_told_as_such():
     rows = told()
     rows["pve2"]["look"]["links"] = {"pve1": {"9": True}}
-    assert look(rows).nodes["pve2"] is None
+    assert "pve2" not in look(rows).daemons
     events = {name: {"return": row} for name, row in rows.items()}
-    _, found = decode_cluster(MINIONS, snapshot.parse_responses(events)[1])
+    _, found = decode_cluster(MINIONS, watched_cluster.parse_responses(events)[1])
     (item,) = found
     assert item["text"] == (
         "pve2: its answer cannot be used: look.links.pve1: 9; allowed: a whole number, 0 to 7"

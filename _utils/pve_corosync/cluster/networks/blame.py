@@ -7,12 +7,7 @@ still have the same effect. The last also takes its links down, which its peers 
 from __future__ import annotations
 
 import enum
-import itertools
-from collections.abc import Iterable
 from dataclasses import dataclass
-
-#: so many samples must have found new retransmits. One lost packet shows in one, a new membership in two.
-RESENDING_SAMPLES = 3
 
 
 class Culprit(enum.Enum):
@@ -27,10 +22,11 @@ class Culprit(enum.Enum):
 class Evidence:
     """What was observed on a path between two nodes. What nobody has observed keeps its default."""
 
-    #: test packets are lost, or large ones dropped. False if full-size ones pass; None if not measured.
+    #: test packets or knet's pings are lost, or large ones dropped.
+    #: False if full-size ones pass; None if not measured.
     loses_packets: bool | None = None
     has_link_failed: bool = False  #: a link on it is down, or keeps failing
-    is_resending: bool = False  #: see :func:`is_resending`
+    is_resending: bool = False  #: Totem keeps resending
     has_paused: bool = False  #: meanwhile, a Corosync that these signs depend on stood still
     do_all_writes_hang: bool = False  #: on every member
 
@@ -45,8 +41,3 @@ def find_culprit(evidence: Evidence) -> Culprit:
         return Culprit.NETWORK
     is_only_sign = evidence.do_all_writes_hang and evidence.loses_packets is None
     return Culprit.NETWORK if is_only_sign else Culprit.NODES
-
-
-def is_resending(counts: Iterable[int]) -> bool:
-    """Return whether successive samples of Totem's count of retransmits show more than a stray loss."""
-    return sum(old < new for old, new in itertools.pairwise(counts)) >= RESENDING_SAMPLES

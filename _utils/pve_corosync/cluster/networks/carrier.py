@@ -5,15 +5,15 @@ No failover can start while a run holds the nodes. So nobody waits long for a st
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
-from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.networks import quality
+from pve_corosync.cluster.networks import blame
+from pve_corosync.cluster.networks.samples import FAILED_AFTER_S, Sample, collect_evidence
 from pve_corosync.cluster.node import Node
-from pve_corosync.cluster.writes import HANGING_S
 
 #: seconds after which a node that waits for a step checks the carrier. pmxcfs alone holds a reload for one.
-CHECK_AFTER_S = HANGING_S + 1
+CHECK_AFTER_S = FAILED_AFTER_S
 #: seconds between two such checks.
 CHECK_EVERY_S = 2.0
 
@@ -29,7 +29,8 @@ def is_cut_off(node: Node, carrier: Mapping[str, str]) -> bool:
     return any(address not in node.bursts and not node.pings.get(address) for address in lost)
 
 
-def shows_failed_carrier(node: Node, carrier: Mapping[str, str]) -> bool:
-    """Return whether a node's facts show that a carrier is cut or unstable."""
-    disturbing = quality.list_disturbing_paths(Cluster({node.name: node}))
-    return is_cut_off(node, carrier) or any(ends.items() <= carrier.items() for ends in disturbing)
+def has_failed(samples: Sequence[Sample], carrier: Mapping[str, str]) -> bool:
+    """Return whether a step hangs because of its carrier. Beside another link, a cut delays nothing."""
+    evidence = collect_evidence(samples, carrier, hangs=True)
+    evidence = replace(evidence, has_link_failed=is_cut_off(samples[-1].node, carrier))
+    return blame.find_culprit(evidence) is blame.Culprit.NETWORK

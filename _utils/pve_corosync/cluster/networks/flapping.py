@@ -1,12 +1,13 @@
 """Links that keep failing. A burst misses them, because it mostly finds them up. Pure.
 
-A node has the failures from Corosync's log, and from its beacon if the watch is installed.
+A node has the failures from its beacon if the watch is installed, and otherwise from Corosync's log.
 """
 
 from __future__ import annotations
 
 import itertools
 from collections.abc import Mapping
+from typing import Any
 
 from pve_corosync.cluster import pauses
 from pve_corosync.cluster.cluster import Cluster, in_order
@@ -66,7 +67,8 @@ def _flaps_on_all_links(node: Node, peer: str) -> bool:
 def _confirm_flaps(cluster: Cluster, node: Node, peer: str) -> dict[int, int]:
     """Return ``{link: failures}`` of the links that fail while Corosync runs at both ends.
 
-    A peer that has not counted the failures was restarted. Each pause of either end explains one.
+    A peer that has not counted the failures was restarted. Each recorded pause of either end explains one.
+    A shorter pause takes a link down, too, but loses no ping.
     """
     theirs = cluster.node(peer).measured.get(node.name, {})
     explained = pauses.count_pauses([node, cluster.node(peer)])
@@ -75,4 +77,10 @@ def _confirm_flaps(cluster: Cluster, node: Node, peer: str) -> dict[int, int]:
         for number, count in node.flaps.get(peer, {}).items()
         if (theirs.get(number, {}).get("down_count") or 0) >= MIN_FAILURES
         and count - explained >= MIN_FAILURES
+        and all(_may_have_lost(row.get(number, {})) for row in (node.measured.get(peer, {}), theirs))
     }
+
+
+def _may_have_lost(link: Mapping[str, Any]) -> bool:
+    """Return whether knet's totals allow for a lost ping in each failure."""
+    return link.get("pongs") is None or (link.get("pings") or 0) - link["pongs"] >= MIN_FAILURES

@@ -12,7 +12,7 @@ from pve_corosync.cluster import pauses, writes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks import flapping, paths, traffic
 from pve_corosync.cluster.networks.blame import Culprit, Evidence, find_culprit
-from pve_corosync.cluster.node import Burst, Node
+from pve_corosync.cluster.node import Burst, Node, PingCount
 from pve_corosync.tools.packets import MTU_ROUNDS, SIZES
 
 #: the share of lost packets from which a path is unstable. Totem resends a lost token only after 0.7 s, and
@@ -28,6 +28,8 @@ LOW_MTU = 1280
 KNET_OVERHEAD = 103
 #: a size limit counts if random loss is less likely than this to have taken every larger packet.
 CHANCE = 1e-5
+#: fewer lost pings of knet prove nothing, however few were sent.
+MIN_LOST_PINGS = 2
 
 
 @dataclass(frozen=True)
@@ -91,14 +93,41 @@ def rate_bursts(bursts: list[Burst]) -> Quality | None:
 def blame_down_link(cluster: Cluster, ends: Mapping[str, str]) -> Culprit:
     """Return the cause if a link on a path is down. Only a pause of its own ends excuses it."""
     measured = rate_bursts(list_bursts(cluster, ends))
-    is_lossy = measured.is_unstable if measured else _are_pings_lost(cluster, ends) or None
+    is_lossy = measured.is_unstable if measured else _is_cut(cluster, ends) or None
     return find_culprit(Evidence(is_lossy, has_link_failed=True, has_paused=_has_paused(cluster, ends)))
 
 
-def _are_pings_lost(cluster: Cluster, ends: Mapping[str, str]) -> bool:
+def _is_cut(cluster: Cluster, ends: Mapping[str, str]) -> bool:
     """Return whether a path is cut. No firewall closes ssh between the addresses of the nodes' names."""
     has_names = all(cluster.node(name).published.get(name) == address for name, address in ends.items())
-    return paths.check_path(cluster, ends) is False or (has_names and paths.is_unanswered(cluster, ends))
+    if paths.check_path(cluster, ends) is False or (has_names and paths.is_unanswered(cluster, ends)):
+        return True
+    return any(
+        pauses.has_run_within(peer, node.dead_for.get(peer.name, {}).get(number, 0))
+        for node, peer, number in _list_link_ends(cluster, ends)
+    )
+
+
+def _list_link_ends(cluster: Cluster, ends: Mapping[str, str]) -> list[tuple[Node, Node, int]]:
+    """Return ``(node, peer, link)`` for each end of the links on a path."""
+    return [
+        (node, peer, number)
+        for node, peer in itertools.permutations(map(cluster.node, ends))
+        for number, row in node.running.items()
+        if ends.items() <= row.items()
+    ]
+
+
+def list_ping_counts(cluster: Cluster, ends: Mapping[str, str]) -> list[PingCount]:
+    """Return the counts of knet's recent pings on a path, from the ends that have lost any."""
+    rows = (node.lost_pings.get(peer.name, {}).get(n) for node, peer, n in _list_link_ends(cluster, ends))
+    return [row for row in rows if row]
+
+
+def are_pings_lost(counts: list[PingCount]) -> bool:
+    """Return whether knet has lost more pings than a stable network would."""
+    sent, lost = sum(row["sent"] for row in counts), sum(row["lost"] for row in counts)
+    return lost >= max(MIN_LOST_PINGS, UNSTABLE_LOSS * sent)
 
 
 def _blame_hanging_writes(cluster: Cluster, node: Node, peer: str, number: int) -> Culprit:
@@ -107,9 +136,9 @@ def _blame_hanging_writes(cluster: Cluster, node: Node, peer: str, number: int) 
     Totem's token passes every member, so the pause of any excuses it.
     """
     ends = {name: node.running[number].get(name, "") for name in (node.name, peer)}
+    is_lossy = are_pings_lost(list_ping_counts(cluster, ends))
     evidence = Evidence(
-        loses_packets=False if list_bursts(cluster, ends) else None,
-        has_link_failed=not node.seen(peer, number),
+        loses_packets=is_lossy if is_lossy or list_bursts(cluster, ends) else None,
         is_resending=any(other.is_resending for other in writes.list_fellows(cluster, node)),
         has_paused=bool(pauses.list_just_paused(cluster)),
         do_all_writes_hang=True,
@@ -186,11 +215,13 @@ def loses_only_echoes(cluster: Cluster, node: Node, addresses: Mapping[str, str]
 
 
 def has_losses(cluster: Cluster) -> bool:
-    """Return whether any burst has lost a packet, any link flaps, or any write hangs."""
-    return any(
-        node.flaps or node.write_hangs or any(row["lost"] or row["limit"] for row in node.bursts.values())
-        for node in cluster.answered.values()
-    )
+    """Return whether any burst or link has lost a packet, any link flaps, or any write hangs."""
+    nodes = cluster.answered.values()
+    return has_lost_test_packets(cluster) or any(n.flaps or n.lost_pings or n.write_hangs for n in nodes)
+
+
+def has_lost_test_packets(cluster: Cluster) -> bool:
+    return any(row["lost"] or row["limit"] for n in cluster.answered.values() for row in n.bursts.values())
 
 
 def list_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:

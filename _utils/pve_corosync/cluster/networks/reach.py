@@ -59,11 +59,7 @@ class NetworkView:
         #: ``{network: {pair: connected}}`` of the pairs that run a link on it.
         self.linked = self._read_links()
         #: ``(network, pair)`` of the links that answer their pings, but are not connected yet.
-        self.counting = {
-            (self._subnets.get(name, name), pair)
-            for name, pair, number in topology.networks()
-            if number in topology.counting[pair]
-        }
+        self.counting = {(name, pair) for name, pair, n in self.list_links() if n in topology.counting[pair]}
         #: the same of all links that are excused for being down: also because one end has just paused.
         self.excused = self._find_excused_links() if pauses.list_just_paused(self.cluster) else set()
         self.excused |= self.counting
@@ -287,6 +283,10 @@ class NetworkView:
     def rename(self, by_link: dict[str, list[Pair]]) -> dict[str, list[Pair]]:
         """Return a result of ``Topology.dead``, with a network that the pillar lacks named by its subnet."""
         return {self._subnets.get(name, name): pairs for name, pairs in by_link.items()}
+
+    def list_links(self) -> list[tuple[str, Pair, int]]:
+        """Return ``Topology.networks``, with the names of :meth:`rename`."""
+        return [(self._subnets.get(name, name), pair, n) for name, pair, n in self.topology.networks()]
 
     def list_failed(self) -> list[str]:
         """Return the networks that are down and in use."""

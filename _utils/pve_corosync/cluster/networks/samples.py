@@ -1,0 +1,162 @@
+"""What a node's samples of its daemon say against a network. Guard, step, console and status ask here. Pure.
+
+knet's pings travel with the real traffic, so no firewall spares them. A daemon that stands still answers them
+late, but loses none (libknet's ``threads_rx.c``).
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from pve_corosync.cluster import pauses
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import quality, traffic
+from pve_corosync.cluster.networks.blame import Evidence
+from pve_corosync.cluster.node import Node, PingCount
+
+#: seconds for which writes must hang, or a link must be down, before a network is judged.
+FAILED_AFTER_S = 5.0
+#: seconds for which lost pings count.
+PINGS_S = 30.0
+#: a link that is down must have lost two pings within these seconds; otherwise knet is counting its answers.
+LATEST_S = 2.5
+#: so many samples must have found new retransmits. One lost packet shows in one, a new membership in two.
+RESENDING_SAMPLES = 3
+
+
+class Sample(NamedTuple):
+    """What a daemon reports at one moment. If it has not answered, the node has no links."""
+
+    at: float
+    node: Node
+    retransmits: int = 0
+
+
+class LinkReading(NamedTuple):
+    """One link in one sample."""
+
+    at: float
+    is_up: bool
+    has_peer: bool  #: any link connects its peer
+    sent: int
+    unanswered: int
+
+
+def collect_evidence(samples: Sequence[Sample], addresses: Mapping[str, str], hangs: bool) -> Evidence:
+    """Return what speaks against a network.
+
+    :param samples: the oldest first. The last may have bursts of echoes.
+    :param addresses: ``{node: address}`` of the network.
+    :param hangs: writes hang for :data:`FAILED_AFTER_S`. If not, only a link that stays down counts.
+    """
+    node = next((row.node for row in reversed(samples) if row.node.links), samples[-1].node)
+    numbers = {number for number, ends in node.running.items() if ends.items() & addresses.items()}
+    links = [*itertools.product(node.links.keys() & addresses.keys(), numbers)]
+    # a daemon that does not answer may be standing still, so its links' downtime starts anew
+    unbroken = [*itertools.takewhile(lambda sample: sample.node.links, reversed(samples))][::-1]
+    is_down = any(_stays_down(_trace_link(unbroken, *link), _get_token_s(node)) for link in links)
+    evidence = Evidence(has_link_failed=is_down, has_paused=pauses.has_just_paused(node))
+    if not hangs:
+        return evidence
+    counts = count_lost_pings(samples)
+    rows = [counts[peer][number] for peer, number in links if number in counts.get(peer, ())]
+    is_lossy = quality.are_pings_lost(rows) or _are_echoes_lost(samples[-1].node, addresses)
+    connected = {number for row in node.links.values() for number in row if row[number]}
+    has_traffic = not numbers.isdisjoint(traffic.choose_links(node, [*numbers | connected]))
+    return replace(evidence, loses_packets=is_lossy, is_resending=has_traffic and is_resending(samples))
+
+
+def count_lost_pings(samples: Sequence[Sample]) -> dict[str, dict[int, PingCount]]:
+    """Return ``{peer: {link: count}}`` of the recent pings; nothing unless some were lost.
+
+    What all links to a peer have lost alike is left out: that peer was away.
+    """
+    recent = [sample for sample in samples if sample.node.links and sample.at >= samples[-1].at - PINGS_S]
+    counts: dict[str, dict[int, PingCount]] = {}
+    for peer, links in recent[-1].node.links.items() if recent else ():
+        counts[peer] = {number: _count_pings(_trace_link(recent, peer, number)) for number in links}
+        shared = min(row["lost"] for row in counts[peer].values()) if len(links) > 1 else 0
+        for row in counts[peer].values():
+            row["lost"] -= shared
+    return counts if any(row["lost"] for rows in counts.values() for row in rows.values()) else {}
+
+
+def is_resending(samples: Sequence[Sample]) -> bool:
+    """Return whether Totem keeps resending. It does so anyway after a peer has left or returned."""
+    known = [sample for sample in samples if sample.node.links]
+    since = samples[-1].at - FAILED_AFTER_S if samples else 0
+    for old, new in itertools.pairwise(known):
+        if list_peers(old.node) != list_peers(new.node):
+            since = max(since, new.at + pauses.RECOVERY_TOKENS * _get_token_s(new.node))
+    counts = (sample.retransmits for sample in known if sample.at >= since)
+    return sum(old < new for old, new in itertools.pairwise(counts)) >= RESENDING_SAMPLES
+
+
+def list_peers(node: Node) -> set[str]:
+    """Return the peers that any link connects. The others are off, stand still or are cut off."""
+    return {peer for peer, links in node.links.items() if any(links.values())}
+
+
+def _get_token_s(node: Node) -> float:
+    return (node.runtime.get("token") or 0) / 1000
+
+
+def _trace_link(samples: Sequence[Sample], peer: str, number: int) -> list[LinkReading]:
+    """Return the readings of a link, since it was added or its counters were reset."""
+    readings: list[LinkReading] = []
+    for at, node, _retransmits in samples:
+        row = node.measured.get(peer, {}).get(number, {})
+        sent, answered = row.get("pings") or 0, row.get("pongs") or 0
+        if not row or (readings and sent < readings[-1].sent):
+            readings = []
+        if row:
+            has_peer = any(node.links[peer].values())
+            readings.append(LinkReading(at, row["connected"], has_peer, sent, sent - answered))
+    return readings
+
+
+def _count_pings(readings: Sequence[LinkReading]) -> PingCount:
+    """Count a link's pings. Its longest silence is no loss: it may be a flap, a restart or a pause."""
+    # late answers lower the number of unanswered pings again
+    lost = [*itertools.accumulate((row.unanswered for row in reversed(readings)), min)][::-1]
+    silences = [0]
+    for (old, new), (before, after) in zip(itertools.pairwise(readings), itertools.pairwise(lost)):
+        has_ended = silences[-1] and new.sent - old.sent > after - before
+        silences[-1] += after - before
+        if has_ended:
+            silences.append(0)
+    return {"sent": readings[-1].sent - readings[0].sent, "lost": sum(silences) - max(silences)}
+
+
+def _stays_down(readings: Sequence[LinkReading], token_s: float) -> bool:
+    """Return whether a link has been down for long and loses its pings, while another connects the peer."""
+    down = [*itertools.takewhile(lambda row: row.has_peer and not row.is_up, reversed(readings))][::-1]
+    if not down:
+        return False
+    # the links to a peer that dies go down one by one; a new link, or one to a peer that returns, needs time
+    was_up = len(down) < len(readings) and readings[-len(down) - 1].is_up
+    limit_s = max(FAILED_AFTER_S, token_s)
+    now = down[-1].at
+    if now - down[0].at < limit_s + (0 if was_up else token_s):
+        return False
+    answers = {row.sent - row.unanswered for row in down if row.at >= now - limit_s}
+    unanswered = [row.unanswered for row in down if row.at >= now - LATEST_S]
+    return len(answers) == 1 or unanswered[-1] - min(unanswered) > 1
+
+
+def _are_echoes_lost(node: Node, addresses: Mapping[str, str]) -> bool | None:
+    """Return whether a network loses echoes that Corosync would need.
+
+    None if a filter may have stopped them, or if the loss is slight: one burst cannot tell 3 % from 5 %.
+    """
+    cluster = Cluster({node.name: node.with_facts(lacks_exchange=True)})
+    own = {node.name: addresses.get(node.name, "")}
+    paths = [own | {peer: address} for peer, address in addresses.items() if peer != node.name]
+    rated = [(ends, quality.rate_bursts(quality.list_bursts(cluster, ends))) for ends in paths]
+    bad = [row for ends, row in rated if row and quality.is_disturbing(cluster, node, ends)]
+    if bad:
+        return any(not row.is_slight for row in bad) or None
+    return False if any(row for _ends, row in rated) else None

@@ -1,0 +1,214 @@
+"""What the watch decides on: the diagnosis of status, and what the beacons add of the time before. Pure."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any
+
+from pve_corosync.cluster import ha, response_schemas
+from pve_corosync.cluster.cluster import Cluster, Pair
+from pve_corosync.cluster.layouts.active_layout import list_regained_networks
+from pve_corosync.cluster.layouts.layout_record import LayoutRecord
+from pve_corosync.cluster.networks import quality
+from pve_corosync.cluster.networks.network_usage import Usage
+from pve_corosync.cluster.networks.reach import NetworkView
+from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.responses import extract_error
+from pve_corosync.diagnosis.diagnosis import Diagnosis
+from pve_corosync.diagnosis.failover_search import search_failover
+from pve_corosync.diagnosis.network_users import list_users
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.layout import Layout
+
+#: a link between two nodes.
+Link = tuple[Pair, int]
+
+
+@dataclass(frozen=True)
+class Fault:
+    """The networks that are down or unstable, and what that costs."""
+
+    #: ``quorum``: a pair has no link left, or writes stall. ``primary``: names, migration or replication are
+    #: cut off. ``backup``: anything else. None if nothing is wrong.
+    kind: str | None
+    networks: dict[str, list[Pair]]
+
+
+@dataclass(frozen=True)
+class WatchedCluster:
+    """A cluster at one check of the watch."""
+
+    diagnosis: Diagnosis
+    layout: str | None  #: the active layout
+    #: ``{node: what corosync_look.look returned}``, with the seconds since then in ``ago``.
+    looks: dict[str, dict[str, Any]] = field(default_factory=dict)
+    held: Collection[str] = ()  #: the nodes that a run locks
+    locked: bool = False  #: whether a run of this master is under way
+    may_displace: bool = False  #: whether that run loses its lock in an outage
+    skipped: tuple[str, ...] = ()  #: the nodes that the watch goes on without
+    planned: dict[str, Any] | None = None  #: ``{"layout", "until", "why"}`` of a planned failover
+    pin: LayoutRecord | None = None  #: the record of the failover that the cluster is on
+    chosen_layout: str | None = None  #: the layout that suits the outage, if the watch may choose
+
+    @property
+    def view(self) -> NetworkView:
+        return self.diagnosis.networks
+
+    @cached_property
+    def daemons(self) -> dict[str, dict[str, Any]]:
+        """The looks of the nodes that count and answer. A daemon may have become busy before its facts."""
+        looks = {name: self.looks[name] for name in sorted(self.diagnosis.members) if name in self.looks}
+        for name, look in looks.items():
+            if look["state"] == "running" and not self.diagnosis.observed.node(name).runs:
+                looks[name] = look | {"state": "busy"}
+        return looks
+
+    @cached_property
+    def presumed_networks(self) -> list[str]:
+        """The networks against which nothing speaks but hanging writes."""
+        if any(node.is_resending or node.lost_pings for node in self.diagnosis.nodes.values()):
+            return []
+        return [name for name in self.view.disturbing if self.view.quality(name).stalls]
+
+    @cached_property
+    def left_networks(self) -> list[str]:
+        """The networks that a failback needs again, besides those of its links."""
+        home = self.diagnosis.layouts[self.diagnosis.wanted]
+        left = list_regained_networks(self.diagnosis.observed.as_seen_by(*self.daemons).toward(home))
+        return left if self.diagnosis.layout.primary == home.primary else [*left, home.primary]
+
+    def list_usages(self, networks: Collection[str]) -> list[Usage]:
+        return [usage for name, usage in self.view.usage.items() if name in networks]
+
+    def find_fault(self, layout: Layout | None, may_choose: bool) -> Fault:
+        """Return what is wrong.
+
+        :param layout: the active one. :param may_choose: else only the network of link and names is primary.
+        """
+        view, apart = self.view, self.diagnosis.separated_pairs
+        cut = view.select_cut(view.topology.dead())
+        if apart or view.disturbing:
+            cut = {name: pairs for name, pairs in cut.items() if apart.intersection(pairs)}
+            return Fault("quorum", cut | view.disturbing)
+        if not layout:
+            return Fault("backup" if cut else None, cut)
+        needed = {link.network for link in layout.links.values() if not link.optional}
+        needed.update(name for name, usage in view.usage.items() if list_users(usage))
+        down = {name: pairs for name, pairs in view.unstable.items() if name in needed} | view.failed
+        usages = self.list_usages(down.keys() - view.tolerated)
+        primary = [usage for usage in usages if usage.network == layout.primary and usage.links]
+        if urgent := primary or [usage for usage in usages if may_choose and usage.has_movable_users]:
+            return Fault("primary", {usage.network: down[usage.network] for usage in urgent})
+        return Fault("backup" if down else None, down)
+
+    def describe(self, networks: dict[str, list[Pair]]) -> str:
+        """Describe networks that are down or unstable, as status does."""
+        return "; ".join(self.diagnosis.describe_down_networks(networks)) or format_message("cause/no-link")
+
+    def describe_outage(self, networks: dict[str, list[Pair]]) -> str:
+        """Add who has no quorum. Nodes without any link report their quorum for some seconds more."""
+        cause = self.describe(networks)
+        if self.view.disturbing:
+            hangs = any(node.write_hangs for node in self.diagnosis.nodes.values())
+            return format_message("cause/stalls" if hangs else "cause/may-stall", cause=cause)
+        lost = [name for name, look in self.daemons.items() if not look.get("quorate")]
+        if 0 < len(lost) < len(self.diagnosis.members):
+            return format_message("cause/quorum-of", cause=cause, nodes=lost)
+        is_lost = lost or not any(self.view.topology.connected.values())
+        return format_message("cause/quorum", cause=cause) if is_lost else cause
+
+    def list_links(self, networks: Mapping[str, Collection[Pair]] | None = None) -> list[Link]:
+        """Return the links on ``{network: pairs}``; by default all."""
+        rows = self.view.list_links()
+        return sorted(
+            (pair, n) for name, pair, n in rows if networks is None or pair in networks.get(name, ())
+        )
+
+    def read_ends(self, link: Link, key: str) -> list[Any]:
+        """Return a value of the looks for both ends of a link; None where it is not reported."""
+        pair, number = link
+        tables = ((self.looks.get(name, {}).get(key), peer) for name, peer in itertools.permutations(pair))
+        return [(table or {}).get(peer, {}).get(str(number)) for table, peer in tables]
+
+    def measure_downtime(self, link: Link) -> list[float | None]:
+        """Return for how long each end of a link has had no answer; None if its beacon does not know."""
+        ages = (self.looks.get(name, {}).get("ago") or 0 for name in link[0])
+        times = zip(self.read_ends(link, "dead_for"), ages)
+        return [None if seconds is None else seconds + ago for seconds, ago in times]
+
+
+def parse_responses(answers: dict) -> tuple[dict, dict]:
+    """Return ``{node: value}`` for the valid responses, and all responses in the form of corosync.facts.
+
+    :param answers: ``{node: return event}`` of corosync.watch_facts.
+    """
+    values = {}
+    facts = {}
+    for name, event in sorted(answers.items()):
+        value, error = _validate(event, response_schemas.WATCHED)
+        if value:
+            values[name] = value
+        facts[name] = event | {"return": value["facts"] if value else error or event.get("return")}
+    return values, facts
+
+
+def refresh_status(values: dict, status_events: dict) -> dict | None:
+    """Return the nodes' values with fresh daemon status; None if their other facts are outdated.
+
+    A node's facts stay valid while its running configuration, local file and links are unchanged. A node that
+    is now unreachable or busy is shown as such. A run that locks a node blocks other runs by itself.
+
+    :param values: from :func:`parse_responses`.
+    :param status_events: the current ``{node: return event}`` of corosync_look.look.
+    """
+    fresh = {}
+    for name, old in values.items():
+        if status := _validate(status_events.get(name), response_schemas.LOOK)[0]:
+            if status["state"] != "busy" and not _is_unchanged(old, status):
+                return None
+            fresh[name] = old | {"look": status, "ago": 0}
+    return fresh
+
+
+def _is_unchanged(old: dict, status: dict) -> bool:
+    node = Node("", old["facts"])
+    copies, links = (
+        node.copies,
+        {peer: {str(n): up for n, up in row.items()} for peer, row in node.links.items()},
+    )
+    versions = status.get("version"), status.get("local")
+    return (
+        status["state"] == "running"
+        and versions == (copies["runtime"].version, copies["local"].version)
+        and links == status.get("links")
+    )
+
+
+def _validate(event: dict | None, shape: Any) -> tuple[Any, str]:
+    """Validate a node's return value against a shape; return ``(value, "")`` or ``(None, error)``."""
+    if not event or extract_error(event):
+        return None, ""
+    return response_schemas.checked(event.get("return"), shape)
+
+
+def choose_nodes_to_skip(
+    cluster: Cluster, layout: Layout, skip: list[str], values: Iterable[dict]
+) -> list[str]:
+    """Return the nodes to skip so that the others can fail over to a layout; none while a node can write.
+
+    The failover search chooses them. The others keep more than half of all votes, which rules out split
+    brain.
+
+    :param skip: nodes that are skipped anyway. :param values: from :func:`parse_responses`.
+    """
+    busy = any(row["look"]["state"] == "busy" for row in values)  # lasts a second after a membership change
+    is_disturbed = bool(quality.list_disturbing_paths(cluster))  # then it can last as long as the loss
+    if (busy and not is_disturbed) or {*cluster.with_quorum} - {*ha.list_stalled_nodes(cluster)}:
+        return []
+    failover = search_failover({layout.name: layout}, cluster, layout.name, skip=skip)
+    if failover.strategy != "live":
+        return []
+    return [*failover.skip_reasons]
