@@ -113,8 +113,12 @@ def _test_ssh(addresses: dict[str, str]) -> dict[str, str]:
 
 @public
 def finish(
-    txn: Txn, confirm: Seconds | None = 0, reached: Data | None = None, rehearsed: Data | None = None
-) -> bool:
+    txn: Txn,
+    confirm: Seconds | None = 0,
+    reached: Data | None = None,
+    rehearsed: Data | None = None,
+    facts: Data | None = None,
+) -> bool | dict:
     """
     Release the lock of a run on this node, and return whether that run held it.
 
@@ -132,6 +136,10 @@ def finish(
 
     rehearsed
         The result of a failover rehearsal, ``{"layout", "ok"}``, for this node's metrics.
+
+    facts
+        Arguments for ``corosync.facts``, which is then called last. The result is ``{"held", "facts"}``;
+        ``facts`` is None if that call fails.
 
     CLI Example:
 
@@ -151,7 +159,15 @@ def finish(
             _save_layout_record(reached)
         if rehearsed:
             files.write_json(files.path(runs.REHEARSED), rehearsed | {"time": time.time()})
-    return held
+    return held if facts is None else {"held": held, "facts": _try_facts(facts)}
+
+
+def _try_facts(arguments: dict) -> dict | None:
+    try:
+        return __salt__["corosync.facts"](**arguments)
+    except Exception:  # the lock is released; the master gets the error when it asks for the facts alone
+        log.debug("no facts after the run", exc_info=True)
+        return None
 
 
 def _save_layout_record(reached: dict) -> None:

@@ -21,7 +21,7 @@ from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Data, Flag, Path, Seconds
 from pve_corosync.api.public_function import internal
-from pve_corosync.node import files
+from pve_corosync.node import files, primary_network
 from salt.exceptions import CommandExecutionError
 
 if TYPE_CHECKING:
@@ -48,14 +48,7 @@ def primary_gate(addresses: Data, timeout: Seconds = 30) -> dict:
 
     Returns ``{"ok": bool, "seen": {name: ip|None}, "missing": [text], "seconds": float}``.
     """
-    members = __salt__["pve_node.wait_members"](addresses, timeout)
-    if not members["ok"]:
-        return members
-    try:
-        waited = __salt__["pmxcfs.wait_writable"](max(0.0, float(timeout) - members["seconds"]))
-    except CommandExecutionError as exc:
-        return dict(members, ok=False, missing=[str(exc)])
-    return dict(members, seconds=round(members["seconds"] + waited, 3))
+    return primary_network.await_gate(addresses, timeout)
 
 
 @internal

@@ -22,6 +22,7 @@ def test_another_nodes_facts_have_the_shape_of_its_own(pair):
     assert set(told) == set(own) - {
         "code",
         "guards_moves",
+        "combines_calls",
         "bursts",
         "flaps",
         "flap_pings",
@@ -71,7 +72,10 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
     assert len(here.pop("pillar")) == 12 and "pillar" not in there, "a minion's pillar is its own"
     assert "package" in here and "package" not in there, "advice is the master's"
     del here["package"]
-    del here["guards_moves"]  # it describes a node's code, and none of that runs over ssh
+    del (
+        here["guards_moves"],
+        here["combines_calls"],
+    )  # they describe a node's code, and none of that runs over ssh
     assert here.pop("bursts") == here.pop("flaps") == {}, "a console measures its own paths"
     del here["flap_pings"]  # they belong to the flaps
     del here["hosts_changed"]  # over ssh, the address that pmxcfs publishes shows a rewrite

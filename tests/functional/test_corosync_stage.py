@@ -26,6 +26,17 @@ def test_stage_checks_each_file_once_and_takes_the_lock(node):
     assert node.salt["corosync.finish"]("run1") is False
 
 
+def test_finish_returns_the_facts_from_after_the_run_on_request(staged):
+    told = staged.salt["corosync.finish"]("run1", facts={"quick": True})
+    assert told["held"] is True and told["facts"]["busy"] is None
+    assert told["facts"].keys() == staged.salt["corosync.facts"]().keys()
+
+
+def test_finish_releases_the_lock_although_the_facts_fail(staged):
+    assert staged.salt["corosync.finish"]("run1", facts={"timeout": "never"}) == {"held": True, "facts": None}
+    assert staged.salt["corosync.busy"]() is None
+
+
 def test_stage_looks_at_the_daemon_where_that_is_asked_for(node):
     told = node.salt["corosync.stage"]("run1", [local()], look=True)
     assert told["ok"] and told["look"] == node.salt["corosync_look.look"](counts=True)

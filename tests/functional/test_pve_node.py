@@ -169,6 +169,23 @@ def test_restart_waits_for_the_new_address(node):
     assert len(node.calls("systemctl restart")) == 2
 
 
+def test_restart_waits_for_the_nodes_before_it_and_ends_with_a_write(node, monkeypatch):
+    moved(node)
+    restart = node.salt["pve_node.restart_pve_cluster"]
+    told = restart("198.51.100.10", timeout=0.3, after={"pve2": "203.0.113.99"})
+    assert not told["changed"] and not told["waits_for"]["ok"] and not node.calls("systemctl restart")
+
+    seen = {"pve2": node.salt["pve_node.members"]()["nodes"]["pve2"]}
+    refusing = node.refuse_writes(monkeypatch)
+    told = restart("198.51.100.10", timeout=0.3, after=seen)
+    assert not told["waits_for"]["ok"] and not node.calls("systemctl restart")
+
+    told = restart("198.51.100.10", timeout=2, after={})
+    assert told["changed"] and not told["gate"]["ok"]
+    refusing.unlink()
+    assert restart("198.51.100.10", timeout=10, after=seen)["gate"]["ok"]
+
+
 def test_restart_is_refused_where_it_would_harm(node):
     restart = node.salt["pve_node.restart_pve_cluster"]
     with pytest.raises(CommandExecutionError, match="would take 10.66.0.1"):

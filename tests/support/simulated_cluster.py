@@ -590,7 +590,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     def corosync_outcome(self, name, txn, number, phase, wait=0):
         return self.kept.get((name, number, phase))
 
-    def corosync_finish(self, name, txn, confirm=0, reached=None, rehearsed=None):
+    def corosync_finish(self, name, txn, confirm=0, reached=None, rehearsed=None, facts=None):
         if rehearsed:
             self.rehearsed[name] = rehearsed
         self.locks.discard(name)
@@ -600,7 +600,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             self.ready[name]["due"] = confirm
         else:
             self.ready[name] = None
-        return True
+        return True if facts is None else {"held": True, "facts": self.call(name, "corosync.facts", facts)}
 
     def corosync_disarm_back(self, name):
         record = self.ready.get(name)

@@ -101,13 +101,17 @@ class FollowupFunctions(WaitFunctions):
     def pve_node_migration_network(self, name):
         return self.datacenter.get(name, {"set": {}, "networks": {}, "problems": []})
 
-    def pve_node_restart_pve_cluster(self, name, address, timeout=60, force=()):
+    def pve_node_restart_pve_cluster(self, name, address, timeout=60, force=(), after=None):
+        if after and not (gate := self.corosync_primary_gate(name, after, timeout))["ok"]:
+            return {"changed": False, "waits_for": gate}
         assert self.sim.daemons[name].hosts[name] == address, "it publishes what the name leads to"
         if refusal := self.run_on_node(name, lambda: primary_network.build_guard((), force).check_restart()):
             return refusal
         self.sim.daemons[name].published = address
         self.due.add(name)
-        return {"changed": True}
+        if after is None:
+            return {"changed": True}
+        return {"changed": True, "gate": self.corosync_primary_gate(name, {name: address}, timeout)}
 
     def corosync_primary_gate(self, name, addresses, timeout):
         published = {peer: None if name in self.stale else ip for peer, ip in self.published().items()}

@@ -12,7 +12,7 @@ from pve_corosync.adapters import base, lookup
 from pve_corosync.adapters.master import Master
 from pve_corosync.adapters.master_backend import MasterRunBackend
 from pve_corosync.api.errors import RunError
-from pve_corosync.api.settings import compute_facts_timeout, parse_settings
+from pve_corosync.api.settings import build_facts_call, parse_settings
 from pve_corosync.cluster import compat, sync_state
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import rebase_config
@@ -54,6 +54,8 @@ class ManagedCluster(MasterRunBackend):
         self.pillar_errors = last_good.list_validation_errors(self.findings)
         self.minions = reader.map_minions(self.pillar)
         self.reported: dict[str, Collection[str]] = {}  #: ``{node: keys of its facts}``
+        #: ``{node: return event}`` of the facts that came with the answers to the latest call
+        self._returned_facts: dict[str, dict] = {}
         self.is_admitted = False  #: whether the nodes' answers have passed their checks once
         unknown = []
         for node in self.skip:
@@ -96,9 +98,12 @@ class ManagedCluster(MasterRunBackend):
         return base.gather_until_settled(lambda: self._gather_once(quick, offline))
 
     def _gather_once(self, quick: bool, offline: set[str]) -> tuple[Cluster, list[Finding]]:
-        """Ask all nodes but the ``offline`` ones, and add to these each that was waited for in vain."""
+        """Ask all nodes but the ``offline`` ones, and add to these each that was waited for in vain.
+
+        Nobody is asked if all of them have just returned their facts with another answer.
+        """
         wait = self.settings["gather_timeout"]
-        call = {"timeout": compute_facts_timeout(wait), "keep_pillar": True, "quick": quick}
+        call = build_facts_call(self.settings, quick)
         begun = time.monotonic()
         late = dict[str, float]()
 
@@ -107,7 +112,9 @@ class ManagedCluster(MasterRunBackend):
                 late[name] = elapsed
 
         asked = [name for name in self.minions if name not in offline]
-        answers = self.call_nodes(asked, "corosync.facts", call, wait, record_delay)
+        answers, self._returned_facts = self._returned_facts, {}
+        if not quick or not answers or answers.keys() != {*asked}:
+            answers = self.call_nodes(asked, "corosync.facts", call, wait, record_delay)
         offline.update({*asked} - {*answers, *self.skip})
         cluster, findings = self.observe(answers)
         if late:
@@ -154,6 +161,7 @@ class ManagedCluster(MasterRunBackend):
             text = format_message("no-answer-yet/slow", nodes=nodes) if slow else format_wait(nodes, function)
             self.warn(f"  {text}")
 
+        self._returned_facts = {}
         answers: dict[str, dict] = {}
         for group, arguments in compat.split_call(function, kwarg, names, self.reported):
             if reachable := [minion for name in group if (minion := self.minions[name]) in self.accepted]:
@@ -167,7 +175,10 @@ class ManagedCluster(MasterRunBackend):
                     grace=grace,
                     on_silence=report_silence,
                 )
-        return {node_of[minion]: event for minion, event in answers.items()}
+        events = {node_of[minion]: event for minion, event in answers.items()}
+        if function == "corosync.finish":
+            self._returned_facts = _extract_facts(events)
+        return events
 
     def compile_pillar(self, node: str) -> object:
         pillar = reader.plain(self.master.pillar(self.minions[node])) or {}
@@ -196,6 +207,15 @@ class ManagedCluster(MasterRunBackend):
         cluster, findings = self.gather(quick=False)
         cluster, _held, dead = drop_dead_locks(cluster, dead_runs)
         return cluster, findings + dead
+
+
+def _extract_facts(events: dict[str, dict]) -> dict[str, dict]:
+    """Return the facts in answers to ``corosync.finish``, as return events of ``corosync.facts``."""
+    return {
+        name: event | {"return": value["facts"]}
+        for name, event in events.items()
+        if isinstance(value := event.get("return"), dict) and value.get("facts")
+    }
 
 
 def load_for_status(master: Master, name: str | None, skip: list[str] | None) -> ManagedCluster:

@@ -40,6 +40,11 @@ def compute_facts_timeout(gather_timeout: float) -> float:
     return min(FACTS_S, max(gather_timeout / 2, gather_timeout - FACTS_MARGIN_S))
 
 
+def build_facts_call(settings: dict[str, Any], quick: bool = True) -> dict[str, Any]:
+    """Return the arguments with which a master calls ``corosync.facts``."""
+    return {"timeout": compute_facts_timeout(settings["gather_timeout"]), "keep_pillar": True, "quick": quick}
+
+
 def parse_settings(raw: Any) -> dict:
     """Return the settings of the master, defaults filled in.
 

@@ -23,11 +23,13 @@ from pve_corosync.cluster.boot_addresses import BACK, DYNAMIC, ELSEWHERE, LOST, 
 from pve_corosync.cluster.conf_copies import FILES
 from pve_corosync.findings import CODES
 
+#: the fact of a node that takes ``facts`` in ``corosync.finish``, and ``after`` in a restart of pve-cluster.
+COMBINES_CALLS = "combines_calls"
 #: optional arguments, each with the key in a node's facts that shows that its code accepts the argument.
 OPTIONAL_ARGUMENTS = {
     "corosync.stage": {"back": "code"},
     "corosync.outcome": {"wait": "code"},
-    "corosync.finish": {"reached": "reached"},
+    "corosync.finish": {"reached": "reached", "facts": COMBINES_CALLS},
     "pve_node.names": {"force": "guards_moves"},
     "pve_node.restart_pve_cluster": {"force": "guards_moves"},
     "pve_node.data_network": dict.fromkeys(("networks", "primary", "force"), "guards_moves")

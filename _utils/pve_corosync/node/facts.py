@@ -13,6 +13,7 @@ from typing import Any
 from pve_corosync import addresses as ip
 from pve_corosync import conf
 from pve_corosync.cluster import facts as node_facts
+from pve_corosync.cluster.compat import COMBINES_CALLS
 from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.cluster.networks import external_servers, flapping
 from pve_corosync.cluster.node import Node
@@ -88,6 +89,7 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         report["pauses"] = pause_record.parse_log(logged, time.time())
     pong_sample.mark_counting(node, read_at)
     report["guards_moves"] = True
+    report[COMBINES_CALLS] = True
     if runs.is_locked(runs.GOING_BACK):
         report["rolls_back"] = True
     if sent := sent_files.read():

@@ -169,6 +169,18 @@ def wait_members(addresses: dict, timeout: float) -> dict:
         time.sleep(PAUSE)
 
 
+def await_gate(addresses: dict, timeout: float) -> dict:
+    """Wait until ``.members`` shows these addresses and a write passes. See ``corosync.primary_gate``."""
+    members = wait_members(addresses, timeout)
+    if not members["ok"]:
+        return members
+    try:
+        waited = cluster_file.wait_writable(max(0.0, timeout - members["seconds"]))
+    except files.Failed as exc:
+        return members | {"ok": False, "missing": [str(exc)]}
+    return members | {"seconds": round(members["seconds"] + waited, 3)}
+
+
 def restart(address: str, timeout: float, always: bool, force: Collection[str] = ()) -> dict:
     """Restart pve-cluster, and wait until it is writable and publishes its new address.
 

@@ -372,7 +372,7 @@ class StepExecutor:
     def await_reload(self) -> None:
         """Wait until the daemon runs the cluster file, and reload if pmxcfs does not.
 
-        A question costs the daemon about 10 ms of CPU, so it is asked often only once the reload is due.
+        Each question is a process and a connection, so the daemon is asked often only once that is due.
         """
         overdue = None
         while self.remaining() > 0 and not self.has_version():

@@ -15,7 +15,7 @@ CHECK_TIMEOUT = 3.0
 #: timeout for ``/etc/pve`` if it is not a condition: the result only helps to choose the next writer.
 EVIDENCE_TIMEOUT = 1.0
 #: pauses between checks, as (elapsed limit, pause): short while the effect is due, longer once it is late.
-#: A check costs the daemon three connections, about 30 ms of CPU.
+#: Each check starts three or four processes.
 PAUSES = ((3.0, 0.1), (10.0, 0.2), (float("inf"), 0.4))
 MAX_DEADLINE = 600.0
 

@@ -11,7 +11,7 @@ from functools import partial
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.api.settings import compute_facts_timeout
+from pve_corosync.api.settings import build_facts_call, compute_facts_timeout
 from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
@@ -241,6 +241,8 @@ def _finish(run: LayoutRun, rollback: Rollback, done: bool) -> list[Finding]:
     if done and rollback.confirm and rollback.target:
         rollback.ask_for_confirmation(rollback.target)
         return rollback.find_unready_nodes(run.give_back(run.request.nodes, **call, confirm=rollback.confirm))
+    if done and not run.request.skip:  # the checklist begins with the facts of all nodes
+        call["facts"] = build_facts_call(run.settings)
     run.give_back(run.request.nodes, **call)
     return []
 

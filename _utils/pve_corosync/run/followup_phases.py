@@ -146,9 +146,8 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
         return run.ends("failed", format_message("names-to/failed"))
     if movers:
         run.report["ha"] = {"action": "none", "text": format_message("ha-stays")}
-    for node in movers:
-        if not _restart_pve_cluster(run, node, wanted[node]):
-            return run.ends("failed", format_message("names-to/stopped", node=node))
+    if stopped := _restart_in_turn(run, observed, {name: wanted[name] for name in movers}):
+        return run.ends("failed", format_message("names-to/stopped", node=stopped))
     data = changes["datacenter"] = ""
     followed = True
     has_data_settings = phases.may_have_data_settings(run.request.view(observed))
@@ -247,23 +246,59 @@ def _datacenter(run: Phase) -> list[Finding]:
     return findings
 
 
-def _restart_pve_cluster(run: Phase, node: str, address: str) -> bool:
-    """Restart pve-cluster on one node; return whether all nodes show its address, and the next one may go."""
+def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str]) -> str:
+    """Restart pve-cluster node by node; return the node whose restart did not end well, or "".
+
+    A node begins only when it sees the new addresses of those before it and can write, and it ends with a
+    write of its own. All nodes confirm the addresses at the end, or after each restart if one has an earlier
+    release.
+    """
     limit = phases.RESTART_LIMIT_S
+    has_own_gates = all(observed.node(name).facts.get(compat.COMBINES_CALLS) for name in addresses)
+    wait = limit * (3 if has_own_gates else 1) + run.settings["step_margin"]
+    moved: dict[str, str] = {}
+    for node, address in addresses.items():
+        call = {"address": address, "timeout": limit} | _describe_override(run.request)
+        if has_own_gates:
+            call["after"] = dict(moved)
+        text = format_message("restart-pve-cluster")
+        good, bad = run.do(text, [node], "pve_node.restart_pve_cluster", call, wait)
+        if bad:
+            return node
+        if earlier := good[node].get("waits_for"):
+            run.mark_unchanged()
+            _report_closed_gates(run, [*moved][-1], {node: earlier})
+            return [*moved][-1]
+        if has_own_gates and _report_closed_gates(run, node, {node: good[node]["gate"]}):
+            return node
+        moved[node] = address
+        if (moved == addresses or not has_own_gates) and not _confirm_addresses(run, moved):
+            return node
+    return ""
+
+
+def _confirm_addresses(run: Phase, moved: dict[str, str]) -> bool:
+    """Return whether all nodes show the new addresses, and can write."""
+    limit = phases.RESTART_LIMIT_S
+    text = format_message("members-show", node=[*moved], address=[*moved.values()])
+    call = {"addresses": dict(moved), "timeout": limit}
     wait = limit + run.settings["step_margin"]
-    call = {"address": address, "timeout": limit} | _describe_override(run.request)
-    if run.do(format_message("restart-pve-cluster"), [node], "pve_node.restart_pve_cluster", call, wait)[1]:
-        return False
-    text = format_message("members-show", node=node, address=address)
-    call = {"addresses": {node: address}, "timeout": limit}
     good, bad = run.do(text, run.request.nodes, "corosync.primary_gate", call, wait)
     run.mark_unchanged()
-    stale = {name: "; ".join(row["missing"]) for name, row in sorted(good.items()) if not row["ok"]}
+    return not _report_closed_gates(run, [*moved][-1], good) and not bad
+
+
+def _report_closed_gates(run: Phase, restarted: str, gates: dict[str, dict]) -> bool:
+    """Fail the latest action on the nodes that miss an address or cannot write; return whether there are any.
+
+    :param gates: ``{node: result of corosync.primary_gate}``.
+    """
+    stale = {name: "; ".join(row["missing"]) for name, row in sorted(gates.items()) if not row["ok"]}
     for name, missing in stale.items():
         run.report["done"][-1]["ok"] = False
         run.report["done"][-1]["nodes"][name] = missing
-        run.add_findings(found("members-stale", node=name, restarted=node, words={"missing": missing}))
-    return not bad and not stale
+        run.add_findings(found("members-stale", node=name, restarted=restarted, words={"missing": missing}))
+    return bool(stale)
 
 
 # -- services and certificates -------------------------------------------------------------------------------

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 from pve_corosync import render
 from pve_corosync.api.settings import parse_settings
+from pve_corosync.cluster.compat import COMBINES_CALLS
 from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
@@ -212,6 +213,51 @@ def test_a_gate_that_stays_shut_stops_before_the_next_node():
     text = "\n".join(render.format_report(report))
     assert "still open: primary network, certificates, services, replication, exit checklist" in text
     assert format_message("next-work", command="salt-run corosync.move_primary degraded") in text
+
+
+def three_with_own_gates():
+    backend = cluster(nodes=("pve1", "pve2", "pve3"))
+    assert run(backend)["retcode"] == 0
+    backend.calls.clear()
+    kept = backend.read_kept_facts
+    backend.read_kept_facts = lambda name: kept(name) | {COMBINES_CALLS: name not in backend.earlier_nodes}
+    backend.earlier_nodes = set()
+    return backend
+
+
+def list_restarts(backend):
+    return [row for row in names(backend) if row[0] in ("restart_pve_cluster", "primary_gate")]
+
+
+def test_each_node_keeps_its_own_gate_and_all_confirm_once():
+    backend = three_with_own_gates()
+    assert move(backend)["result"] == "done"
+    every = ["pve1", "pve2", "pve3"]
+    assert list_restarts(backend) == [
+        *(("restart_pve_cluster", [name]) for name in every),
+        ("primary_gate", every),
+    ]
+    awaited = [[*call["after"]] for function, _nodes, call in backend.calls if "restart" in function]
+    assert awaited == [[], ["pve1"], ["pve1", "pve2"]]
+
+
+def test_beside_a_node_of_an_earlier_release_all_confirm_each_restart():
+    backend = three_with_own_gates()
+    backend.earlier_nodes = {"pve2"}
+    assert move(backend)["result"] == "done"
+    assert [row[0] for row in list_restarts(backend)] == ["restart_pve_cluster", "primary_gate"] * 3
+    assert not [call for _function, _nodes, call in backend.calls if "after" in call]
+
+
+@pytest.mark.parametrize(("stale", "moved_count"), [("pve1", 1), ("pve2", 1), ("pve3", 2)])
+def test_a_node_whose_own_gate_stays_shut_stops_the_restarts(stale, moved_count):
+    backend = three_with_own_gates()
+    before = backend.published()
+    backend.stale = {stale}
+    report = move(backend)
+    assert report["result"] == "failed"
+    assert [(row["code"], row["data"]["node"]) for row in report["findings"]] == [("members-stale", stale)]
+    assert [name for name in before if backend.published()[name] != before[name]] == [*before][:moved_count]
 
 
 def test_links_that_are_not_ready_refuse_and_can_be_forced():

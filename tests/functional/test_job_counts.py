@@ -1,0 +1,66 @@
+"""How often a run on the master calls the nodes. Each job costs a node about 0.1 s of CPU."""
+
+import itertools
+
+import pytest
+
+pytest.importorskip("salt")
+
+from tests.support.failback_site import FAILBACK, FAILOVER, is_stable, open_site, run
+
+pytestmark = pytest.mark.slow
+
+
+def fail_over(world):
+    world.sim.dead.add("private")
+    world.settle()
+    world.calls.clear()
+    assert run(world, FAILOVER)["retcode"] == 0 and is_stable(world)
+
+
+def list_calls_after_finish(world):
+    return [later for earlier, later in itertools.pairwise(world.called) if earlier == "corosync.finish"]
+
+
+def count_jobs(world, function):
+    return sum(len(nodes) for called, nodes, _arguments in world.calls if called == function)
+
+
+def test_the_facts_after_a_link_change_come_with_its_end():
+    with open_site() as world:
+        fail_over(world)
+        assert list_calls_after_finish(world) == ["pve_node.names"]
+        assert count_jobs(world, "corosync.primary_gate") == 3
+        world.sim.dead.clear()
+        world.settle()
+        world.nodes.sleep(600)
+        world.calls.clear()
+        assert run(world, FAILBACK)["retcode"] == 0
+        assert list_calls_after_finish(world) == ["pve_node.names", "corosync.exit_facts"]
+
+
+def test_with_a_node_of_the_previous_release_all_are_asked_as_before():
+    with open_site() as world:
+        report_facts = world.nodes.report_facts
+        world.nodes.report_facts = lambda name: {
+            key: value
+            for key, value in report_facts(name).items()
+            if (name, key) != ("pve2", "combines_calls")
+        }
+        fail_over(world)
+        assert list_calls_after_finish(world) == ["corosync.finish", "corosync.facts"]
+        assert count_jobs(world, "corosync.primary_gate") == 9
+        sent = {
+            argument
+            for _function, nodes, arguments in world.calls
+            if "pve2" in nodes
+            for argument in arguments
+        }
+        assert not sent & {"facts", "after"}
+
+
+def test_facts_that_did_not_come_with_the_end_are_asked_for():
+    with open_site() as world:
+        world.nodes.returns["corosync.finish", "pve3"] = {"held": True, "facts": None}
+        fail_over(world)
+        assert list_calls_after_finish(world) == ["corosync.facts"]
