@@ -6,7 +6,6 @@ The guests of this Proxmox VE node: whether each is running, starts at boot, and
 .. versionadded:: 0.4.0
 """
 
-import functools
 import json
 import time
 from collections.abc import Callable
@@ -21,6 +20,7 @@ from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Data, Name, Names, one_of
 from pve_corosync.api.public_function import internal
 from pve_corosync.cluster import guest_inventory, ha, ha_services
+from pve_corosync.cluster.disk_survey import GuestSurvey
 from pve_corosync.node import files, storages
 from pve_corosync.tools import guests as guest_files
 from pve_corosync.tools import pve, storage
@@ -86,17 +86,13 @@ def missing_disks(guests: Names | None = None) -> dict:
     Returns ``{"100": {"folder", "disks": [all local volumes], "missing": [volume], "unreadable":
     [storage]}}``. The volumes of an unreadable storage, such as a disabled one, are among the missing ones.
     """
-    config = _read_storage_cfg()
-    enabled = storage.parse_storages(config, files.host())
-    local = storage.parse_local_pools(config)
-    list_volumes = functools.cache(lambda name: storages.list_volumes(name) if name in enabled else None)
-    result = {}
-    for (_node, folder, vmid), text in _read_own_configs(guests).items():
-        needed = guest_files.list_disks(text)
-        disks = {disk: name for disk in needed if (name := guest_inventory.get_storage(disk)) in local}
-        if missing := [disk for disk, name in disks.items() if disk not in (list_volumes(name) or ())]:
-            unreadable = sorted({name for name in disks.values() if list_volumes(name) is None})
-            result[vmid] = {"folder": folder, "disks": [*disks], "missing": missing, "unreadable": unreadable}
+    texts = dict.fromkeys(guest_inventory.FILES, "") | {guest_inventory.STORAGE: _read_storage_cfg()}
+    inventory = guest_inventory.build_inventory(_read_own_configs(guests), texts)
+    try:
+        own = storages.find_volumes(inventory["pools"])
+    except files.Failed:
+        own = dict.fromkeys(inventory["pools"])
+    result = GuestSurvey(inventory, {files.host(): own}).describe_missing(files.host())
     if guests is None:
         storages.set_disks_in_doubt(bool(result))
     return result
@@ -105,11 +101,11 @@ def missing_disks(guests: Names | None = None) -> dict:
 @internal
 @public
 def replicas() -> dict:
-    """Return ``{volume: seconds since its last replication}`` of the replicated volumes on this node."""
+    """Return ``{volume: seconds since its last replication}`` of this node, for masters up to 0.8.0."""
     config = _read_storage_cfg()
     if all(row.type != "zfspool" for row in storage.parse_storages(config, files.host()).values()):
         return {}
-    times = storages.read_sync_times(storage.parse_local_pools(config))
+    times = storage.parse_sync_times(storages.read_snapshots(), storage.parse_pools(config))
     return {volume: max(0, int(time.time()) - synced) for volume, synced in times.items()}
 
 
@@ -136,11 +132,18 @@ def describe(node: pve.NodeName | None = None, guest: Name | None = None) -> gue
 @internal
 @public
 def volumes(pools: Data) -> dict:
-    """Return ``{storage: {volume: {"synced", "is_written"}}}``, with None for a pool that this node lacks.
+    """Return ``{storage: {volume: {"synced", "is_written"}}}``, with None for a storage that cannot be read.
 
     :param pools: As in the result of ``pve_guests.describe``. This node need not be in a cluster.
     """
     return storages.find_volumes(pools)
+
+
+@internal
+@public
+def importable_pools() -> list[str]:
+    """Return the ZFS pools that are attached to this node and not imported. It imports none."""
+    return storages.list_importable_pools()
 
 
 @internal

@@ -47,13 +47,14 @@ def rebuild(
     """
     Join a reinstalled node to its cluster again, over the active links.
 
-    The run is refused if the join would delete a guest's only copy or stop a container, or if the node
-    lacks an address that the join needs. The preview lists the node's guests and their replicas.
+    The run is refused if the join would delete a guest's only copy, if HA would stop a container for more
+    than a restart, or if the node lacks an address that the join needs. The preview lists the node's guests
+    that lack disks, and where their copies are.
 
     The run sets the node names on the new node and makes its SSH key known to the others. It then runs
     ``pvecm add`` with the node's previous ID and votes. If Proxmox VE refuses to overwrite the old entry,
     the run removes that entry first. At the end it checks the certificate, the host key and the whole
-    cluster, and compares the guest configurations with those from before.
+    cluster, and that no guest has vanished.
 
     Run it again to resume. Replication jobs to the node must send all data again, so they are left to
     their schedule, with a warning. See nodes.md in the manual for how to prepare the node.
@@ -101,13 +102,15 @@ def recover(
     cluster: Name | None = None,
     progress: Flag = True,
     brief: Flag = False,
+    to: Name | None = None,
 ) -> Report:
     """
-    Move a guest whose disks are gone from its node to the node with its newest replica.
+    Move a guest whose disks are not on its node to the node with their newest copy.
 
-    The run checks that the disks are gone and that the replica is there. For a guest of HA, it waits until
-    HA has let go of it, moves it, requests the earlier state again, and waits until the guest runs. Any
-    other guest stays stopped. Writes after the last replication are lost. Nothing is deleted.
+    That is a replica, or the guest's own disks if HA has moved it away from them. The run is refused while
+    another copy may be newer. For a guest of HA, it waits until HA has let go of it, moves it, requests the
+    earlier state again, and waits until the guest runs. Any other guest stays stopped. A replica lacks the
+    writes after its last replication. Nothing is deleted.
 
     It works before and after the guest's reinstalled node has joined. Run it again to resume.
 
@@ -118,8 +121,8 @@ def recover(
         Show what would be done, and change nothing.
 
     force
-        Error codes to override: ``recover-failback``, ``recover-partial``, ``recover-storage``,
-        ``recover-unasked``.
+        Error codes to override: ``recover-failback``, ``recover-older``, ``recover-partial``,
+        ``recover-storage``, ``recover-unasked``.
 
     cluster
         The name of the cluster. Required only if the master manages several.
@@ -129,6 +132,9 @@ def recover(
 
     brief
         Return the text and the main keys instead of the full report.
+
+    to
+        The node whose copy to take. By default, the one with the most disks and the newest data.
 
     Exit code: 0 if the guest is on a node with its disks, 1 if not, 2 for a wrong argument.
 
@@ -142,7 +148,7 @@ def recover(
         salt_master.of(globals()), force=force, cluster=cluster
     )
     with managed.lock(progress, gives_way=True):
-        return recover_run.recover(request, managed, guest, test=test)
+        return recover_run.recover(request, managed, guest, test=test, to=to)
 
 
 @public

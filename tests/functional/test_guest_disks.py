@@ -10,9 +10,11 @@ from pve_corosync.messages import MESSAGES
 from pve_corosync.node import files
 from pve_corosync.run.checks import verify_layout
 from pve_corosync.run.guest_disks import add_missing_disks
+from pve_corosync.tools import storage
 from pve_corosync.verification.guest_disks import check_guest_disks
 from salt.exceptions import CommandExecutionError
 
+from tests.support.guest_cluster import GuestCluster
 from tests.support.joining_cluster import Joining, rebuild
 
 pytestmark = pytest.mark.slow
@@ -38,6 +40,11 @@ esac
 """
 
 
+def set_datasets(world, *names):
+    rows = " ".join(["rpool/data", *(f"rpool/data/{name}" for name in names)])
+    world.tool("zfs", f"[ $3 = -t ] || printf '%s\\t0\\n' {rows}")
+
+
 @pytest.fixture
 def node(tmp_path, monkeypatch):
     world = World(tmp_path, monkeypatch)
@@ -50,7 +57,8 @@ def node(tmp_path, monkeypatch):
     world.file("etc/pve/.vmlist", json.dumps({"ids": ids}))
     peers = {"pve2": {"id": 2, "online": 1, "ip": "192.0.2.2"}}
     world.file("etc/pve/.members", json.dumps({"nodename": "pve1", "version": 1, "nodelist": peers}))
-    world.tool("pvesm", '[ $2 = tank ] && echo "Volid Format Type" && echo "tank:vm-201-disk-0 raw images"')
+    set_datasets(world, "vm-201-disk-0")
+    world.tool("lvs", "echo '  Volume group \"pve\" not found' >&2; exit 5")
     world.tool("pvesr", PVESR)
     world.tool("ssh", "echo 192.0.2.1 51000 192.0.2.2 22")
     return world
@@ -68,11 +76,16 @@ def test_no_job_is_started_until_the_disks_are_back(node):
     assert done["ok"] and [*done["skipped"]] == ["200-0"]
     assert not node.salt["pvesr.run"]("200-0", check=False)["ok"]
     assert node.calls("pvesr run") == []
-    volumes = " ".join([*DISKS, "tank:vm-201-disk-0", "thin:vm-202-disk-0"])
-    node.tool("pvesm", f"printf '%s Format Type\\n' Volid {volumes}")
+    set_datasets(node, "vm-200-disk-0", "vm-200-disk-1", "vm-201-disk-0")
+    node.tool("lvs", "echo '  vm-202-disk-0'")
     assert node.salt["pvesr.run"]("200-0")["ok"]
-    listings = node.calls("pvesm")
-    assert node.salt["pvesr.run"]("200-0")["ok"] and node.calls("pvesm") == listings
+    listings = node.calls("zfs")
+    assert node.salt["pvesr.run"]("200-0")["ok"] and node.calls("zfs") == listings
+
+
+def test_a_pool_that_hangs_is_not_empty(node):
+    node.tool("zfs", "echo 'pool I/O is currently suspended' >&2; exit 1")
+    assert node.salt["pve_guests.missing_disks"]()["200"] == LOST | {"unreadable": ["tank"]}
 
 
 def test_the_age_of_a_replica_is_that_of_its_newest_snapshot(node):
@@ -113,6 +126,81 @@ def test_a_node_finds_its_volumes_without_the_clusters_storages(node):
         node.salt["pve_guests.volumes"](pools)
 
 
+def list_volumes(node, section):
+    pools = storage.parse_pools(section)
+    (volumes,) = node.salt["pve_guests.volumes"](pools).values()
+    return volumes and [*volumes]
+
+
+@pytest.mark.parametrize("option", ["", " 1", " yes", " /mnt"])
+def test_a_folder_counts_only_while_its_file_system_is_mounted(node, option):
+    section = f"dir: bulk\n\tpath /mnt/bulk\n\tis_mountpoint{option}\n\tcontent-dirs iso=a,images=disks\n"
+    node.file("mnt/bulk/disks/200/vm-200-disk-0.raw", "")
+    node.file("proc/mounts", "/dev/sda1 / ext4 rw 0 0\n")
+    assert list_volumes(node, section) is None
+    node.file("proc/mounts", f"/dev/sdb1 {'/mnt' if '/' in option else '/mnt/bulk'} ext4 rw 0 0\n")
+    assert list_volumes(node, section) == ["bulk:200/vm-200-disk-0.raw"]
+
+
+def test_the_volumes_of_other_types(node):
+    assert list_volumes(node, "dir: bulk\n\tpath /mnt/bulk\n") is None
+    node.file("mnt/bulk/images/200/vm-200-disk-0/disk.raw", "")
+    assert list_volumes(node, "btrfs: bulk\n\tpath /mnt/bulk\n") == ["bulk:200/vm-200-disk-0.raw"]
+    node.tool("pvesm", "echo \"storage 'odd' does not exist\" >&2; exit 255")
+    assert list_volumes(node, "plugin: odd\n") is None
+    node.tool("pvesm", "printf '%s Format Type\\n' Volid odd:vm-200-disk-0")
+    assert list_volumes(node, "plugin: odd\n") == ["odd:vm-200-disk-0"]
+
+
+@pytest.mark.parametrize("size", [0, 4096])
+def test_a_later_snapshot_does_not_hide_what_was_written_since_the_replication(node, size):
+    volume = "rpool/data/vm-200-disk-0"
+    node.tool(
+        "zfs",
+        f"""
+        case "$*" in
+            *snapshot*) printf '{volume}@%s\\n' early __replicate_200-0_1700000000__ hourly ;;
+            *"written {volume}@hourly") printf '{volume}@hourly\\t{size}\\n' ;;
+            *written) printf '%s\\t0\\n' rpool/data {volume} ;;
+            *) exit 1 ;;
+        esac
+        """,
+    )
+    volumes = node.salt["pve_guests.volumes"](storage.parse_pools(STORAGES))["tank"]
+    assert volumes == {FIRST: {"synced": 1700000000, "is_written": bool(size)}}
+
+
+def test_pools_that_could_be_imported_are_only_listed(node):
+    node.tool(
+        "zpool", "printf '   pool: tank\\n     id: 7\\n  state: ONLINE\\n config:\\n\\n\\ttank ONLINE\\n'"
+    )
+    assert node.salt["pve_guests.importable_pools"]() == ["tank"] and node.calls("zpool") == ["zpool import"]
+    node.tool("zpool", "echo 'no pools available to import' >&2; exit 1")
+    assert node.salt["pve_guests.importable_pools"]() == []
+    node.tool("zpool", "echo 'cannot discover pools: permission denied' >&2; exit 1")
+    with pytest.raises(CommandExecutionError):
+        node.salt["pve_guests.importable_pools"]()
+
+
+@pytest.mark.parametrize(
+    ("line", "paths"),
+    [
+        ("mp0: /mnt/app,mp=/app,shared=1", ["/mnt/app"]),
+        ("mp0: mp=/app,volume=/mnt/app", ["/mnt/app"]),
+        ("mp0: nas:120/vm-120-disk-1.raw,mp=/app", []),
+        ("dev0: gid=44,path=/dev/dri/card0", ["/dev/dri/card0"]),
+        ("lxc.mount.entry: /dev/net/tun dev/net/tun none bind", ["/dev/net/tun"]),
+        ("hookscript: local:snippets/hook.pl", ["local:snippets/hook.pl"]),
+        ("[old]\nmp0: /mnt/app,mp=/app", []),
+    ],
+)
+def test_what_a_guest_needs_of_its_node(node, line, paths):
+    config = f"rootfs: nas:120/vm-120-disk-0.raw\nnet0: name=eth0,bridge=vmbr1,tag=5\n{line}\n"
+    node.file(f"etc/pve/nodes/{files.host()}/lxc/202.conf", config)
+    guest = node.salt["pve_guests.describe"](guest="202")["guests"]["202"]
+    assert (guest["host_paths"], guest["bridges"], guest["disks"]) == (paths, ["vmbr1"], [])
+
+
 def test_a_guest_is_taken_only_from_its_node_and_after_ha_has_let_go(node):
     old, new = (f"etc/pve/nodes/{name}/qemu-server/300.conf" for name in ("other", files.host()))
     node.file(old, "lock: backup\n")
@@ -132,17 +220,20 @@ def test_a_guest_is_taken_only_from_its_node_and_after_ha_has_let_go(node):
     assert len(node.calls("qm unlock 300")) == 1
 
 
-class Diskless(Joining):
-    """Three nodes. The reinstalled pve2 owns guest 200; a text among the answers is an error."""
+def lose_disks(**replicas):
+    """Return three nodes. The reinstalled pve2 owns guest 200.
 
-    def __init__(self, guests, **replicas):
-        super().__init__("quorum")
-        self.returns["pve_guests.missing_disks", "pve2"] = guests
-        self.returns |= {("pve_guests.replicas", name): replicas.get(name, {}) for name in self.numbers}
-
-    def gather_unlocked(self):
-        cluster, findings = super().gather_unlocked()
-        return cluster.with_nodes(cluster.node("pve2").with_facts(disks_in_doubt=True)), findings
+    :param replicas: ``{disk: age}`` of a node, or its error.
+    """
+    cluster = GuestCluster()
+    cluster.add_guest("200", "pve2", {}, disks=2)
+    for name, ages in replicas.items():
+        if isinstance(ages, str):
+            cluster.returns["pve_guests.volumes", name] = ages
+        else:
+            rows = {disk: {"synced": cluster.begun - age, "is_written": False} for disk, age in ages.items()}
+            cluster.pools[name] = rows
+    return cluster
 
 
 def rebuild_with_warning(backend):
@@ -156,7 +247,7 @@ def rebuild_with_warning(backend):
     ("on_pve1", "on_pve5", "holder", "age_s", "has_command"),
     [
         ({FIRST: 900, SECOND: 900}, {FIRST: 50, SECOND: 60}, "pve5", 60, True),
-        ({FIRST: 900, SECOND: 900}, {FIRST: 60}, "pve1", 900, True),
+        ({FIRST: 900, SECOND: 900}, {FIRST: 60}, "pve1", 900, False),
         ({}, {FIRST: 60}, "pve5", 60, False),
         ({"tank:vm-100-disk-0": 5}, {}, None, None, False),
         ("zfs hangs", {}, None, None, False),
@@ -164,7 +255,8 @@ def rebuild_with_warning(backend):
     ],
 )
 def test_a_rebuild_succeeds_and_names_the_best_replica(on_pve1, on_pve5, holder, age_s, has_command):
-    item = rebuild_with_warning(Diskless({"200": LOST}, pve1=on_pve1, pve5=on_pve5))
+    item = rebuild_with_warning(lose_disks(pve1=on_pve1, pve5=on_pve5))
+    age_s = age_s and pytest.approx(age_s, abs=30)
     assert item["data"] == {"guest": "200", "node": "pve2", "disks": DISKS, "replica": holder, "age_s": age_s}
     assert ("command" in item) == has_command
     assert "pve1" in item["text"] or on_pve1 != "zfs hangs"
@@ -173,14 +265,31 @@ def test_a_rebuild_succeeds_and_names_the_best_replica(on_pve1, on_pve5, holder,
 
 
 def test_a_pool_that_may_have_survived_comes_before_the_replica():
-    backend = Diskless({"200": LOST | {"unreadable": ["tank"]}}, pve1=dict.fromkeys(DISKS, 60))
+    backend = lose_disks(pve1=dict.fromkeys(DISKS, 60))
+    backend.pools["pve2"] = None
     item = rebuild_with_warning(backend)
     assert item["data"]["replica"] == "pve1" and "command" not in item
 
 
 @pytest.mark.parametrize("answer", ["pvesm hangs", {"2 00": LOST}])
 def test_a_bad_answer_leaves_the_disks_unknown(answer):
-    assert rebuild_with_warning(Diskless(answer))["code"] == "guest-disks-unknown"
+    backend = lose_disks()
+    backend.returns["pve_guests.missing_disks", "pve2"] = answer
+    assert rebuild_with_warning(backend)["code"] == "guest-disks-unknown"
+
+
+@pytest.mark.parametrize("outdated", [["pve1"], ["pve1", "pve2", "pve5"]])
+def test_nodes_with_0_7_0_still_get_their_replicas_named(outdated):
+    backend = lose_disks()
+    rebuild(backend)
+    for name in outdated:
+        functions = ("pve_guests.describe", "pve_guests.volumes")
+        backend.returns |= {(function, name): f"'{function}' is not available." for function in functions}
+        backend.returns["pve_guests.replicas", name] = dict.fromkeys(DISKS if name == "pve1" else (), 600)
+    cluster = add_missing_disks(backend, backend.gather()[0])
+    (item,) = check_guest_disks(backend.request.view(cluster))
+    age_s = pytest.approx(600, abs=1)
+    assert item["data"] == {"guest": "200", "node": "pve2", "disks": DISKS, "replica": "pve1", "age_s": age_s}
 
 
 @pytest.mark.parametrize(
@@ -192,11 +301,9 @@ def test_a_bad_answer_leaves_the_disks_unknown(answer):
 )
 def test_a_guest_that_fails_is_checked_on_any_node(sign):
     """HA has recovered it onto pve5, which has no replica and was never reinstalled."""
-    backend = Joining("quorum")
+    backend = GuestCluster()
+    backend.add_guest("200", "pve5", {"pve1": 60})
     rebuild(backend)
-    backend.returns["pve_guests.missing_disks", "pve5"] = {"200": LOST}
-    backend.returns |= {("pve_guests.replicas", name): {} for name in backend.numbers}
-    backend.returns["pve_guests.replicas", "pve1"] = dict.fromkeys(DISKS, 60)
     cluster = backend.gather()[0]
     cluster = add_missing_disks(backend, cluster.with_nodes(cluster.node("pve5").with_facts(exit=sign)))
     (item,) = check_guest_disks(backend.request.view(cluster))
@@ -209,14 +316,14 @@ def test_every_form_of_the_advice_on_a_replica_warns_against_deleting_the_job():
 
 
 def test_verify_fails_but_no_run_does():
-    backend = Diskless({"200": LOST})
+    backend = lose_disks()
     rebuild(backend)
     assert [verify_layout(backend.request, backend, ends)["retcode"] for ends in (False, True)] == [1, 0]
 
 
-@pytest.mark.parametrize(("guests", "kind"), [({"200": LOST}, "wrong"), ({}, "healthy")])
-def test_a_cluster_is_healthy_only_once_the_disks_were_seen(guests, kind):
-    backend = Diskless(guests)
+@pytest.mark.parametrize(("own", "kind"), [([], "wrong"), (DISKS, "healthy")])
+def test_a_cluster_is_healthy_only_once_the_disks_were_seen(own, kind):
+    backend = lose_disks(pve2=dict.fromkeys(own, 60))
     rebuild(backend)
     cluster = backend.gather_unlocked()[0]
     assert verdict.of_request(backend.request, cluster)["kind"] == "unverified"
@@ -230,18 +337,19 @@ def test_nodes_without_doubts_are_not_asked():
     assert add_missing_disks(backend, cluster) is cluster and backend.calls == []
 
 
-@pytest.mark.parametrize("unreadable", [[], ["tank"]])
-@pytest.mark.parametrize("replicated", [DISKS, [SECOND]])
-def test_no_move_is_advised_that_would_overwrite_a_surviving_disk(replicated, unreadable):
-    guest = LOST | {"missing": [FIRST], "unreadable": unreadable}
-    item = rebuild_with_warning(Diskless({"200": guest}, pve1=dict.fromkeys(replicated, 60)))
+@pytest.mark.parametrize("replicated", [DISKS, [SECOND], []])
+def test_no_move_is_advised_that_would_overwrite_a_surviving_disk(replicated):
+    backend = lose_disks(pve1=dict.fromkeys(replicated, 60))
+    backend.pools["pve2"][SECOND] = {"synced": backend.begun - 60, "is_written": True}
+    item = rebuild_with_warning(backend)
     assert item["data"]["disks"] == [FIRST] and "corosync.recover" not in str(item)
-    assert unreadable or SECOND in str(item)
+    assert SECOND in item["text"]
 
 
 @pytest.mark.parametrize("option", ["disable", "nodes other"])
 def test_disks_on_a_disabled_storage_stay_in_doubt(node, option):
     node.file("etc/pve/storage.cfg", f"zfspool: tank\n\tpool rpool/data\n\t{option}\n")
+    set_datasets(node, "vm-200-disk-0", "vm-200-disk-1")
     assert node.salt["pve_guests.missing_disks"]()["200"] == LOST | {"unreadable": ["tank"]}
     assert [*node.salt["pvesr.run_all"]()["skipped"]] == ["200-0"]
 

@@ -129,7 +129,8 @@ def rebuild(lab, node):
     lab.exec(node, ["systemctl", "start", "salt-minion"], check=True)
     lab.wait_minions()
     assert "corosync.facts" not in lab.call(node, "sys.list_functions")[node]
-    (rows,) = type_restarting_highstate(lab, *commands("Rebuild a node", "uses.md")).values()
+    *_preview, highstate = commands("Rebuild a node", "uses.md")  # without it, the highstate brings the code
+    (rows,) = type_restarting_highstate(lab, highstate).values()
     assert "rebuild" in layout_state(rows)["changes"] and "pvecm.drop_key" in layout_state(rows)["comment"]
     assert lab.read(node, "/etc/motd") == "Managed by Salt\n"
     return layout_state(rows)["comment"]

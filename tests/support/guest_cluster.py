@@ -1,13 +1,16 @@
-"""A simulated cluster with replicated guests, a scheduler, and an HA manager that needs its rounds.
+"""A simulated cluster with guests, their storages, a scheduler, and an HA manager that needs its rounds.
 
 pve2 was reinstalled; of two nodes, pve3. HA follows ``Manager.pm`` and ``LRM.pm``, and the scheduler
-``Replication.pm``.
+``Replication.pm``. ``guest_commands`` has the programs that an operator types.
 """
 
 import json
+import re
 import time
 
 from pve_corosync.cluster import guest_inventory, ha_services
+from pve_corosync.cluster.disk_survey import GuestSurvey
+from pve_corosync.cluster.ha import sections
 from pve_corosync.members import rebuild as rebuilds
 from pve_corosync.members import recover as recoveries
 from pve_corosync.members import remove as removals
@@ -16,15 +19,32 @@ from pve_corosync.tools.guests import KINDS
 
 from tests.support.joining_cluster import Joining
 
-STORAGES = "zfspool: tank\n\tpool tank/data\n\nnfs: nas\n\tserver 192.0.2.9\n"
+STORAGES = (
+    "zfspool: tank\n\tpool tank/data\n\n"
+    "nfs: nas\n\tserver 192.0.2.9\n\n"
+    "lvmthin: thin\n\tvgname pve\n\tthinpool data\n\n"
+    "dir: bulk\n\tpath /mnt/bulk\n\tis_mountpoint 1\n\n"
+    "dir: plain\n\tpath /mnt/plain\n"
+)
 ROUND_S = 10
 #: a start waits so long for a missing disk, and blocks all other requests for that guest.
 DISK_WAIT_S = 300
 OPERATIONS = {"rebuild": rebuilds.rebuild, "recover": recoveries.recover, "remove": removals.remove}
 
 
-def disk(vmid, number=0):
-    return f"tank:vm-{vmid}-disk-{number}"
+def disk(vmid, number=0, storage="tank"):
+    return f"{storage}:vm-{vmid}-disk-{number}"
+
+
+def get_storage(volume):
+    return volume.partition(":")[0]
+
+
+def format_sections(rows, prefix=""):
+    return "".join(
+        f"{prefix}{head.replace(':', ': ')}\n" + "".join(f"\t{k} {v}\n" for k, v in options.items()) + "\n"
+        for head, options in rows.items()
+    )
 
 
 class GuestCluster(Joining):
@@ -32,7 +52,13 @@ class GuestCluster(Joining):
         super().__init__(kind)
         self.begun = int(time.time())
         self.configs = {}  # {VMID: [node, folder, text]}
-        self.pools = {name: {} for name in self.numbers}  # {node: {disk: volume}}, None without the pool
+        self.pools = {name: {} for name in self.numbers}  # {node: {disk: volume}}, None without "tank"
+        self.dormant = set()  # (node, storage) that is attached, but not imported, activated or mounted
+        self.absent = set()  # (node, storage) that does not exist
+        self.provided = {name: set() for name in self.numbers}  # bridges and folders for guests
+        self.versions = {}  # {(node, disk): how new its data is}
+        self.starts = []  # (VMID, node, {disk: its version}, {disk: the newest version anywhere})
+        self.interrupted = set()  # the running containers that HA has stopped for a slow or futile move
         self.replication = {}  # {job: options}
         self.resources = {}  # {service: options}
         self.status = {}  # {service: the manager's row}
@@ -41,11 +67,18 @@ class GuestCluster(Joining):
         self.blocked = {}  # {VMID: end of the start that waits for a disk}
         self.last_round = 0
         self.progress = []
+        self.more_facts = {}  # {node: facts}
+        facts = self.sim.facts
+        self.sim.facts = lambda name, group: self.complete_facts(name, facts(name, group))
 
-    def add_guest(self, vmid, node, replicas, folder="qemu-server", disks=1, ha=None, **options):
-        """Add a guest. :param replicas: ``{node: age}``. :param ha: the manager's state."""
+    def add_guest(self, vmid, node, replicas, folder="qemu-server", disks=1, ha=None, more="", **options):
+        """Add a guest.
+
+        :param replicas: ``{node: age}``. :param ha: the manager's state. :param more: lines of its config.
+        """
         names = [disk(vmid, number) for number in range(disks)]
-        self.configs[vmid] = [node, folder, "".join(f"scsi{n}: {name}\n" for n, name in enumerate(names))]
+        text = "".join(f"scsi{n}: {name}\n" for n, name in enumerate(names))
+        self.configs[vmid] = [node, folder, text + more]
         self.guests = self.guests | {f"{node}/{folder}/{vmid}.conf": "0"}
         for number, (target, age) in enumerate(replicas.items()):
             self.pools[target] |= {name: {"synced": self.begun - age, "is_written": False} for name in names}
@@ -55,16 +88,17 @@ class GuestCluster(Joining):
             service = f"{KINDS[folder]}:{vmid}"
             self.resources[service] = {"state": "started"} | options
             self.status[service] = {"node": node, "state": ha}
-        if node in replicas and ha == "started":
+        if ha == "started" and self.is_member(node) and self.has_disks(vmid, node):
             self.running.add((vmid, node))
+            self.status[service]["running"] = 1
 
-    def type(self, operation, subject=None, force=(), test=False):
+    def type(self, operation, subject=None, force=(), test=False, **options):
         """Return the report of a command; the journal of one that failed is kept for the next."""
         self.jid = str(int(self.jid) + 1)
         self.notes = []
         request = build_request(self.request.config, force=force)
         try:
-            report = OPERATIONS[operation](request, self, subject or self.node, test=test)
+            report = OPERATIONS[operation](request, self, subject or self.node, test=test, **options)
         finally:
             self.earlier = [*self.earlier, *self.notes]
         if not report["retcode"] and not test:
@@ -73,6 +107,56 @@ class GuestCluster(Joining):
 
     def report_progress(self, text):
         self.progress.append(text)
+
+    def complete_facts(self, name, facts):
+        bridges = {item: [item] for item in self.provided[name] if not item.startswith("/")}
+        is_in_doubt = name == self.node and self.sim.daemons[name].runs
+        more = {"cards": facts.get("cards", {}) | bridges, "disks_in_doubt": is_in_doubt}
+        return facts | more | self.more_facts.get(name, {})
+
+    # ---- what is true
+
+    def read_sections(self, name):
+        return sections(self.texts.get(name, STORAGES if name == "storage.cfg" else ""))
+
+    def list_disks(self, vmid):
+        """Return the guest's disks on local storages."""
+        return re.findall(r"(?m)^\w+: ((?:tank|thin|bulk|plain):[^,\n]+)", self.configs[vmid][2])
+
+    def can_read(self, node, storage):
+        if storage == "tank" and self.pools[node] is None:
+            return False
+        return (node, storage) not in self.dormant | self.absent
+
+    def can_use(self, node, storage):
+        (row,) = [row for head, row in self.read_sections("storage.cfg").items() if head.endswith(storage)]
+        is_enabled = row.get("disable", "0") == "0" and node in row.get("nodes", node).split(",")
+        return is_enabled and self.can_read(node, storage)
+
+    def has_disks(self, vmid, node):
+        disks = self.list_disks(vmid)
+        return all(self.can_use(node, get_storage(name)) and name in self.pools[node] for name in disks)
+
+    def has_surroundings(self, vmid, node):
+        needed = re.findall(r"(?m)(?:bridge=|^mp\d+: (?=/))([^,\n]+)", self.configs[vmid][2])
+        return self.provided[node] >= set(needed)
+
+    def find_newest(self, volume):
+        return max((version for (_, name), version in self.versions.items() if name == volume), default=0)
+
+    def start(self, vmid, node):
+        disks = self.list_disks(vmid)
+        own = {name: self.versions.get((node, name), 0) for name in disks}
+        self.starts.append((vmid, node, own, {name: self.find_newest(name) for name in disks}))
+        self.running.add((vmid, node))
+
+    def send(self, volume, source, target):
+        self.pools[target][volume] = self.pools[source][volume] | {"is_written": False}
+        self.versions[target, volume] = self.versions.get((source, volume), 0)
+
+    def delete(self, volume, node):
+        self.pools[node].pop(volume, None)
+        self.versions.pop((node, volume), None)
 
     # ---- what Proxmox VE does by itself
 
@@ -88,7 +172,7 @@ class GuestCluster(Joining):
             self.run_manager()
 
     def is_member(self, name):
-        return self.sim.daemons[name].runs and self.writable(name)
+        return self.sim.daemons[name].runs and self.sim.has_quorum(name)
 
     def run_scheduler(self):
         for name, job in list(self.replication.items()):
@@ -99,10 +183,71 @@ class GuestCluster(Joining):
             if job["source"] != node:
                 job.update(source=node, target=job["source"] if job["target"] == node else job["target"])
             if job.get("remove_job") == "full":
-                volumes = self.pools[job["target"]]
-                self.pools[job["target"]] = {key: row for key, row in volumes.items() if vmid not in key}
+                for volume in self.list_disks(vmid):
+                    if get_storage(volume) == "tank" and self.can_use(job["target"], "tank"):
+                        self.delete(volume, job["target"])
             if "remove_job" in job:
                 del self.replication[name]
+            elif self.is_member(job["target"]) and self.can_use(job["target"], "tank"):
+                self.replicate(vmid, node, job["target"])
+
+    def replicate(self, vmid, source, target):
+        """It overwrites a copy that has a snapshot of a replication, whatever was written there since."""
+        volumes = [name for name in self.list_disks(vmid) if get_storage(name) == "tank"]
+        if not (self.can_use(source, "tank") and all(name in self.pools[source] for name in volumes)):
+            return
+        for name in volumes:
+            old = self.pools[target].get(name)
+            if old and not (old["synced"] and self.pools[source][name]["synced"]):
+                return
+            is_running = (vmid, source) in self.running
+            self.pools[source][name] = {"synced": self.begun + int(self.last_round), "is_written": is_running}
+            self.send(name, source, target)
+
+    def select_node(self, service, row):
+        """Return the node for a service that is to run, as ``select_service_node`` does."""
+        options = self.resources[service]
+        rule = self.read_sections(ha_services.GROUPS).get(f"group:{options.get('group')}")
+        stays = rule.get("nofailback") == "1" if rule else str(options.get("failback")) == "0"
+        for head, other in self.read_sections(ha_services.RULES).items():
+            if (
+                head.startswith("node-")
+                and service in other["resources"].split(",")
+                and "disable" not in other
+            ):
+                rule = other
+        rule = rule or {}
+        ranks = {} if "1" in (rule.get("strict"), rule.get("restricted")) else dict.fromkeys(self.numbers, -1)
+        ranks |= {name: int(rank or 0) for name, rank in re.findall(r"(pve\d):?(\d*)", rule.get("nodes", ""))}
+        ranks = {name: rank for name, rank in ranks.items() if self.is_member(name)}
+        best = [name for name in ranks if ranks[name] == max(ranks.values())]
+        if not best or (stays and row["node"] in ranks):
+            return row["node"]
+        if row.get("maintenance_node") in best:
+            return row["maintenance_node"]
+        return row["node"] if row["node"] in best else best[-1]
+
+    def migrate(self, vmid, row, target):
+        """A container is stopped first. After a failure, HA tries again instead of starting the guest."""
+        source, folder, _text = self.configs[vmid]
+        disks = self.list_disks(vmid)
+        was_running = (vmid, source) in self.running
+        is_possible = self.has_disks(vmid, source) and all(
+            self.can_use(target, get_storage(d)) for d in disks
+        )
+        is_ready = is_possible and self.has_surroundings(vmid, target)
+        if folder == "lxc" and was_running:
+            self.running.discard((vmid, source))
+            row["running"] = 0
+            if not (is_ready and all(name in self.pools[target] for name in disks)):
+                self.interrupted.add(vmid)
+        if not is_possible or (was_running and folder != "lxc" and not is_ready):
+            return
+        for name in disks:
+            self.send(name, source, target)
+        self.configs[vmid][0] = row["node"] = target
+        if (vmid, source) in self.running:
+            self.running ^= {(vmid, source), (vmid, target)}
 
     def run_manager(self):
         for service, options in self.resources.items():
@@ -121,7 +266,10 @@ class GuestCluster(Joining):
             elif row["state"] == "started" and request != "started":
                 row.update(state="request_stop", running=0)
             elif self.is_member(row["node"]) and self.last_round >= self.blocked.get(vmid, 0):
-                self.run_agent(vmid, row, home)
+                if row["state"] == "started" and (target := self.select_node(service, row)) != row["node"]:
+                    self.migrate(vmid, row, target)
+                else:
+                    self.run_agent(vmid, row, home)
 
     def run_agent(self, vmid, row, home):
         has_waited = self.blocked.pop(vmid, None)
@@ -132,8 +280,11 @@ class GuestCluster(Joining):
         elif row["state"] == "request_stop":
             self.running.discard((vmid, home))
             row["state"] = "stopped"
-        elif all(line.split()[1] in (self.pools[home] or ()) for line in self.configs[vmid][2].splitlines()):
-            self.running.add((vmid, home))
+        elif not self.has_surroundings(vmid, home):
+            row["state"] = "error"
+        elif self.has_disks(vmid, home):
+            if (vmid, home) not in self.running:
+                self.start(vmid, home)
             row["running"] = 1
         elif has_waited:
             row["state"] = "error"
@@ -143,14 +294,6 @@ class GuestCluster(Joining):
     # ---- functions of the nodes
 
     def pve_guests_describe(self, name, node=None, guest=None):
-        def format_sections(sections, prefix=""):
-            return "".join(
-                f"{prefix}{head.replace(':', ': ')}\n"
-                + "".join(f"\t{k} {v}\n" for k, v in rows.items())
-                + "\n"
-                for head, rows in sections.items()
-            )
-
         texts = dict.fromkeys(guest_inventory.FILES, "") | {
             "storage.cfg": STORAGES,
             "replication.cfg": format_sections(self.replication, "local: "),
@@ -165,15 +308,38 @@ class GuestCluster(Joining):
         return {"authorized_keys": [], "known_hosts": []}
 
     def pve_guests_volumes(self, name, pools):
-        return {"tank": self.pools[name]}
+        def list_volumes(storage):
+            if self.can_read(name, storage):
+                return {
+                    key: dict(row)
+                    for key, row in (self.pools[name] or {}).items()
+                    if get_storage(key) == storage
+                }
+            return (
+                {} if storage == "plain" and self.is_member(name) else None
+            )  # Proxmox VE has made the folder
+
+        return {storage: list_volumes(storage) for storage in pools}
+
+    def pve_guests_importable_pools(self, name):
+        return ["tank"] if (name, "tank") in self.dormant else []
+
+    def pve_guests_missing_disks(self, name, guests=None):
+        inventory = self.pve_guests_describe(name, node=name)
+        volumes = self.pve_guests_volumes(name, inventory["pools"])
+        missing = GuestSurvey(inventory, {name: volumes}).describe_missing(name)
+        return {vmid: row for vmid, row in missing.items() if guests is None or vmid in guests}
 
     def pve_guests_request_state(self, name, guest, state):
         self.effect()
-        service = f"{KINDS[self.configs[guest][1]]}:{guest}"
-        if self.status.get(service, {}).get("state") == "error" and state != "disabled":
+        return self.set_service(f"{KINDS[self.configs[guest][1]]}:{guest}", state=state) or True
+
+    def set_service(self, service, **options):
+        """Do what ``ha-manager set`` does; return its error."""
+        if self.status.get(service, {}).get("state") == "error" and options.get("state") != "disabled":
             return f"service '{service}' in error state, must be disabled and fixed first"
-        self.resources[service]["state"] = state
-        return True
+        self.resources[service] |= options
+        return ""
 
     def pve_guests_take(self, name, guest, source):
         self.effect()

@@ -1,4 +1,4 @@
-"""Guests as the cluster's files describe them: their local disks, replication jobs and HA services. Pure.
+"""Guests as the cluster's files describe them: their disks, replication jobs and HA services. Pure.
 
 Sources: pve-guest-common ``ReplicationConfig.pm``; pve-ha-manager ``select_service_node`` in ``Manager.pm``,
 ``Groups.pm`` (Proxmox VE 8, and 9 until the groups are migrated) and ``Rules/NodeAffinity.pm``.
@@ -17,9 +17,8 @@ from pve_corosync.tools import guests, storage
 
 REPLICATION = "replication.cfg"
 STORAGE = "storage.cfg"
-FILES = (STORAGE, REPLICATION, *ha_services.FILES)
-#: HA's priority of a node that a service's group or rule does not name.
-UNLISTED = -1
+DATACENTER = "datacenter.cfg"
+FILES = (STORAGE, REPLICATION, DATACENTER, *ha_services.FILES)
 
 
 class JobRecord(TypedDict):
@@ -29,7 +28,13 @@ class JobRecord(TypedDict):
     deletes_replica: bool  #: it was deleted, and the scheduler on the guest's node has yet to carry that out
 
 
-class ServiceRecord(TypedDict):
+# A node with 0.8.0 does not report the keys of the classes with ``total=False``.
+class _Restriction(TypedDict, total=False):
+    rule: str  #: the name of its node affinity rule
+    is_strict: bool  #: its group or rule allows only the nodes that it names
+
+
+class ServiceRecord(_Restriction):
     """A guest's HA service."""
 
     name: str  #: as ``vm:100``
@@ -41,7 +46,13 @@ class ServiceRecord(TypedDict):
     failback: bool
 
 
-class GuestRecord(TypedDict):
+class _Needs(TypedDict, total=False):
+    shared: list[str]  #: its volumes on shared storages
+    bridges: list[str]
+    host_paths: list[str]
+
+
+class GuestRecord(_Needs):
     """A VM or a container."""
 
     node: str
@@ -51,30 +62,38 @@ class GuestRecord(TypedDict):
     ha: ServiceRecord | None
 
 
-class Inventory(TypedDict):
+class _Surroundings(TypedDict, total=False):
+    shared_pools: dict[str, storage.Pool]
+    in_maintenance: list[str]  #: the nodes to which HA moves nothing
+    is_balancing: bool  #: HA moves running services by load
+
+
+class Inventory(_Surroundings):
     """The answer of ``pve_guests.describe``."""
 
     guests: dict[str, GuestRecord]
-    pools: dict[str, storage.Pool]  #: of the storages that these guests use
+    pools: dict[str, storage.Pool]  #: of the local storages that these guests use
     is_disarmed: bool  #: HA carries out no request
 
 
 SERVICE_SCHEMA = {
     "name! requested! state! origin! group!": text,
     "priorities!": {text: number},
-    "failback!": flag,
+    "failback! is_strict": flag,
+    "rule": text,
 }
 GUEST_SCHEMA = {
     "node!": text,
     "folder!": one_of(*guests.KINDS),
-    "disks!": TEXTS,
+    "disks! shared bridges host_paths": TEXTS,
     "jobs!": {text: {"nodes!": TEXTS, "deletes_replica!": flag}},
     "ha!": maybe(SERVICE_SCHEMA),
 }
 SCHEMA = {
     "guests!": {VMID: GUEST_SCHEMA},
-    "pools!": {text: {"type! place!": text, "nodes!": maybe(TEXTS)}},
-    "is_disarmed!": flag,
+    "pools! shared_pools": {text: {"type! place! mountpoint images": text, "nodes!": maybe(TEXTS)}},
+    "in_maintenance": TEXTS,
+    "is_disarmed! is_balancing": flag,
 }
 
 
@@ -84,23 +103,34 @@ def build_inventory(configs: Mapping[tuple[str, str, str], str], texts: Mapping[
     :param configs: ``{(node, folder, VMID): configuration}``. :param texts: the contents of :data:`FILES`.
     :raises ValueError: the status of HA's manager is not JSON.
     """
-    pools = storage.parse_local_pools(texts[STORAGE])
+    local = storage.parse_pools(texts[STORAGE])
+    shared = storage.parse_pools(texts[STORAGE], shared=True)
     jobs = _parse_jobs(texts[REPLICATION])
     manager = json.loads(texts[ha_services.MANAGER] or "{}")
     services = _parse_services(texts, manager.get("service_status") or {})
-    rows = {
-        vmid: GuestRecord(
+    rows = {}
+    used: set[str] = set()
+    for (node, folder, vmid), config in configs.items():
+        disks = guests.list_disks(config)
+        used.update(map(get_storage, disks))
+        rows[vmid] = GuestRecord(
             node=node,
             folder=folder,
-            disks=[disk for disk in guests.list_disks(config) if get_storage(disk) in pools],
-            jobs={name: job for name, job in jobs.items() if name.partition("-")[0] == vmid},
+            disks=[disk for disk in disks if get_storage(disk) in local],
+            shared=[disk for disk in disks if get_storage(disk) in shared],
+            bridges=guests.list_bridges(config),
+            host_paths=guests.list_host_paths(config),
+            jobs=jobs.get(vmid, {}),
             ha=services.get(f"{guests.KINDS[folder]}:{vmid}"),
         )
-        for (node, folder, vmid), config in configs.items()
-    }
-    used = {get_storage(disk) for guest in rows.values() for disk in guest["disks"]}
+    states = manager.get("node_status") or {}
     return Inventory(
-        guests=rows, pools={name: pools[name] for name in used}, is_disarmed=bool(manager.get("disarm"))
+        guests=rows,
+        pools={name: pool for name, pool in local.items() if name in used},
+        shared_pools={name: pool for name, pool in shared.items() if name in used},
+        in_maintenance=[name for name, state in states.items() if state == "maintenance"],
+        is_disarmed=bool(manager.get("disarm")),
+        is_balancing=_is_balancing(texts[DATACENTER]),
     )
 
 
@@ -108,27 +138,22 @@ def get_storage(volume: str) -> str:
     return volume.partition(":")[0]
 
 
-def is_preferred(service: ServiceRecord, node: str, others: list[str]) -> bool:
-    """Return whether HA moves a service to a node as soon as that is online, beside these others."""
-    best = max((service["priorities"].get(name, UNLISTED) for name in others), default=UNLISTED)
-    return service["failback"] and service["priorities"].get(node, UNLISTED) > best
+def _is_balancing(config: str) -> bool:
+    """The balancer works only with these two schedulers (``load_balance`` in ``Manager.pm``)."""
+    options = ",".join(re.findall(r"(?m)^crs:\s*(\S+)", config)).split(",")
+    return "ha-auto-rebalance=1" in options and ("ha=static" in options or "ha=dynamic" in options)
 
 
-def format_stay(service: ServiceRecord) -> str:
-    """Return the command that turns HA's failback off for a service."""
-    if service["group"]:
-        return f"ha-manager groupset {service['group']} --nofailback 1"
-    return f"ha-manager set {service['name']} --failback 0"
-
-
-def _parse_jobs(config: str) -> dict[str, JobRecord]:
-    return {
-        name.partition(":")[2]: JobRecord(
+def _parse_jobs(config: str) -> dict[str, dict[str, JobRecord]]:
+    """Return ``{VMID: {name: job}}``."""
+    jobs: dict[str, dict[str, JobRecord]] = {}
+    for header, options in ha.sections(config).items():
+        name = header.partition(":")[2]
+        jobs.setdefault(name.partition("-")[0], {})[name] = JobRecord(
             nodes=[options[key] for key in ("target", "source") if key in options],
             deletes_replica=options.get("remove_job") == "full",
         )
-        for name, options in ha.sections(config).items()
-    }
+    return jobs
 
 
 def _parse_services(texts: Mapping[str, str], status: Mapping[str, Any]) -> dict[str, ServiceRecord]:
@@ -140,34 +165,34 @@ def _parse_services(texts: Mapping[str, str], status: Mapping[str, Any]) -> dict
         state = row.get("state", "")
         requested = options.get("state", "started")
         group = groups.get(f"group:{options.get('group')}")
+        rule, affinity = ("", group) if group else affinities.get(name, ("", {}))
         services[name] = ServiceRecord(
             name=name,
             requested="started" if requested == "enabled" else requested,
             state="starting" if state == "started" and not row.get("running") else state,
             origin=row.get("maintenance_node", ""),
             group=options["group"] if group else "",
-            priorities=_parse_priorities(group.get("nodes", "") if group else affinities.get(name, "")),
+            priorities=_parse_priorities(affinity.get("nodes", "")),
+            rule=rule,
+            is_strict=affinity.get("restricted" if group else "strict", "0") != "0",
             failback=group.get("nofailback", "0") == "0" if group else options.get("failback") != "0",
         )
     return services
 
 
-def _parse_affinities(config: str) -> dict[str, str]:
-    """Return ``{service: nodes of its rule}``. Services that are kept together share one's rule."""
-    rules = [
-        (name.partition(":")[0], re.findall(r"\w+:\d+", options.get("resources", "")), options)
-        for name, options in ha.sections(config).items()
-        if options.get("disable", "0") == "0"
-    ]
-    nodes: dict[str, str] = {}
-    for kind, services, options in rules:
-        if kind == "node-affinity":
-            nodes |= dict.fromkeys(services, options.get("nodes", ""))
-    for _kind, services, options in rules:
-        shared = {nodes[name] for name in services if name in nodes}
+def _parse_affinities(config: str) -> dict[str, tuple[str, dict[str, str]]]:
+    """Return ``{service: (name, options) of its node rule}``. Services that are kept together share one."""
+    rules = {name: row for name, row in ha.sections(config).items() if row.get("disable", "0") == "0"}
+    members = {name: re.findall(r"\w+:\d+", row.get("resources", "")) for name, row in rules.items()}
+    assigned: dict[str, str] = {}
+    for name in rules:
+        if name.startswith("node-affinity:"):
+            assigned |= dict.fromkeys(members[name], name)
+    for name, options in rules.items():
+        shared = {assigned[service] for service in members[name] if service in assigned}
         if options.get("affinity") == "positive" and len(shared) == 1:
-            nodes |= dict.fromkeys(services, shared.pop())
-    return nodes
+            assigned |= dict.fromkeys(members[name], shared.pop())
+    return {service: (name.partition(":")[2], rules[name]) for service, name in assigned.items()}
 
 
 def _parse_priorities(nodes: str) -> dict[str, float]:

@@ -2,22 +2,24 @@
 
 Proxmox VE acts on a join within a minute. The node's scheduler carries out the removal of replication jobs,
 and deletes their replicas without checking that the source has the disks (pve-guest-common,
-``Replication.pm``). HA moves services to the node without looking at its storages, and stops a container
-before each attempt (pve-ha-manager, ``Manager.pm`` and ``Resources/PVECT.pm``).
+``Replication.pm``). HA moves services to the node; see ``cluster.ha_placement``.
 """
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection, Iterator
 from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster.guest_inventory import format_stay, is_preferred
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.disk_loss import DiskLoss
+from pve_corosync.cluster.disk_survey import GuestSurvey
+from pve_corosync.cluster.ha_placement import format_hold, predict_moves
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
-from pve_corosync.members.guest_survey import GuestSurvey
+from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
-from pve_corosync.verification.guest_disks import DiskLoss
 
 
 def check_addresses(layout: Layout, node: Node, needed: Collection[str] = ()) -> list[Finding]:
@@ -35,15 +37,9 @@ def check_addresses(layout: Layout, node: Node, needed: Collection[str] = ()) ->
     return findings
 
 
-def list_losses(survey: GuestSurvey, node: str) -> list[DiskLoss]:
-    """Return the losses of the node's own guests."""
-    owned = [vmid for vmid, guest in sorted(survey.inventory["guests"].items()) if guest["node"] == node]
-    return [loss for loss in map(survey.find_loss, owned) if loss]
-
-
 def check_marked_jobs(survey: GuestSurvey, node: str) -> Iterator[Finding]:
     """Yield an error for each job whose removal would delete what may be the only copy of a disk."""
-    for loss in list_losses(survey, node):
+    for loss in survey.list_losses(node):
         for name, job in survey.inventory["guests"][loss.guest]["jobs"].items():
             if job["deletes_replica"]:
                 yield found("rebuild-job-removal", job=name, guest=loss.guest, node=node)
@@ -58,34 +54,37 @@ def check_ha_starts(survey: GuestSurvey, losses: list[DiskLoss]) -> Iterator[Fin
         yield found("rebuild-ha-start", guests=guests)
 
 
-def check_failback(survey: GuestSurvey, node: str, online: list[str]) -> Iterator[Finding]:
-    """Yield a finding for each running guest that HA would try to move to a node that lacks its pool.
+def check_failback(survey: GuestSurvey, cluster: Cluster, node: str, online: list[str]) -> Iterator[Finding]:
+    """Yield a finding for each running guest that HA would stop, or fail to move, once a node has joined.
 
-    A container that prefers the node stays stopped. A VM keeps running, and the return from a maintenance is
-    tried only once.
+    A container is stopped for its move. That is an error, unless it is known to run again at once. A VM keeps
+    running, also if its migration fails.
 
     :param online: the other nodes.
     """
-    for vmid, guest in sorted(survey.inventory["guests"].items()):
+    inventory = survey.inventory
+    available = [node, *(name for name in online if name not in (inventory.get("in_maintenance") or ()))]
+    for vmid, guest in sorted(inventory["guests"].items()):
         service = guest["ha"]
-        if not service or guest["node"] == node or not (storages := survey.list_lacking_pools(vmid, node)):
+        source = guest["node"]
+        if not service or source not in online:
             continue
         if service["requested"] != "started" or service["state"] == "error":
             continue
+        moves = predict_moves(survey, cluster, vmid, source, available)
+        move = next((move for move in moves if move.target == node), None)
         is_container = guest["folder"] == "lxc"
-        if is_preferred(service, node, online):
-            variant = "" if is_container else "vm"
-        elif is_container and service["failback"] and service["origin"] == node:
-            variant = "maintenance"
-        else:
+        if not move or not (is_container or move.is_blocked):
             continue
-        pools = [f"{survey.inventory['pools'][name]['place']} (storage {name})" for name in storages]
-        data: dict[str, Any] = {"guest": vmid, "node": node, "storages": storages}
-        severity = "warning" if variant else "error"
+        variant = "vm" if not is_container else "quick" if move.is_quick else ""
+        hold, release = format_hold(service, source, move)
+        jobs = [name for name, job in guest["jobs"].items() if node in job["nodes"]]
+        if jobs and (move.unreplicated or move.storages):
+            release = format_message(
+                "after-replication", job=shlex.quote(jobs[0]), node=source, command=release
+            )
+        words = {"obstacles": move.describe_obstacles(inventory), "hold": hold, "release": release}
+        data: dict[str, Any] = {"guest": vmid, "node": node, "storages": move.storages}
         yield found(
-            "rebuild-failback",
-            variant,
-            severity=severity,
-            words={"pools": pools, "stay": format_stay(service)},
-            **data,
+            "rebuild-failback", variant, severity="warning" if variant else "error", words=words, **data
         )

@@ -9,7 +9,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members import join_harm, qdevice
-from pve_corosync.members.guest_survey import read_inventory, survey_guests
+from pve_corosync.members.guest_survey import read_inventory
 from pve_corosync.members.join import (
     Join,
     check_join,
@@ -26,6 +26,7 @@ from pve_corosync.plan import phases
 from pve_corosync.report import ChecklistItem
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy, not_member
+from pve_corosync.run.guest_disks import survey_guests
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.request_commands import format_command
@@ -138,11 +139,12 @@ def _check_guests(
         inventory = read_inventory(run, join.member, *peers, node=node)
     except Stopped as exc:
         return [describe_failure(join.member, exc, "error" if owned else "warning")], []
-    survey = survey_guests(run, inventory, [*cluster.answered])
-    harm = [*join_harm.check_marked_jobs(survey, node), *join_harm.check_failback(survey, node, online)]
+    survey = survey_guests(run.backend, cluster, inventory)
+    harm = [*join_harm.check_marked_jobs(survey, node)]
+    harm += join_harm.check_failback(survey, cluster, node, online)
     if node in survey.errors:
         harm.append(describe_failure(node, f"{node}: {survey.errors[node]}", "warning"))
-    losses = [] if node in survey.errors else join_harm.list_losses(survey, node)
+    losses = [] if node in survey.errors else survey.list_losses(node)
     advice = [*map(describe_loss, losses), *join_harm.check_ha_starts(survey, losses)]
     if errors(harm) or any(loss.holder for loss in losses):
         advice += check_quorum_without(node, cluster)

@@ -1,4 +1,4 @@
-"""Recovering a guest from its replica: its configuration moves to the replica's node (pvesr(1)).
+"""Recovering a guest: its configuration moves to the node with the newest copy of its disks (pvesr(1)).
 
 Proxmox VE then reverses the replication job (``job_status`` in PVE/ReplicationState.pm). HA accepts the new
 place only of a service that it has stopped, or that it has not managed meanwhile. If the file moves sooner,
@@ -8,21 +8,25 @@ the service ends in the state ``error`` (pve-ha-manager, ``Manager.pm`` and ``LR
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 
 from pve_corosync import commands
 from pve_corosync.cluster import ha_services
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.guest_inventory import GuestRecord, ServiceRecord, format_stay, is_preferred
-from pve_corosync.findings import Finding, found
-from pve_corosync.members.guest_survey import GuestSurvey, read_inventory, survey_guests
+from pve_corosync.cluster.disk_loss import DiskLoss
+from pve_corosync.cluster.disk_survey import GuestSurvey
+from pve_corosync.cluster.guest_inventory import GuestRecord, ServiceRecord, get_storage
+from pve_corosync.cluster.ha_placement import format_request, list_start_commands, predict_moves
+from pve_corosync.findings import Finding, errors, found
+from pve_corosync.members.guest_survey import read_inventory
 from pve_corosync.members.nodelist_entry import check_quorum_without
 from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.messages import format_message
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy
+from pve_corosync.run.guest_disks import survey_guests
 from pve_corosync.tools.guests import PROGRAMS
-from pve_corosync.verification.guest_disks import DiskLoss
+from pve_corosync.tools.storage import is_allowed
+from pve_corosync.verification.guest_disks import format_step, list_words
 
 #: seconds for HA to stop a guest. A start waits up to 300 s for a missing disk (ZFSPoolPlugin.pm), HA tries
 #: twice, and it carries out nothing else for that guest meanwhile.
@@ -35,8 +39,11 @@ PAUSED = ("disabled", "ignored")
 
 
 @procedure()
-def recover(run: Procedure, vmid: str, test: bool = False) -> Result:
-    """Move a guest that has lost its disks to its newest replica. The same command resumes."""
+def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None) -> Result:
+    """Move a guest that has lost its disks to their newest copy. The same command resumes.
+
+    :param to: the node whose copy to take.
+    """
     del run.report["node"]  # the subject is a guest
     cluster = run.take_over_dead_runs(test, applies_pillar=False)
     writers = [name for name, node in cluster.answered.items() if node.quorate and node.writable]
@@ -47,13 +54,21 @@ def recover(run: Procedure, vmid: str, test: bool = False) -> Result:
     if not guest:
         run.refused([found("recover-refused", "unknown", guest=vmid)])
         return "refused"
-    survey = survey_guests(run, inventory, [*cluster.answered])
-    loss = survey.find_loss(vmid)
-    if loss and run.refused(_check_recovery(loss, survey, cluster) + _check_failback(loss, survey, writers)):
-        return "refused"
-    node = run.report["node"] = loss.holder if loss and loss.holder else guest["node"]
+    survey = survey_guests(run.backend, cluster, inventory)
+    loss = survey.find_loss(vmid, to)
+    node = loss.holder if loss and loss.holder else guest["node"]
     service = _HaService(run, vmid, node if loss else writers[0], guest["ha"])
-    words = (loss.words if loss else {}) | {"guest": vmid, "holder": node, "state": service.earlier}
+    if loss:
+        findings = _check_recovery(loss, survey, cluster)
+        # Its remedy ends with a start, so nothing else may stand in the way.
+        if service.earlier == "started" and not (loss.lacking or errors(findings, run.request.force)):
+            again = commands.command("recover", vmid, force=[item["code"] for item in findings])
+            again += f" to={commands.quote_name(to)}" if to else ""
+            findings += _check_failback(loss, survey, cluster, writers, again)
+        if run.refused(findings):
+            return "refused"
+    run.report["node"] = node
+    words = (list_words(loss) if loss else {}) | {"guest": vmid, "holder": node, "state": service.earlier}
     if not loss and not service.is_unfinished:
         return run.ends("test" if test else "already", format_message("recover/already", **words))
     if test:
@@ -61,7 +76,7 @@ def recover(run: Procedure, vmid: str, test: bool = False) -> Result:
         return run.ends("test", format_message(key if loss else "recover/test-resume", **words))
     if loss:
         _move(run, loss, node, service, is_member=loss.node in writers)
-    return _finish(run, cluster, guest, service, words)
+    return _finish(run, cluster, guest, service, loss, words)
 
 
 def _explain_no_quorum(cluster: Cluster) -> list[Finding]:
@@ -74,40 +89,68 @@ def _check_recovery(loss: DiskLoss, survey: GuestSurvey, cluster: Cluster) -> li
     """Return the obstacles to a move. Only those about which the operator may know better can be forced."""
     service = survey.inventory["guests"][loss.guest]["ha"]
     holder = cluster.node(loss.holder or "")
-    if loss.node not in survey.volumes:
+    words = list_words(loss) | {
+        "error": survey.errors.get(loss.node, "it is not in the pillar"),
+        "minion": holder.minion,
+    }
+    storages = sorted(set(map(get_storage, loss.held)))
+    forbidden = [name for name in storages if not is_allowed(loss.pools[name], holder.name)]
+    if loss.node in survey.errors or loss.node not in survey.volumes:
         reason = "silent"
-    elif not loss.holder:
+    elif loss.holder and not loss.held:
+        reason = "no-copy"
+    elif loss.unreadable and (loss.surviving or not loss.holder):
+        reason = "storage"
+    elif not loss.has_copy(loss.missing):
         reason = "unasked" if loss.unasked else "none"
     elif loss.surviving:
         reason = "surviving"
+    elif holder.name in survey.errors:
+        reason = "unasked"
     elif not (holder.quorate and holder.writable):
-        reason = "holder"
+        reason = "fresh" if holder.fresh else "holder"
+    elif forbidden:
+        reason = "forbidden"
+        words["steps"] = [format_step(holder.name, name, loss.pools[name]) for name in forbidden]
     elif service and service["requested"] != "ignored" and survey.inventory["is_disarmed"]:
         reason = "disarmed"
     else:
         doubts = {
             "recover-unasked": loss.unasked,
             "recover-storage": loss.unreadable,
+            "recover-older": loss.rivals,
             "recover-partial": loss.lacking,
         }
-        return [found(code, guest=loss.guest, words=loss.words) for code, doubt in doubts.items() if doubt]
-    words = loss.words | {
-        "error": survey.errors.get(loss.node, "it is not in the pillar"),
-        "minion": holder.minion,
-    }
+        return [found(code, guest=loss.guest, words=words) for code, doubt in doubts.items() if doubt]
     return [found("recover-refused", reason, guest=loss.guest, words=words)]
 
 
-def _check_failback(loss: DiskLoss, survey: GuestSurvey, online: list[str]) -> list[Finding]:
-    """Return a finding if HA prefers the guest's old node: it moves a service before it starts it."""
-    service = survey.inventory["guests"][loss.guest]["ha"]
-    if not (service and service["requested"] == "started" and loss.holder and loss.node in online):
+def _check_failback(
+    loss: DiskLoss, survey: GuestSurvey, cluster: Cluster, writers: list[str], again: str
+) -> list[Finding]:
+    """Return a finding if HA would move the guest on from its new node, and that costs more than a moment.
+
+    :param again: the command that repeats this recovery.
+    """
+    inventory = survey.inventory
+    service = inventory["guests"][loss.guest]["ha"]
+    holder = loss.holder or ""
+    if not service:
         return []
-    if not is_preferred(service, loss.node, [name for name in online if name != loss.node]):
+    online = [name for name in writers if name not in (inventory.get("in_maintenance") or ())]
+    moves = predict_moves(survey, cluster, loss.guest, holder, online)
+    costly = [move for move in moves if not (move.is_quick or move.is_for_load)]  # it balances after a start
+    if not costly:
         return []
-    storages = survey.list_lacking_pools(loss.guest, loss.node)
-    variant, severity = ("", "error") if storages else ("slow", "warning")
-    words = loss.words | {"storages": storages, "stay": format_stay(service)}
+    move = max(costly, key=lambda move: move.is_blocked)
+    words = list_words(loss)
+    words |= {"target": move.target, "obstacles": move.describe_obstacles(inventory)}
+    if holder not in online:
+        variant = "maintenance"
+    else:
+        variant = "" if move.is_blocked else "slow"
+        words["commands"] = list_start_commands(service, holder, again)
+    severity = "error" if move.is_blocked else "warning"
     return [found("recover-failback", variant, severity=severity, guest=loss.guest, words=words)]
 
 
@@ -122,11 +165,10 @@ def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, is_m
         _wait_for_tasks(run, loss.node, loss.guest)
     # the waits take minutes, in which a pool may have been imported
     inventory = read_inventory(run, holder, guest=loss.guest)
-    survey = survey_guests(run, inventory, [*run.observe_cluster().answered])
-    current = survey.find_loss(loss.guest) if loss.guest in inventory["guests"] else None
-    if not current or replace(current, age_s=loss.age_s) != loss:
+    survey = survey_guests(run.backend, run.observe_cluster(), inventory)
+    if loss.guest not in inventory["guests"] or survey.find_loss(loss.guest, holder) != loss:
         raise Stopped(format_message("recover/changed", guest=loss.guest))
-    text = format_message("recover/move", **loss.words)
+    text = format_message("recover/move", **list_words(loss))
     run.run_on_node(holder, text, "pve_guests.take", {"guest": loss.guest, "source": loss.node})
 
 
@@ -134,27 +176,38 @@ def _wait_for_tasks(run: Procedure, node: str, vmid: str) -> None:
     """Wait for a start that waits for its disk: replication would bring it, and the guest would run twice."""
 
     def list_tasks() -> str:
-        tasks, errors = run.ask([node], "pve_node.tasks")
-        return errors.get(node) or ", ".join(upid for upid in tasks[node] if f":{vmid}:" in upid)
+        tasks, failures = run.ask([node], "pve_node.tasks")
+        return failures.get(node) or ", ".join(upid for upid in tasks[node] if f":{vmid}:" in upid)
 
     if list_tasks():
         _wait(run, node, format_message("recover/wait-tasks", guest=vmid, node=node), STOP_S, list_tasks)
 
 
-def _finish(run: Procedure, cluster: Cluster, guest: GuestRecord, service: _HaService, words: dict) -> Result:
+def _finish(
+    run: Procedure,
+    cluster: Cluster,
+    guest: GuestRecord,
+    service: _HaService,
+    loss: DiskLoss | None,
+    words: dict,
+) -> Result:
     """Give HA its state back, or name the commands that start the guest."""
     program = PROGRAMS[guest["folder"]]
     start = f"{program} start {words['guest']}"
-    if words.get("lacking"):
+    if loss and loss.lacking:
         if service.is_managed:
             service.request("disabled")
-        key = "recover/partial"
-    elif service.is_managed:
-        if service.resume():
-            return run.ends("done", format_message("recover/done-ha", **words))
-        return run.ends("waiting", format_message("recover/moving", **words))
-    else:
+        may_exist = loss.has_copy(loss.lacking) or loss.unreadable or loss.unasked
+        key = "recover/partial-kept" if may_exist else "recover/partial"
+    elif not service.is_managed:
         key = "recover/done"
+    elif not service.resume():
+        return run.ends("waiting", format_message("recover/moving", **words))
+    elif guest["ha"] and service.earlier == "disabled":
+        key = "recover/done-ha"
+        start = format_request(guest["ha"], "started")
+    else:
+        return run.ends("done", format_message("recover/done-ha", **words))
     command = commands.salt([cluster.get_minion(words["holder"])], f"cmd.run '{start}'")
     run.report["next"] = [format_message("recover/start", command=command)]
     return run.ends("done", format_message(key, **words))

@@ -11,6 +11,7 @@ from pve_corosync.tools import storage
 
 #: Seconds for ``pvesm status``. They suffice for one server that is down.
 TIMEOUT = 15.0
+LIST_WRITTEN = ["zfs", "list", "-H", "-p", "-o", "name,written"]
 #: exists from a node's join until all disks of its guests were seen on it.
 DOUBT_FILE = f"{files.STATE_DIR}/disks-in-doubt"
 
@@ -29,55 +30,84 @@ def read_states(timeout: float = TIMEOUT, config: str = "") -> dict[str, bool]:
     return storage.parse_states(subprocesses.output(["pvesm", "status"], timeout))
 
 
-def list_volumes(name: str) -> set[str] | None:
-    """Return the volumes of a storage; None if it cannot be read, such as a pool that is not imported."""
-    result = subprocesses.run(["pvesm", "list", name], timeout=TIMEOUT)
-    return storage.parse_volumes(result.out) if result.rc == 0 else None
-
-
-def read_sync_times(pools: Mapping[str, storage.Pool]) -> dict[str, int]:
-    """Return ``{volume: time of its last replication}`` of the replicated volumes in some pools."""
-    snapshots = subprocesses.output(["zfs", "list", "-H", "-t", "snapshot", "-o", "name"], TIMEOUT)
-    return storage.parse_sync_times(snapshots, pools)
+def read_snapshots() -> str:
+    return subprocesses.output(["zfs", "list", "-H", "-t", "snapshot", "-o", "name"], TIMEOUT)
 
 
 def find_volumes(pools: Mapping[str, storage.Pool]) -> dict[str, dict[str, storage.Volume] | None]:
-    """Return ``{storage: its volumes, None if this node lacks the pool}``, without types that are not known.
+    """Return ``{storage: its volumes}``; None for one that is absent, or not imported or mounted.
 
-    It asks ZFS and LVM themselves: before its join, a node's ``pvesm`` does not know the cluster's storages.
+    It asks ZFS, LVM and the folders themselves: before its join, a node's ``pvesm`` does not know the
+    cluster's storages.
 
     :raises files.Failed: one of them fails, or does not answer in time.
     """
     datasets = ""
     times = {}
-    if any(pool["type"] == "zfspool" for pool in pools.values()):
-        datasets = subprocesses.output(["zfs", "list", "-H", "-p", "-o", "name,written"], TIMEOUT)
-        times = read_sync_times(pools)
-    result: dict[str, dict[str, storage.Volume] | None] = {}
+    if places := {pool["place"] for pool in pools.values() if pool["type"] == "zfspool"}:
+        datasets = subprocesses.output(LIST_WRITTEN, TIMEOUT)
+        snapshots = read_snapshots()
+        times = storage.parse_sync_times(snapshots, pools)
+        later = [
+            name for name in storage.list_later_snapshots(snapshots) if name.rpartition("/")[0] in places
+        ]
+        if later:
+            datasets += subprocesses.output([*LIST_WRITTEN, *later], TIMEOUT)
+    result: dict[str, dict[str, storage.Volume] | None] = dict.fromkeys(pools)
     for name, pool in pools.items():
         if pool["type"] == "zfspool":
             written = storage.parse_datasets(datasets, pool["place"])
-        elif pool["type"] in ("lvm", "lvmthin"):
-            written = _list_logical_volumes(pool["place"])
-        elif pool["type"] == "dir":
-            written = dict.fromkeys(glob.glob("*/*", root_dir=files.path(f"{pool['place']}/images")), False)
         else:
-            continue
-        volumes = {f"{name}:{volume}": is_written for volume, is_written in (written or {}).items()}
-        rows = {
-            key: storage.Volume(synced=times.get(key), is_written=value) for key, value in volumes.items()
-        }
-        result[name] = None if written is None else rows
+            names = _list_volume_names(name, pool)
+            written = None if names is None else dict.fromkeys(names, False)
+        if written is not None:
+            volumes = {f"{name}:{volume}": is_written for volume, is_written in written.items()}
+            result[name] = {
+                key: storage.Volume(synced=times.get(key), is_written=value) for key, value in volumes.items()
+            }
     return result
 
 
-def _list_logical_volumes(place: str) -> dict[str, bool] | None:
+def list_importable_pools() -> list[str]:
+    """Return the ZFS pools that are attached and not imported. Without a name, ``zpool import`` only lists.
+
+    :raises files.Failed: it fails, or does not answer in time.
+    """
+    result = subprocesses.run(["zpool", "import"], timeout=TIMEOUT)
+    if result.rc not in (0, subprocesses.NOT_FOUND) and not storage.lists_no_pools(result.err):
+        raise files.Failed(f"zpool import: {result.complaint}")
+    return storage.parse_importable_pools(result.out)
+
+
+def _list_volume_names(name: str, pool: storage.Pool) -> list[str] | None:
+    if pool["type"] in storage.LVM_TYPES:
+        return _list_logical_volumes(pool["place"])
+    if pool["type"] in storage.FOLDER_TYPES:
+        return _list_images(pool)
+    result = subprocesses.run(["pvesm", "list", name], timeout=TIMEOUT)
+    return [key.partition(":")[2] for key in storage.parse_volumes(result.out)] if result.rc == 0 else None
+
+
+def _list_logical_volumes(place: str) -> list[str] | None:
     group, _, thin_pool = place.partition("/")
     result = subprocesses.run(["lvs", "--noheadings", "-o", "lv_name", "--", group], timeout=TIMEOUT)
     if result.late:
         raise files.Failed(f"lvs: {result.complaint}")
     names = result.out.split()
-    return None if result.rc or (thin_pool and thin_pool not in names) else dict.fromkeys(names, False)
+    return None if result.rc or (thin_pool and thin_pool not in names) else names
+
+
+def _list_images(pool: storage.Pool) -> list[str] | None:
+    """Return the disks in a folder. On Btrfs, a raw image has no suffix there (BTRFSPlugin.pm)."""
+    folder = files.path(pool["place"])
+    if pool["place"] != storage.INSTALLED_FOLDER and not os.path.isdir(folder):
+        return None
+    if mountpoint := pool.get("mountpoint"):
+        mounts = files.read_text(files.path("/proc/mounts"))
+        if not storage.is_mounted(mounts, os.path.realpath(mountpoint)):
+            return None
+    names = glob.glob("*/*", root_dir=f"{folder}/{pool.get('images', 'images')}")
+    return [f"{name}.raw" if pool["type"] == "btrfs" and "." not in name else name for name in names]
 
 
 def has_disks_in_doubt() -> bool:

@@ -1,46 +1,145 @@
-"""Asking nodes which disks their guests lack, and the other nodes for replicas."""
+"""Asking the nodes where the disks of guests are."""
 
 from __future__ import annotations
 
+import time
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from typing import Any
 
-from pve_corosync.cluster import response_schemas
+from pve_corosync.cluster import guest_inventory, response_schemas
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.disk_loss import DiskLoss
+from pve_corosync.cluster.disk_survey import VOLUMES_SCHEMA, GuestSurvey, NodeVolumes
+from pve_corosync.cluster.guest_inventory import GuestRecord, Inventory, get_storage
 from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.responses import decode_error
+from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.run.backend import MasterBackend
+from pve_corosync.tools.storage import Pool, Volume, get_zpool
+
+
+class _Query:
+    """One call to some nodes, with the answers that have the promised form."""
+
+    def __init__(
+        self, backend: MasterBackend, nodes: Iterable[str], function: str, schema: Any, **kwargs: Any
+    ):
+        names = [*nodes]
+        answers = (
+            backend.call_nodes(names, function, kwargs, backend.settings["exit_timeout"]) if names else {}
+        )
+        values, self.errors = phases.values(names, answers)
+        self.values: dict[str, Any] = {}
+        for name, value in values.items():
+            checked, problem = response_schemas.checked(value, schema)
+            if problem:
+                self.errors[name] = problem
+            else:
+                self.values[name] = checked
+        failures = {name: decode_error(answers[name]) for name in self.errors if name in answers}
+        #: the nodes whose release does not have the function.
+        self.outdated = [name for name, error in failures.items() if error and error.code == "no-code"]
+
+
+def survey_guests(backend: MasterBackend, cluster: Cluster, inventory: Inventory) -> GuestSurvey:
+    """Ask all nodes for the volumes in an inventory's pools, also those that have not joined.
+
+    Guests without local disks cost no call.
+    """
+    pools = inventory["pools"]
+    if not pools:
+        return GuestSurvey(inventory, {})
+    volumes = _Query(backend, cluster.answered, "pve_guests.volumes", VOLUMES_SCHEMA, pools=pools)
+    errors = volumes.errors | dict.fromkeys(cluster.without_facts, format_message("answer/late"))
+    replicas = _Query(backend, volumes.outdated, "pve_guests.replicas", response_schemas.REPLICAS)
+    importable = _find_importable(backend, pools, volumes.values)
+    now = time.time()
+    partial = {name: _convert_replicas(ages, now) for name, ages in replicas.values.items()}
+    return GuestSurvey(inventory, volumes.values | partial, errors, importable, now)
+
+
+def _find_importable(
+    backend: MasterBackend, pools: Mapping[str, Pool], volumes: Mapping[str, NodeVolumes]
+) -> dict[str, list[str]]:
+    """Return the ZFS pools that are attached to nodes and not imported; without an answer, any may be."""
+    lacking: dict[str, list[str]] = {}
+    for node, storages in volumes.items():
+        for name, pool in pools.items():
+            if pool["type"] == "zfspool" and storages.get(name) is None:
+                lacking.setdefault(node, []).append(get_zpool(pool))
+    query = _Query(backend, lacking, "pve_guests.importable_pools", response_schemas.TEXTS)
+    return query.values | {name: lacking[name] for name in query.errors if name not in query.outdated}
 
 
 def add_missing_disks(backend: MasterBackend, cluster: Cluster) -> Cluster:
-    """Return the cluster with the facts ``missing_disks``, ``disks_error`` and ``replicas``.
+    """Return the cluster with its ``disk_losses``, and the facts ``missing_disks`` and ``disks_error``.
 
     A node that reports ``disks_in_doubt`` is asked about all its guests. Any other is asked about those that
     fail: HA recovers a guest without looking for its replica. A healthy cluster costs no call.
     """
-
-    def ask(nodes: list[str], function: str, schema: Any, **kwargs: Any) -> dict[str, tuple[Any, str]]:
-        wait = backend.settings["exit_timeout"]
-        values, errors = phases.values(
-            nodes, backend.call_nodes(nodes, function, kwargs, wait) if nodes else {}
-        )
-        checked = {name: response_schemas.checked(value, schema) for name, value in values.items()}
-        return checked | {name: (None, error) for name, error in errors.items()}
-
+    function = "pve_guests.missing_disks"
     quorate = {name: node for name, node in cluster.answered.items() if node.quorate and node.writable}
     doubtful = [name for name, node in quorate.items() if node.disks_in_doubt]
-    missing = ask(doubtful, "pve_guests.missing_disks", response_schemas.MISSING_DISKS)
+    query = _Query(backend, doubtful, function, response_schemas.MISSING_DISKS)
+    missing = {name: (query.values.get(name), query.errors.get(name, "")) for name in doubtful}
     for name, node in quorate.items():
         if name not in doubtful and (failing := sorted(_list_failing_guests(node) - {*node.missing_disks})):
-            answers = ask([name], "pve_guests.missing_disks", response_schemas.MISSING_DISKS, guests=failing)
-            if guests := answers[name][0]:  # without an answer, the failure itself is still reported
+            query = _Query(backend, [name], function, response_schemas.MISSING_DISKS, guests=failing)
+            if guests := query.values.get(name):  # without an answer, the failure itself is still reported
                 missing[name] = (node.missing_disks | guests, node.disks_error)
     for name, (guests, error) in missing.items():
         node = cluster.node(name).with_facts(missing_disks=guests, disks_error=error, disks_in_doubt=False)
         cluster = cluster.with_nodes(node)
-    if any(guests for guests, _error in missing.values()):
-        for name, (ages, _error) in ask([*quorate], "pve_guests.replicas", response_schemas.REPLICAS).items():
-            cluster = cluster.with_nodes(cluster.node(name).with_facts(replicas=ages))
-    return cluster
+    if not any(guests for guests, _error in missing.values()):
+        return cluster
+    losses = []
+    for node in [node for node in cluster.answered.values() if node.missing_disks]:
+        own = _find_losses(backend, cluster, node)
+        still_missing = {loss.guest: node.missing_disks[loss.guest] for loss in own}
+        cluster = cluster.with_nodes(node.with_facts(missing_disks=still_missing))
+        losses += own
+    return replace(cluster, disk_losses=tuple(losses))
+
+
+def _find_losses(backend: MasterBackend, cluster: Cluster, node: Node) -> list[DiskLoss]:
+    """Return the losses of the guests that a node has reported.
+
+    If it does not describe them or its volumes, as with 0.7.0, that report stands in for them.
+    """
+    reported, volumes = _convert_missing_disks(node)
+    query = _Query(backend, [node.name], "pve_guests.describe", guest_inventory.SCHEMA, node=node.name)
+    inventory = query.values.get(node.name, reported)
+    survey = survey_guests(backend, cluster, inventory)
+    if node.name in survey.errors:
+        survey = replace(survey, volumes=survey.volumes | {node.name: volumes})
+    return [loss for loss in survey.list_losses(node.name) if loss.guest in node.missing_disks]
+
+
+def _convert_missing_disks(node: Node) -> tuple[Inventory, NodeVolumes]:
+    """Return what a node's ``missing_disks`` say of its guests and its volumes."""
+    inventory = Inventory(guests={}, pools={}, is_disarmed=False)
+    present: dict[str, dict[str, Volume]] = {}
+    for vmid, row in node.missing_disks.items():
+        guest = GuestRecord(node=node.name, folder=row["folder"], disks=row["disks"], jobs={}, ha=None)
+        inventory["guests"][vmid] = guest
+        for disk in row["disks"]:
+            name = get_storage(disk)
+            inventory["pools"][name] = Pool(type="", place="", nodes=None)
+            if name not in row["unreadable"]:
+                present.setdefault(name, {})
+            if name in present and disk not in row["missing"]:
+                present[name][disk] = Volume(synced=None, is_written=True)
+    return inventory, {name: present.get(name) for name in inventory["pools"]}
+
+
+def _convert_replicas(ages: Mapping[str, float], now: float) -> NodeVolumes:
+    """Return the volumes of a node with 0.7.0, which reports only its replicas."""
+    volumes: dict[str, dict[str, Volume]] = {}
+    for disk, age in ages.items():
+        volumes.setdefault(get_storage(disk), {})[disk] = Volume(synced=int(now - age), is_written=False)
+    return {**volumes}
 
 
 def _list_failing_guests(node: Node) -> set[str]:

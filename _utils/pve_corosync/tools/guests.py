@@ -23,6 +23,14 @@ _QM = re.compile(r"\s*(\d+) (.+?) +(\S+) +\d+(?:\.\d+)? +[\d.]+ \d+\s*\Z")
 _PCT = re.compile(r"(\d+) +(\S+) +(?:\S+ +)?(\S+)\s*\Z")
 _DRIVE = re.compile(r"^(?:rootfs|(?:ide|sata|scsi|virtio|efidisk|tpmstate|mp)\d+):\s*(\S+)", re.MULTILINE)
 _VOLUME = re.compile(r"(?:^|,)(?:file=|volume=)?([A-Za-z][\w.-]*:[^,]+)")
+_HOST_PATHS = [
+    re.compile(pattern, re.MULTILINE)
+    for pattern in (
+        r"^(?:rootfs|(?:ide|sata|scsi|virtio|mp|dev)\d+):\s*(?:(?:.*,)?(?:file|volume|path)=|.*,)?(/[^,\n]*)",
+        r"^lxc\.mount\.entry\s*[:=]\s*(/\S+)",
+        r"^(?:hookscript|lxc\.hook\.[\w-]+)\s*[:=]\s*(\S+)",
+    )
+]
 
 
 def parse_qm_list(text: str) -> dict[str, dict]:
@@ -79,6 +87,17 @@ def list_disks(text: str) -> list[str]:
     """Return the volumes that a guest needs to start: no CD-ROM, unused disk or path of the host."""
     drives = [value for value in _DRIVE.findall(_drop_snapshots(text)) if "media=cdrom" not in value]
     return [drop_base(match[1]) for match in map(_VOLUME.search, drives) if match]
+
+
+def list_bridges(text: str) -> list[str]:
+    """Return the bridges of a guest's network devices."""
+    return sorted(set(re.findall(r"^net\d+:.*?\bbridge=([^,\s]+)", _drop_snapshots(text), re.MULTILINE)))
+
+
+def list_host_paths(text: str) -> list[str]:
+    """Return what a guest takes from its node besides storages: folders, devices and its hook script."""
+    current = _drop_snapshots(text)
+    return [path for pattern in _HOST_PATHS for path in pattern.findall(current)]
 
 
 def _drop_snapshots(text: str) -> str:

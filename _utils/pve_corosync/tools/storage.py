@@ -26,6 +26,12 @@ CEPH_KEYS = ("public_network", "cluster_network", "mon_host")
 MOUNTS = "/mnt/pve/"
 #: the types of storage that are shared without ``shared 1`` (pve-storage, ``@SHARED_STORAGE``).
 SHARED_TYPES = ("iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "zfs", "drbd", "glusterfs")
+#: the shared types for which a node needs only its network; for others, it needs a mount or a device.
+SELF_CONNECTING_TYPES = ("nfs", "cifs", "rbd", "cephfs", "glusterfs")
+LVM_TYPES = ("lvm", "lvmthin")
+FOLDER_TYPES = ("dir", "btrfs")
+#: the folder of the storage ``local``, on the root file system.
+INSTALLED_FOLDER = "/var/lib/vz"
 #: the types whose default ``content`` is not guests' disks (``plugindata`` of each plugin).
 DISKLESS_TYPES = ("pbs", "cephfs", "esxi")
 #: seconds that ``pvesm status`` spends on one storage whose server is silent (NFSPlugin.pm).
@@ -54,19 +60,24 @@ class Storage:
         return self.type in CEPH_TYPES and not self.servers
 
 
-class Pool(TypedDict):
-    """Where a storage that is not shared keeps its volumes on each node."""
+class _FolderOptions(TypedDict, total=False):
+    mountpoint: str  #: the storage is usable only while this is mounted
+    images: str  #: the subfolder of guests' disks, if it is not ``images``
+
+
+class Pool(_FolderOptions):
+    """Where a storage keeps its volumes on each node."""
 
     type: str
     place: str  #: a ZFS dataset, ``GROUP`` or ``GROUP/THINPOOL`` of LVM, or a path
-    nodes: list[str] | None  #: those that may use it; None for all
+    nodes: list[str] | None  #: those that may use it; None for all, and none if it is disabled
 
 
 class Volume(TypedDict):
     """A volume on one node."""
 
     synced: int | None  #: the time of its last replication
-    is_written: bool  #: since its last snapshot
+    is_written: bool  #: since then
 
 
 def parse_storages(text: str, node: str) -> dict[str, Storage]:
@@ -89,16 +100,34 @@ def parse_storages(text: str, node: str) -> dict[str, Storage]:
     return storages
 
 
-def parse_local_pools(text: str) -> dict[str, Pool]:
-    """Return the storages that are not shared, whether or not they are enabled."""
+def parse_pools(text: str, shared: bool = False) -> dict[str, Pool]:
+    """Return the local storages or the shared ones, whether or not they are enabled."""
     pools = {}
     for name, row in _split_sections(text).items():
-        if not is_shared(row):
-            place = "/".join(row[key] for key in ("pool", "vgname", "thinpool", "path") if key in row)
-            nodes = _split_list(row.get("nodes", "")) or None
-            is_enabled = row.get("disable", "0") == "0"
-            pools[name] = Pool(type=row["type"], place=place, nodes=nodes if is_enabled else [])
+        if is_shared(row) != shared:
+            continue
+        place = "/".join(row[key] for key in ("pool", "vgname", "thinpool", "path") if key in row)
+        nodes = _split_list(row.get("nodes", "")) or None
+        is_enabled = row.get("disable", "0") == "0"
+        pool = pools[name] = Pool(type=row["type"], place=place, nodes=nodes if is_enabled else [])
+        mountpoint = row.get("is_mountpoint", "no")  # a boolean or a path (DirPlugin.pm)
+        if mountpoint.lower() not in ("0", "no", "off", "false"):
+            pool["mountpoint"] = mountpoint if mountpoint.startswith("/") else place
+        if images := re.search(r"(?:^|,)images=([^,]+)", row.get("content-dirs", "")):
+            pool["images"] = images[1]
     return pools
+
+
+def is_allowed(pool: Pool, node: str) -> bool:
+    return pool["nodes"] is None or node in pool["nodes"]
+
+
+def is_disabled(pool: Pool) -> bool:
+    return pool["nodes"] == []
+
+
+def get_zpool(pool: Pool) -> str:
+    return pool["place"].partition("/")[0]
 
 
 def is_shared(properties: Mapping[str, str]) -> bool:
@@ -153,17 +182,48 @@ def parse_sync_times(snapshots: str, pools: Mapping[str, Pool]) -> dict[str, int
     return times
 
 
+def list_later_snapshots(snapshots: str) -> list[str]:
+    """Return the snapshots that were taken after the last replication of their dataset.
+
+    :param snapshots: the output of ``zfs list``, which has those of a dataset in the order of their creation.
+    """
+    later: dict[str, list[str]] = {}
+    for name in split_lines(snapshots):
+        dataset, _, snapshot = name.partition("@")
+        if snapshot.startswith("__replicate_"):
+            later[dataset] = []
+        elif dataset in later:
+            later[dataset].append(name)
+    return [name for names in later.values() for name in names]
+
+
+def parse_importable_pools(text: str) -> list[str]:
+    """Return the pools that ``zpool import`` lists."""
+    return re.findall(r"(?m)^ *pool: (.+)$", text)
+
+
+def lists_no_pools(error: str) -> bool:
+    """Return whether ``zpool import`` has found nothing; some releases exit with 1 then."""
+    return "no pools available" in error
+
+
 def parse_datasets(text: str, parent: str) -> dict[str, bool] | None:
-    """Return ``{name: whether it was written since its last snapshot}`` of a ZFS dataset's children.
+    """Return ``{name: whether it was written to}`` of a ZFS dataset's children.
+
+    ``written`` counts from the previous snapshot, so the rows of a child's snapshots count for the child.
 
     :param text: the output of ``zfs list -H -p -o name,written``.
     :returns: None if the dataset does not exist.
     """
-    written = dict(re.findall(r"(?m)^(.+)\t(\S+)$", text))
-    if parent not in written:
+    rows = re.findall(r"(?m)^(.+?)(?:@.+)?\t(\S+)$", text)
+    if all(path != parent for path, _size in rows):
         return None
-    children = {path: size for path, size in written.items() if path.rpartition("/")[0] == parent}
-    return {path.rpartition("/")[2]: size not in ("0", "-") for path, size in children.items()}
+    children: dict[str, bool] = {}
+    for path, size in rows:
+        folder, _, name = path.rpartition("/")
+        if folder == parent:
+            children[name] = children.get(name) or size not in ("0", "-")
+    return children
 
 
 def parse_ceph_networks(text: str) -> list[str]:
@@ -177,6 +237,11 @@ def parse_ceph_networks(text: str) -> list[str]:
     subnets = _split_list(values["public_network"] + values["cluster_network"])
     monitors = [host for host in _parse_servers(values["mon_host"]) if ip.parse(host)]
     return list(dict.fromkeys([*filter(None, map(ip.network, subnets)), *monitors]))
+
+
+def is_mounted(mounts: str, path: str) -> bool:
+    """Return whether a path is a mount point in the content of ``/proc/mounts``."""
+    return path in (point.replace("\\040", " ") for point in re.findall(r"(?m)^\S+ (\S+)", mounts))
 
 
 def find_mounted_server(mounts: str, path: str) -> str:

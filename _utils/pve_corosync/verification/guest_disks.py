@@ -1,68 +1,20 @@
-"""Guests whose disks are not on their node, as after its reinstallation, and their replicas. Pure."""
+"""The findings on guests whose disks are not on their node, as after its reinstallation. Pure.
+
+No advice removes a guest, or restores a backup over it: both delete the disks that it still has.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+import shlex
 from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.disk_loss import DiskLoss
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.texts import lasting
-
-
-@dataclass(frozen=True)
-class DiskLoss:
-    """What a guest has lost, and what is left of it on other nodes."""
-
-    guest: str
-    node: str
-    missing: list[str]
-    surviving: list[str]
-    unreadable: list[str]  #: storages; a pool that is only not imported has newer data than any replica
-    holder: str | None  #: the node with the most complete replica, then the newest one
-    age_s: float | None  #: of that replica's oldest disk
-    lacking: list[str]  #: the disks that it does not have
-    unasked: list[str]  #: the nodes that may have a better one
-
-    @property
-    def words(self) -> dict[str, Any]:
-        """The values for messages."""
-        return vars(self) | {
-            "age": lasting(self.age_s or 0),
-            "keep": format_message("keep-job"),
-            "recover": commands.command("recover", self.guest),
-        }
-
-
-def assess_loss(
-    vmid: str, node: str, guest: Mapping[str, Any], replicas: Mapping[str, Mapping[str, float] | None]
-) -> DiskLoss:
-    """Return a guest's loss.
-
-    :param guest: a row of ``pve_guests.missing_disks``.
-    :param replicas: ``{disk: age}`` of each other node, None if unknown. Of equal ones, the first is chosen.
-    """
-    candidates = {
-        name: ages
-        for name, reported in replicas.items()
-        if (ages := {disk: age for disk, age in (reported or {}).items() if disk in guest["disks"]})
-    }
-    ranked = sorted(candidates, key=lambda name: (-len(candidates[name]), max(candidates[name].values())))
-    ages = candidates[ranked[0]] if ranked else {}
-    return DiskLoss(
-        guest=vmid,
-        node=node,
-        missing=guest["missing"],
-        surviving=[disk for disk in guest["disks"] if disk not in guest["missing"]],
-        unreadable=guest["unreadable"],
-        holder=ranked[0] if ranked else None,
-        age_s=max(ages.values(), default=None),
-        lacking=[disk for disk in guest["disks"] if disk not in ages],
-        unasked=[name for name, reported in replicas.items() if reported is None],
-    )
+from pve_corosync.tools.storage import FOLDER_TYPES, LVM_TYPES, Pool, get_zpool, is_allowed, is_disabled
 
 
 def check_guest_disks(cluster: Cluster) -> list[Finding]:
@@ -70,33 +22,102 @@ def check_guest_disks(cluster: Cluster) -> list[Finding]:
 
     :param cluster: from ``run.guest_disks.add_missing_disks``.
     """
-    findings = []
-    for node in cluster.members.values():
-        if node.disks_error:
-            findings.append(found("guest-disks-unknown", node=node.name, why=node.disks_error))
-        replicas = {name: cluster.node(name).replicas for name in cluster.layout.nodes if name != node.name}
-        for vmid, guest in sorted(node.missing_disks.items()):
-            findings.append(describe_loss(assess_loss(vmid, node.name, guest, replicas)))
-    return findings
+    findings = [
+        found("guest-disks-unknown", node=node.name, why=node.disks_error)
+        for node in cluster.members.values()
+        if node.disks_error
+    ]
+    return findings + [describe_loss(loss) for loss in cluster.disk_losses if loss.node in cluster.members]
 
 
 def describe_loss(loss: DiskLoss) -> Finding:
     """Return the warning on a loss. It has the recovery as its command only if nothing is in doubt."""
     if loss.unreadable:
         variant = "storage-replica" if loss.holder and not loss.surviving else "storage"
-    elif not loss.holder:
+    elif not loss.has_copy(loss.missing):
         variant = "unasked" if loss.unasked else "none"
     elif loss.surviving:
         variant = "surviving"
     elif loss.unasked:
         variant = "newer"
+    elif loss.rivals:
+        variant = "rivals"
     else:
         variant = "partial" if loss.lacking else ""
+    words = list_words(loss)
     data: dict[str, Any] = {
         "guest": loss.guest,
         "node": loss.node,
         "disks": loss.missing,
         "replica": loss.holder,
+        "age_s": loss.get_age(loss.holder),
     }
-    command = "" if variant else loss.words["recover"]
-    return found("guest-disks-missing", variant, command=command, words=loss.words, **data, age_s=loss.age_s)
+    return found(
+        "guest-disks-missing", variant, command="" if variant else words["recover"], words=words, **data
+    )
+
+
+def list_words(loss: DiskLoss) -> dict[str, Any]:
+    """Return the values for the messages on a loss."""
+    kept = [*loss.copies.get(loss.node, ()), *loss.shared]
+    others = [name for name in loss.copies if name != loss.node]
+    choice = commands.command("recover", loss.guest, force=["recover-older"])
+    return {
+        "guest": loss.guest,
+        "node": loss.node,
+        "holder": loss.holder,
+        "missing": loss.missing,
+        "lacking": loss.lacking,
+        "surviving": loss.surviving,
+        "unreadable": loss.unreadable,
+        "unasked": [*loss.unasked],
+        "rest": " " + format_message("disks/rest", disks=kept) if kept else "",
+        "copy": _describe_copies(loss, loss.holder) if loss.held else "",
+        "copies": [_describe_copies(loss, name) for name in others],
+        "steps": [format_step(loss.node, name, loss.pools[name]) for name in loss.unreadable],
+        "checks": _list_checks(loss),
+        "keep": format_message("keep-job"),
+        "restore": format_message("disks/restore"),
+        "recover": commands.command("recover", loss.guest),
+        "recover_part": commands.command("recover", loss.guest, force=["recover-partial"]),
+        "choose": f"{choice} to={commands.quote_name(loss.holder)}",
+    }
+
+
+def format_step(node: str, storage: str, pool: Pool) -> str:
+    """Return what makes a storage that has survived usable on a node."""
+    if is_disabled(pool):
+        key, words = "enable", ["pvesm", "set", storage, "--disable", "0"]
+    elif not is_allowed(pool, node):
+        key, words = "enable", ["pvesm", "set", storage, "--nodes", ",".join([*(pool["nodes"] or ()), node])]
+    elif pool["type"] == "zfspool":  # -f: the previous installation was the last to use the pool
+        key, words = "import", ["zpool", "import", "-f", get_zpool(pool)]
+    elif pool["type"] in LVM_TYPES:
+        key, words = "activate", ["vgchange", "-ay", pool["place"].partition("/")[0]]
+    elif pool["type"] in FOLDER_TYPES:
+        key, words = "mount", ["mount", pool.get("mountpoint", pool["place"])]
+    else:
+        key, words = "inspect", ["pvesm", "list", storage]
+    return format_message(f"storage-step/{key}", node=node, storage=storage, command=shlex.join(words))
+
+
+def _list_checks(loss: DiskLoss) -> list[str]:
+    """Return what reveals the copies that other nodes may have."""
+    checks = []
+    for node, storages in loss.unasked.items():
+        steps = [format_step(node, name, loss.pools[name]) for name in storages]
+        checks += steps or [format_message("storage-step/answer", node=node)]
+    return checks
+
+
+def _describe_copies(loss: DiskLoss, node: str | None) -> str:
+    copies = loss.copies[node or ""]
+    age = loss.get_age(node)
+    if age is None:
+        key = "undated"
+    elif any(row["is_written"] or not row["synced"] for row in copies.values()):
+        key = "used"
+    else:
+        key = "replica"
+    text = format_message(f"copy/{key}", node=node, age=lasting(age or 0))
+    return text if len(copies) == len(loss.disks) else format_message("copy/part", copy=text, disks=[*copies])

@@ -102,7 +102,7 @@ def test_a_join_that_would_stop_a_container_is_refused(files, options, command):
     assert (report["result"], cluster.effects) == ("refused", 0)
     assert "tank/data" in item["text"] and command in item["remedy"]
     cluster.pools["pve2"] = {}
-    assert cluster.type("rebuild")["result"] == "rebuilt"
+    assert cluster.type("rebuild")["result"] == "refused", "the move would copy the whole disk"
 
 
 @pytest.mark.parametrize(
@@ -130,11 +130,8 @@ def test_a_pool_that_the_node_may_not_use_is_lacking_too():
     assert cluster.type("rebuild")["result"] == "refused"
 
 
-@pytest.mark.parametrize("folder", ["qemu-server", "lxc"])
-def test_a_vm_and_the_return_from_a_maintenance_are_warnings(folder):
-    cluster = with_running_guest({} if folder == "lxc" else {"rules": RULE.format("pve2")}, folder)
-    for row in cluster.status.values():
-        row["maintenance_node"] = "pve2"
+def test_a_vm_that_cannot_migrate_is_a_warning():
+    cluster = with_running_guest({"rules": RULE.format("pve2")}, "qemu-server")
     report = cluster.type("rebuild")
     assert report["result"] == "rebuilt"
     assert [item["severity"] for item in select(report, "rebuild-failback")] == ["warning"]

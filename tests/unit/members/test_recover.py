@@ -88,9 +88,9 @@ def test_a_guest_that_ha_would_move_back_before_its_start_is_named(pool, severit
     cluster = lose_guest(ha="error")
     cluster.pools["pve2"] = pool
     cluster.texts["ha/rules.cfg"] = "node-affinity: home\n\tresources vm:200\n\tnodes pve2\n"
-    (item,) = [
-        item for item in cluster.type("recover", "200", test=True)["findings"] if "failback" in item["code"]
-    ]
+    report = cluster.type("recover", "200", force=["recover-storage"], test=True)
+    (item,) = [item for item in report["findings"] if item["code"] == "recover-failback"]
+    assert ("force=recover-storage" in item["remedy"]) == (pool is None)
     assert item["severity"] == severity and "ha-manager set vm:200 --failback 0" in item["remedy"]
 
 

@@ -1,0 +1,141 @@
+"""Where the disks of guests exist, how old each copy is, and where that could not be read. Pure.
+
+Status, the checklist, a rebuild and a recovery all take their answer from here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from pve_corosync.cluster.disk_loss import Copies, DiskLoss, supersedes
+from pve_corosync.cluster.guest_inventory import Inventory, get_storage
+from pve_corosync.cluster.response_schemas import flag, maybe, number, text
+from pve_corosync.tools.storage import INSTALLED_FOLDER, Pool, Volume, get_zpool, is_allowed, is_disabled
+
+#: ``{storage: its volumes, None if the node cannot read it}``, as ``pve_guests.volumes`` returns it.
+NodeVolumes = dict[str, dict[str, Volume] | None]
+VOLUMES_SCHEMA = {text: maybe({text: {"synced!": maybe(number), "is_written!": flag}})}
+
+
+@dataclass(frozen=True)
+class GuestSurvey:
+    """Some guests, and the volumes of their storages on each node."""
+
+    inventory: Inventory
+    volumes: dict[str, NodeVolumes]
+    #: why a node did not report its volumes, or not all of them.
+    errors: dict[str, str] = field(default_factory=dict)
+    #: the ZFS pools that are attached to a node and not imported; asked only of a node that lacks one.
+    importable: dict[str, list[str]] = field(default_factory=dict)
+    now: float = 0.0
+
+    def find_copies(self, vmid: str, node: str) -> Copies:
+        storages = self.volumes.get(node, {})
+        return {
+            disk: volume
+            for disk in self.inventory["guests"][vmid]["disks"]
+            if (volume := (storages.get(get_storage(disk)) or {}).get(disk))
+        }
+
+    def find_loss(self, vmid: str, holder: str | None = None) -> DiskLoss | None:
+        """Return what a guest has lost; None if its node can use all its disks.
+
+        :param holder: the node to recover from, in place of the one with the best copies.
+        """
+        guest = self.inventory["guests"][vmid]
+        node = guest["node"]
+        pools = {name: self.inventory["pools"][name] for name in self._list_storages(vmid)}
+        own = self.find_copies(vmid, node)
+        missing = [d for d in guest["disks"] if d not in own or not is_allowed(pools[get_storage(d)], node)]
+        if not missing:
+            return None
+        others = sorted({*self.volumes, *self.errors} - {node})
+        copies = {name: row for name in others if (row := self.find_copies(vmid, name))}
+        hidden = {name: [key for key in pools if self._may_hide_copy(vmid, name, key)] for name in others}
+        unreadable = {get_storage(d) for d in missing if d in own or self._may_hide_own(node, get_storage(d))}
+        return DiskLoss(
+            guest=vmid,
+            node=node,
+            disks=guest["disks"],
+            missing=missing,
+            shared=guest.get("shared") or [],
+            copies=copies | ({node: own} if own else {}),
+            unreadable=sorted(unreadable),
+            unasked={name: [] if name in self.errors else keys for name, keys in hidden.items() if keys},
+            holder=holder or _choose_holder(copies),
+            pools=pools,
+            now=self.now,
+        )
+
+    def list_losses(self, node: str) -> list[DiskLoss]:
+        """Return the losses of a node's own guests."""
+        owned = [vmid for vmid, guest in sorted(self.inventory["guests"].items()) if guest["node"] == node]
+        return [loss for loss in map(self.find_loss, owned) if loss]
+
+    def describe_missing(self, node: str) -> dict[str, dict[str, Any]]:
+        """Return the losses of a node's own guests as ``pve_guests.missing_disks`` does."""
+        return {
+            loss.guest: {
+                "folder": self.inventory["guests"][loss.guest]["folder"],
+                "disks": loss.disks,
+                "missing": loss.missing,
+                "unreadable": loss.unreadable,
+            }
+            for loss in self.list_losses(node)
+        }
+
+    def list_lacking_pools(self, vmid: str, node: str) -> list[str]:
+        """Return the guest's storages that a node is known to lack, or must not use."""
+        reported = self.volumes.get(node, {})
+        return [
+            name
+            for name in self._list_storages(vmid)
+            if reported.get(name, {}) is None or not is_allowed(self.inventory["pools"][name], node)
+        ]
+
+    def _list_storages(self, vmid: str) -> list[str]:
+        return sorted(set(map(get_storage, self.inventory["guests"][vmid]["disks"])))
+
+    def _may_hide_own(self, node: str, storage: str) -> bool:
+        """Return whether a storage may have disks that their guest's node has not reported."""
+        pool = self.inventory["pools"][storage]
+        volumes = self.volumes.get(node, {}).get(storage)
+        if not is_allowed(pool, node):
+            return is_disabled(pool) or self._can_import(node, pool)
+        # Without ``is_mountpoint``, Proxmox VE creates the folder of a file system that is not mounted.
+        may_be_bare = pool["type"] == "dir" and pool["place"] != INSTALLED_FOLDER and "mountpoint" not in pool
+        return volumes is None or (may_be_bare and not volumes)
+
+    def _may_hide_copy(self, vmid: str, node: str, storage: str) -> bool:
+        """Return whether another node may have copies of a guest's disks that it has not reported.
+
+        The jobs do not show all such nodes: they forget one from which HA has recovered the guest.
+        """
+        pool = self.inventory["pools"][storage]
+        is_in_job = any(node in job["nodes"] for job in self.inventory["guests"][vmid]["jobs"].values())
+        if self._can_import(node, pool):
+            return True
+        if not (is_allowed(pool, node) or is_disabled(pool)):
+            return False
+        if node in self.errors or storage not in self.volumes[node]:
+            return True
+        if self.volumes[node][storage] is not None:
+            return False
+        return pool["type"] != "zfspool" or is_in_job
+
+    def _can_import(self, node: str, pool: Pool) -> bool:
+        return pool["type"] == "zfspool" and get_zpool(pool) in self.importable.get(node, ())
+
+
+def _choose_holder(copies: Mapping[str, Copies]) -> str | None:
+    """Return the node with the most disks; of these, the one that supersedes the most others."""
+
+    def rank(node: str) -> tuple[int, int, bool, int]:
+        own = copies[node]
+        superseded = sum(supersedes(own, row) for name, row in copies.items() if name != node)
+        was_in_use = any(row["is_written"] for row in own.values())
+        return len(own), superseded, was_in_use, min(row["synced"] or 0 for row in own.values())
+
+    return max(copies, key=rank, default=None)

@@ -1,0 +1,192 @@
+"""HA's moves after a join or a recovery, and the commands that the screens print against them."""
+
+import pytest
+
+from tests.support.guest_cluster import STORAGES, GuestCluster
+from tests.support.guest_commands import list_commands, type_all, type_command
+from tests.support.simulation import address
+
+ON_NAS = "rootfs: nas:120/vm-120-disk-0.raw,size=8G\n"
+
+
+def select(report, code):
+    return [item for item in report["findings"] if item["code"] == code]
+
+
+def prefer(cluster, service, nodes, kind="rule"):
+    """Give a service a rule or a group; a ``strict`` or ``restricted`` one allows no other nodes."""
+    if kind in ("rule", "strict"):
+        text = (
+            f"node-affinity: home\n\tresources {service}\n\tnodes {nodes}\n\tstrict {int(kind == 'strict')}\n"
+        )
+        cluster.texts["ha/rules.cfg"] = text
+    else:
+        text = f"group: home\n\tnodes {nodes}\n\trestricted {int(kind == 'restricted')}\n"
+        cluster.texts["ha/groups.cfg"] = text
+        cluster.resources[service]["group"] = "home"
+
+
+def run_container(more="", disks=0, kind="rule"):
+    """Return a cluster in which HA runs container 120 on pve1, and prefers the reinstalled pve2."""
+    cluster = GuestCluster()
+    cluster.provided["pve1"] |= {"vmbr7", "/mnt/shared/app"}
+    cluster.add_guest("120", "pve1", {"pve1": 60}, "lxc", disks, ha="started", more=more)
+    prefer(cluster, "ct:120", "pve2", kind)
+    return cluster
+
+
+NEEDS = {
+    "a copy of its disk": ("", 1),
+    "a mount": (ON_NAS + "mp0: /mnt/shared/app,mp=/app,shared=1\n", 0),
+    "a bridge": (ON_NAS + "net0: name=eth0,bridge=vmbr7,type=veth\n", 0),
+}
+
+
+@pytest.mark.parametrize("need", NEEDS)
+def test_a_forced_join_interrupts_the_container(need):
+    cluster = run_container(*NEEDS[need])
+    assert cluster.type("rebuild", force=["rebuild-failback"])["result"] == "rebuilt"
+    cluster.wait(30)
+    assert cluster.interrupted == {"120"}
+
+
+@pytest.mark.parametrize("kind", ["rule", "group", "strict", "restricted"])
+@pytest.mark.parametrize("need", NEEDS)
+def test_the_printed_commands_hold_a_container_until_the_node_is_ready(need, kind):
+    cluster = run_container(*NEEDS[need], kind)
+    report = cluster.type("rebuild")
+    (item,) = select(report, "rebuild-failback")
+    assert (report["result"], cluster.effects, item["data"]["guest"]) == ("refused", 0, "120")
+    (hold, _), (release, _) = list_commands(item["remedy"])
+    assert type_command(cluster, hold) == ""
+    assert cluster.type("rebuild")["result"] == "rebuilt"
+    cluster.wait(60)
+    assert cluster.running == {("120", "pve1")} and not cluster.interrupted
+    cluster.provided["pve2"] = cluster.provided["pve1"]
+    assert type_command(cluster, release) == ""
+    cluster.wait(60)
+    assert cluster.running == {("120", "pve2")}
+
+
+def test_the_disks_are_replicated_before_the_container_is_released():
+    cluster = run_container(disks=1)
+    cluster.replication["120-0"] = {"target": "pve2", "source": "pve1"}
+    cluster.run_scheduler = lambda: None  # the job is not due yet
+    (item,) = select(cluster.type("rebuild"), "rebuild-failback")
+    hold, *later = list_commands(item["remedy"])
+    assert type_command(cluster, *hold) == "" and cluster.type("rebuild")["result"] == "rebuilt"
+    assert later[0] == ("pvesr run --id 120-0", "pve1")
+    assert [type_command(cluster, *command) for command in later] == ["", ""]
+    cluster.wait(60)
+    assert cluster.running == {("120", "pve2")} and not cluster.interrupted
+
+
+@pytest.mark.parametrize(
+    ("server", "result"),
+    [
+        ({"type": "nfs", "servers": [address("public", 99)]}, "refused"),
+        ({"type": "rbd", "servers": []}, "refused"),
+        ({"type": "nfs", "servers": ["192.0.2.9"]}, "rebuilt"),
+    ],
+)
+def test_a_container_needs_an_address_next_to_its_storage(server, result):
+    cluster = run_container(ON_NAS)
+    servers = {
+        "storages": {"nas": server},
+        "ceph": [address("public", 0) + "/24"],
+        "arbiter": "",
+        "interfaces": {},
+    }
+    cluster.more_facts["pve1"] = {"servers": servers}
+    cluster.sim.gone.add(("public", "pve2"))
+    assert cluster.type("rebuild")["result"] == result
+
+
+@pytest.mark.parametrize(
+    "storage", ["dir: nas\n\tpath /mnt/nas\n\tshared 1\n", "nfs: nas\n\tserver 192.0.2.9\n\tnodes pve1\n"]
+)
+def test_a_shared_storage_that_the_node_does_not_connect_by_itself_holds_the_join(storage):
+    cluster = run_container(ON_NAS)
+    cluster.texts["storage.cfg"] = storage
+    assert cluster.type("rebuild")["result"] == "refused"
+
+
+@pytest.mark.parametrize("why", ["shared storage", "its replica has survived"])
+def test_a_container_that_only_restarts_is_named_and_stops_no_join(why):
+    cluster = run_container(ON_NAS + "net0: name=eth0,bridge=vmbr7\n")
+    cluster.provided["pve2"].add("vmbr7")
+    if why == "its replica has survived":
+        cluster.add_guest("120", "pve1", {"pve1": 60, "pve2": 60}, "lxc", ha="started")
+    cluster.add_guest("121", "pve2", {}, "lxc", disks=0, more="mp0: /bulk,mp=/bulk\n")
+    report = cluster.type("rebuild")
+    cluster.wait(30)
+    assert report["result"] == "rebuilt" and not select(report, "guest-disks-missing")
+    assert [item["severity"] for item in select(report, "rebuild-failback")] == ["warning"]
+    assert cluster.running == {("120", "pve2")} and not cluster.interrupted
+
+
+@pytest.mark.parametrize("cause", ["maintenance", "load"])
+def test_a_container_that_moves_without_a_rule_is_held_by_having_ha_ignore_it(cause):
+    cluster = run_container(disks=1)
+    cluster.texts.clear()
+    if cause == "maintenance":
+        cluster.status["ct:120"]["maintenance_node"] = "pve2"
+    else:
+        cluster.texts["datacenter.cfg"] = "crs: ha=dynamic,ha-auto-rebalance=1\n"
+    (item,) = select(cluster.type("rebuild"), "rebuild-failback")
+    hold = list_commands(item["remedy"])[0][0]
+    assert (item["severity"], hold) == ("error", "ha-manager set ct:120 --state ignored")
+    assert type_command(cluster, hold) == "" and cluster.type("rebuild")["result"] == "rebuilt"
+
+
+def test_a_better_node_in_maintenance_does_not_keep_the_container_away():
+    cluster = run_container(disks=1)
+    prefer(cluster, "ct:120", "pve5:3,pve2:2")
+    cluster.texts["ha/manager_status"] = '{"node_status": {"pve5": "maintenance"}}'
+    assert cluster.type("rebuild")["result"] == "refused"
+
+
+def lose_guest(state, is_joined=True):
+    """Return a cluster in which VM 200 has lost its disk with pve2, and has a replica on pve1."""
+    cluster = GuestCluster()
+    cluster.add_guest("200", "pve2", {"pve1": 60}, ha=state)
+    if is_joined:
+        assert cluster.type("rebuild")["result"] == "rebuilt"
+    return cluster
+
+
+@pytest.mark.parametrize("kind", ["rule", "group", "strict", "restricted"])
+@pytest.mark.parametrize("state", ["error", "started"])
+@pytest.mark.parametrize(("preferred", "is_joined"), [("pve2", True), ("pve5", True), ("pve5", False)])
+def test_the_printed_commands_start_a_guest_that_ha_wants_on_a_node_without_its_pool(
+    preferred, is_joined, state, kind
+):
+    cluster = lose_guest(state, is_joined)
+    prefer(cluster, "vm:200", preferred, kind)
+    allowed = ",".join(name for name in cluster.numbers if name != preferred)
+    cluster.texts["storage.cfg"] = STORAGES.replace("\n\n", f"\n\tnodes {allowed}\n\n", 1)
+    report = cluster.type("recover", "200")
+    (item,) = [item for item in report["findings"] if item["severity"] == "error"]
+    assert (report["result"], item["code"]) == ("refused", "recover-failback")
+    cluster.status["vm:200"]["state"] = "error"  # at the latest while the operator reads the screen
+    type_all(cluster, item["remedy"])
+    cluster.wait(60)
+    assert cluster.running == {("200", "pve1")} and cluster.resources["vm:200"]["state"] == "started"
+
+
+def test_without_them_the_guest_never_starts():
+    cluster = lose_guest("error")
+    prefer(cluster, "vm:200", "pve5")
+    cluster.absent.add(("pve5", "tank"))
+    assert cluster.type("recover", "200")["result"] == "refused"
+    assert type_command(cluster, "ha-manager set vm:200 --failback 0")
+    assert cluster.type("recover", "200", force=["recover-failback"])["retcode"] and not cluster.running
+
+
+def test_the_recovery_of_a_disabled_service_names_its_start():
+    cluster = lose_guest("error")
+    assert type_command(cluster, "ha-manager set vm:200 --state disabled") == ""
+    (line,) = cluster.type("recover", "200")["next"]
+    type_all(cluster, line)
+    cluster.wait(60)
+    assert cluster.running == {("200", "pve1")}
