@@ -117,6 +117,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
 
     def __init__(self, request, sim):
         self.request, self.sim, self.clock = request, sim, 0.0
+        sim.timekeeper = self
         self.own = getattr(request, "node_name", None)
         for name, address in sim.names().items():  # they stay when the links move
             daemon = sim.daemons[name]
@@ -492,6 +493,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             if not has_begun:
                 self.sleep(1 if self.guards else 0)  # as pmxcfs does before its reload
                 self.sim.take(Step.read(step))
+                self.sim.await_counts(Step.read(step))
                 self.lift_blocks()
                 dies = self.cuts.pop(step["number"], ())
                 self.sim.dead |= {dies} if isinstance(dies, str) else set(dies)

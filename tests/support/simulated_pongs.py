@@ -10,16 +10,26 @@ import math
 from tests.support.simulated_daemon import read_return_s
 from tests.support.simulated_network import DISCONNECTING_LOSS, STALLING_LOSS
 
+TICK_S = 0.2
+
 
 class PongCounts:
     """A part of ``Sim``. Copies of a cluster share these attributes, so each is replaced as a whole."""
 
     #: ``{(node, node, link): (starts of both daemons, since when it answers)}`` of links with a raised count.
     answering_since: dict = {}
+    #: the ``SimulatedCluster`` whose clock counts. Without one, time stands still.
+    timekeeper = None
 
     def get_time(self):
-        """The seconds on the cluster's clock. It stands still unless a ``World`` replaces this."""
-        return 0.0
+        return self.timekeeper.clock if self.timekeeper else 0.0
+
+    def await_counts(self, step):
+        """Let the time pass in which the nodes wait for a step's links to reach their count."""
+        awaited = [(*pair, int(n)) for n, pairs in step.wait.connected.items() for pair in pairs]
+        waits = [self._count(one, two, n, n in self.list_answering(one, two)) for one, two, n in awaited]
+        if self.timekeeper and (seconds := max(filter(math.isfinite, waits), default=0)):
+            self.timekeeper.sleep(min(seconds + TICK_S, step.deadline_s))
 
     def list_links(self, select):
         """``(node, node, link)`` of the links that a function selects for each pair."""
@@ -38,20 +48,16 @@ class PongCounts:
         slow += [n for n, options in self.daemons[two].options.items() if "knet_pong_count" in options]
         return answering - {n for n in slow if self._count(one, two, n, n in answering)}
 
-    def find_remaining_s(self, one, two, number):
-        """The seconds for which a link still counts; infinite if it never ends."""
-        return self._count(one, two, number, number in self.list_answering(one, two))
-
     def show_counting(self, name, facts):
         """Mark the links of a node's facts whose pings are answered; a short sample misses a slight loss."""
         for peer, links in facts["links"].items():
             for number, row in links.items():
                 if not row["connected"] and read_return_s(self.daemons[name].options.get(number, {})):
                     is_answering = number in self.list_answering(name, peer)
-                    if is_answering and self._get_loss(name, peer, number) < DISCONNECTING_LOSS:
-                        row["counting"] = True
+                    row["counting"] = is_answering and self._get_loss(name, peer, number) < DISCONNECTING_LOSS
 
     def _count(self, one, two, number, is_answering):
+        """The seconds for which a link still counts; infinite if it never ends."""
         needed_s = max(read_return_s(self.daemons[name].options.get(number, {})) for name in (one, two))
         if not needed_s:
             return 0 if is_answering else math.inf

@@ -10,6 +10,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks import substitutes
 from pve_corosync.commands import FAILOVER
 from pve_corosync.findings import Finding, found
+from pve_corosync.pillar import lossy_links
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.tools import datacenter
 
@@ -20,6 +21,8 @@ def check_pillar_fit(layouts: Mapping[str, Layout], cluster: Cluster) -> list[Fi
     :param cluster: seen from the pillar's layout, which is active.
     """
     findings = [*_check_unlisted_networks(cluster)]
+    if cluster.layout.leaves_lossy_links and not lossy_links.list_yielding(cluster.layout):
+        findings.append(found("layout-no-fallback", layout=cluster.layout.name))
     if FAILOVER in layouts and cluster.layout.name != FAILOVER:
         findings += _check_failover_layout(layouts[FAILOVER], cluster)
     return findings

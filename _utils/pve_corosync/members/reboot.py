@@ -503,8 +503,11 @@ def _check_ha(run: Procedure, node: str) -> list[ChecklistItem]:
 
 
 def _check_all(run: Procedure, node: str) -> list[ChecklistItem]:
-    cluster, items, _accepted = run.run_exit_checklist()
-    return [_check_membership(cluster, node), *items]
+    """Return the exit checklist. The next node must not go down while a link is still counting pongs."""
+    cluster, items, accepted = run.run_exit_checklist()
+    counting = "; ".join(item["text"] for item in accepted if item["code"] == "link-counting")
+    links_ready: ChecklistItem = {"item": "links ready", "ok": not counting, "seen": counting, "expected": ""}
+    return [_check_membership(cluster, node), *items, links_ready]
 
 
 def _repeat_failed_replication(run: Procedure, node: str) -> None:

@@ -18,6 +18,8 @@ link-bond/ovs | link {link} ({network}) is on {bond} with slow LACP on {nodes:an
     -> link {link} needs fast LACP: add `other_config:lacp-time=fast` to ovs_options of {bond} on {nodes:and}, and set it on the switch
 network-unlisted | no failover can move {users} off {subnet}, because the pillar lacks that network
     -> add it to each node's `addresses`: {which}
+layout-no-fallback | leave_lossy_links has no effect: no link of layout {layout} has another one to yield to
+    -> add a second link that is not optional: docs/links.md
 layout-stale | layout {layout} does not help if {network} fails: it has no link on a network that can take over
     -> correct or remove corosync:layouts:{layout}; without it, a failover derives a layout
 layout-stale/names | layout {layout} does not help if {network} fails: it puts the node names on {network}

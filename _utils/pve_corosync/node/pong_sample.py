@@ -18,7 +18,7 @@ TIMEOUT_S = 1.0
 
 
 def mark_counting(node: Node, read_at: float) -> None:
-    """Add ``counting`` to the facts of such links. It takes no time unless a slow link is disconnected.
+    """Add ``counting`` to the facts of each slow link that is disconnected. Without one, it takes no time.
 
     :param read_at: when the node's links were read, on the monotonic clock.
     """
@@ -33,5 +33,5 @@ def mark_counting(node: Node, read_at: float) -> None:
     time.sleep(max(0.0, read_at + SAMPLE_S - time.monotonic()))
     later = daemon.parse_links(daemon.query("stats", timeout=TIMEOUT_S), node.runtime)
     for peer, number, row in waiting:
-        if is_answering(row, later.get(peer, {}).get(number, {})):
-            row["counting"] = True
+        if number in later.get(peer, {}):
+            row["counting"] = is_answering(row, later[peer][number])

@@ -11,7 +11,7 @@ from pve_corosync.findings import errors
 from pve_corosync.pillar.config import load_config, parse_pillar
 
 from tests.support import simulated_cluster, simulation
-from tests.support.clusters import plan_to
+from tests.support.clusters import as_cluster, plan_to
 
 NODES = ("pve1", "pve2", "pve3")
 COUNT = "knet_pong_count"
@@ -107,3 +107,14 @@ def test_no_step_waits_for_a_count_or_leaves_one_on_the_last_working_link(start,
             assert list_slow(sim.daemons["pve1"].text) == [*range(max(sound, default=0))], goal
             assert not plan_to(layout, sim).steps
     assert planned
+
+
+@pytest.mark.parametrize(("dead", "counting"), [((), {0}), ([("vrack", "pve1", "pve2")], set())])
+def test_a_console_judges_the_link_of_two_others_by_its_own_pings(dead, counting):
+    sim = simulation.Sim(MAPS[3], NODES, dead, options={0: TIMERS})
+    sim.daemons["pve2"].start(sim.daemons["pve2"].local)
+    observed = sim.observed()
+    for name in ("pve2", "pve3"):
+        for links in observed["nodes"][name]["links"].values():
+            links[0].pop("counting", None)
+    assert as_cluster(observed).list_counting("pve2", "pve3") == counting
