@@ -1,13 +1,10 @@
 """A rollback returns to the configuration that ran before, whether a layout has its name or not."""
 
-import functools
-
 import pytest
 from pve_corosync import conf, render
-from pve_corosync.masterless import rollback_timer
 
+from tests.support.confirmations import let_confirmation_expire
 from tests.support.network_designs import DESIGNS, build_site
-from tests.support.simulated_minion import Minion
 
 pytestmark = pytest.mark.slow
 
@@ -16,18 +13,6 @@ pytestmark = pytest.mark.slow
 def site(request):
     with build_site(DESIGNS[getattr(request, "param", "guide")]) as site:
         yield site
-
-
-def let_confirmation_expire(site):
-    """Start on each node what its rollback timer starts; return the reports."""
-    reports = []
-    for name, record in dict(site.backend.ready).items():
-        site.backend.ready[name] = None
-        site.backend.sleep(record["due"])
-        minion = Minion(site.backend, name, site.pillar, is_local=True)
-        functions = {"corosync.apply": functools.partial(minion.call, "corosync.apply")}
-        reports.append(rollback_timer._roll_back(functions, record, RuntimeError))
-    return reports
 
 
 def read_configuration(site):

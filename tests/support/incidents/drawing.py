@@ -5,6 +5,7 @@ import random
 from tests.support.incidents.absences import add_absence
 from tests.support.incidents.conditions import add_conditions
 from tests.support.incidents.instability import add_instability
+from tests.support.incidents.lossy_links import add_lossy_links
 from tests.support.incidents.node_faults import draw_node_fault
 from tests.support.incidents.sequence import DESIGNS, Sequence
 from tests.support.network_designs import PILLARS
@@ -29,8 +30,10 @@ def draw_sequence(seed):
         events += drawer.draw_events()
     sequence = Sequence(name, count, rng.choice(PILLARS), tuple(events), routed, uncabled)
     if seed in NODE_SEEDS or (seed >= NODE_SEEDS.stop and seed % 5 == 0):
-        return add_conditions(draw_node_fault(sequence, seed), seed)
-    return add_conditions(add_absence(add_instability(sequence, seed), seed), seed)
+        sequence = draw_node_fault(sequence, seed)
+    else:
+        sequence = add_absence(add_instability(sequence, seed), seed)
+    return add_lossy_links(add_conditions(sequence, seed), seed)
 
 
 class Drawer:

@@ -8,7 +8,15 @@ import traceback
 
 from pve_corosync.run.run import Interrupted
 
-from tests.support.incidents import absences, conditions, instability, node_faults, pillar_edits, watch_duty
+from tests.support.incidents import (
+    absences,
+    conditions,
+    instability,
+    lossy_links,
+    node_faults,
+    pillar_edits,
+    watch_duty,
+)
 from tests.support.incidents.rules import GRAVE_RULES, BrokenRule
 from tests.support.incidents.truth import check_truth
 from tests.support.incidents.world import LOCK_TTL_S, Killed, build_world
@@ -49,11 +57,18 @@ EVENTS = {
     **absences.EVENTS,
     **conditions.EVENTS,
     **instability.EVENTS,
+    **lossy_links.EVENTS,
     **node_faults.EVENTS,
 }
 
 
-class Player(absences.Absences, conditions.Conditions, instability.Instability, node_faults.NodeFaults):
+class Player(
+    absences.Absences,
+    conditions.Conditions,
+    instability.Instability,
+    lossy_links.LossyLinks,
+    node_faults.NodeFaults,
+):
     """The events of a sequence, and the operator who responds to them.
 
     :param log: gets a line for each event and command, and the report of a command.
@@ -398,6 +413,8 @@ class Player(absences.Absences, conditions.Conditions, instability.Instability, 
         is_reached = any(report.get("result") == "reached" for report in self.reports[-1:])
         if is_failover and is_reached and not self.is_disturbed:
             self.judge.check_rank(layouts[-1])
+        if is_reached and not self.is_disturbed:
+            lossy_links.check_fallback(self.world)
         return self.reports
 
     def _list_given_up(self, line):

@@ -13,7 +13,7 @@ truth     What a screen calls healthy, up, down or writable is so (``truth.py``)
 return    When all is repaired, one failback restores every file.
 
 ``instability.py``, ``node_faults.py`` and ``watch_duty.py`` have the rules for unstable networks, for sound
-ones, and for the watch.
+ones, and for the watch; ``lossy_links.py`` has that for links that count pongs.
 """
 
 import collections
@@ -26,6 +26,9 @@ from tests.support import simulation
 
 #: the rules that no incident may break, however rare it is.
 GRAVE_RULES = ("no harm", "truth")
+KEY = "leave_lossy_links"
+#: the options that this key of the pillar gives a link.
+TIMERS = {"knet_ping_interval", "knet_ping_timeout", "knet_pong_count"}
 
 
 class BrokenRule(BaseException):
@@ -168,11 +171,15 @@ class Judge:
         layout = pillar["layouts"][pillar["layout"]]
         links = {number: self.get_addresses(link["network"]) for number, link in layout["links"].items()}
         names = self.get_addresses(layout["primary"])
+        slow = sorted(links)[:-1] if pillar.get(KEY) else []
         for name, daemon in self.sim.daemons.items():
+            options = {
+                n: row.keys() - PRECISION for n, row in daemon.options.items() if row.keys() - PRECISION
+            }
             wrong = {
                 "Corosync": not daemon.runs
                 or daemon.links != links
-                or any(row.keys() - PRECISION for row in daemon.options.values()),
+                or options != dict.fromkeys(slow, TIMERS),
                 "corosync.conf": not daemon.text == daemon.local == daemon.cluster,
                 "/etc/hosts": daemon.hosts != names,
                 ".members": daemon.published != names[name],
