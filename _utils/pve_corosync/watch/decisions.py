@@ -355,10 +355,11 @@ class Situation:
         )
 
     def _young_daemon(self, cause: str) -> Decided | None:
-        """Decide where a daemon is too young to know its links."""
+        """Decide where a daemon is too young to know its links, unless two older ones prove the outage."""
         running = [(name, row) for name, row in self.seen.daemons.items() if row["state"] == "running"]
         age, name = min(((row.get("age") or 0, name) for name, row in running), default=(FRESH_S, ""))
-        if age >= FRESH_S:
+        older = {node for node, row in running if (row.get("age") or 0) >= FRESH_S}
+        if age >= FRESH_S or any(map(older.issuperset, self.seen.diagnosis.separated_pairs)):
             return None
         case = self.keep(suspect=None)
         if self.seen.daemons[name].get("age") is None:

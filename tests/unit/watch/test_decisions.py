@@ -22,6 +22,16 @@ def test_dead_links_are_looked_at_twice_and_then_the_layout_is_changed():
     assert "vrack" in second["text"]
 
 
+@pytest.mark.parametrize(
+    ("dead", "code"), [("vrack", "watch-second-look"), (("vrack", "pve2"), "watch-fresh")]
+)
+def test_a_node_that_has_just_booted_delays_no_failover_that_the_others_need(dead, code):
+    nodes = ("pve1", "pve2", "pve3")
+    found = seen(nodes=nodes, dead=[dead])
+    found["nodes"]["pve2"]["age"] = 3.0
+    assert Watch(nodes).code(found) == code
+
+
 def test_what_the_nodes_saw_before_counts_for_the_hold_but_a_second_look_follows():
     made, found = Watch(), seen(**CUT)
     for here, there in (("pve1", "pve2"), ("pve2", "pve1")):
