@@ -306,7 +306,6 @@ _FACTS = {
     "rolls_back disks_in_doubt lacks_qdevice guards_moves manages_firewall": flag,
     "write_refused open_subnet disks_error": text,
     "missing_disks": MISSING_DISKS,
-    "replicas": REPLICAS,
     "hosts_changed": number,
     "problems portless no_carrier noout stopped_services": TEXTS,
 }
