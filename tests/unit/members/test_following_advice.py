@@ -32,8 +32,8 @@ def draw_cluster(rng):
                 cluster.delete(volume, REBUILT)
         if fate in ("absent", "dormant"):
             getattr(cluster, fate).add((REBUILT, storage))
-    if rng.random() < 0.2 and not any(node == "pve5" for _vmid, node in cluster.running):
-        cluster.dormant.add(("pve5", rng.choice(["tank", "thin", "bulk"])))
+    if rng.random() < 0.6 and not any(node == "pve5" for _vmid, node in cluster.running):
+        cluster.dormant.add(("pve5", rng.choice(["tank", "tank", "thin", "bulk"])))
     return cluster
 
 
@@ -137,12 +137,12 @@ def play(seed):
 
 
 def test_following_the_screens_loses_no_data_and_stops_no_guest():
-    reached = collections.Counter(code for seed in range(25) for code in play(seed))
+    reached = collections.Counter(code for seed in range(40) for code in play(seed))
     assert {"start", "guest-disks-missing", "rebuild-failback", "rebuild-job-removal"} <= set(reached)
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("first", range(25, 225, 100))
+@pytest.mark.parametrize("first", range(40, 240, 100))
 def test_more_clusters(first):
     for seed in range(first, first + 100):
         play(seed)
