@@ -5,6 +5,7 @@ import pytest
 from _pve_world import World
 from _two_nodes import members
 from pve_corosync.adapters import salt_module
+from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.node import data_network
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -184,6 +185,17 @@ def test_restart_waits_for_the_nodes_before_it_and_ends_with_a_write(node, monke
     assert told["changed"] and not told["gate"]["ok"]
     refusing.unlink()
     assert restart("198.51.100.10", timeout=10, after=seen)["gate"]["ok"]
+
+
+def test_restart_does_not_wait_out_an_outage(node, monkeypatch):
+    moved(node)
+    waits = []
+    monkeypatch.setattr(
+        "pve_corosync.node.primary_network.await_gate",
+        lambda addresses, timeout: waits.append(timeout) or {"ok": False},
+    )
+    told = node.salt["pve_node.restart_pve_cluster"]("198.51.100.10", after={"pve2": "203.0.113.20"})
+    assert not told["changed"] and max(waits) < HANGING_S
 
 
 def test_restart_is_refused_where_it_would_harm(node):

@@ -250,8 +250,9 @@ def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str]) -
     """Restart pve-cluster node by node; return the node whose restart did not end well, or "".
 
     A node begins only when it sees the new addresses of those before it and can write, and it ends with a
-    write of its own. All nodes confirm the addresses at the end, or after each restart if one has an earlier
-    release.
+    write of its own. All nodes confirm the addresses at the end, and whenever a node cannot begin at once: a
+    long wait belongs in a job that is harmless if the run abandons it. Beside a node of an earlier release,
+    they confirm each restart.
     """
     limit = phases.RESTART_LIMIT_S
     has_own_gates = all(observed.node(name).facts.get(compat.COMBINES_CALLS) for name in addresses)
@@ -263,12 +264,13 @@ def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str]) -
             call["after"] = dict(moved)
         text = format_message("restart-pve-cluster")
         good, bad = run.do(text, [node], "pve_node.restart_pve_cluster", call, wait)
+        if not bad and good[node].get("waits_for"):
+            run.mark_unchanged()
+            if not _confirm_addresses(run, moved):
+                return [*moved][-1]
+            good, bad = run.do(text, [node], "pve_node.restart_pve_cluster", call | {"after": {}}, wait)
         if bad:
             return node
-        if earlier := good[node].get("waits_for"):
-            run.mark_unchanged()
-            _report_closed_gates(run, [*moved][-1], {node: earlier})
-            return [*moved][-1]
         if has_own_gates and _report_closed_gates(run, node, {node: good[node]["gate"]}):
             return node
         moved[node] = address

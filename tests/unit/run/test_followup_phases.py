@@ -241,6 +241,24 @@ def test_each_node_keeps_its_own_gate_and_all_confirm_once():
     assert awaited == [[], ["pve1"], ["pve1", "pve2"]]
 
 
+def test_a_node_that_cannot_begin_at_once_restarts_after_all_have_confirmed():
+    backend = three_with_own_gates()
+    restart = backend.pve_node_restart_pve_cluster
+
+    def restart_late(name, after, **arguments):
+        if name == "pve2" and after:
+            return {"changed": False, "waits_for": {"ok": False, "missing": ["late"]}}
+        return restart(name, after=after, **arguments)
+
+    backend.pve_node_restart_pve_cluster = restart_late
+    assert move(backend)["result"] == "done"
+    assert list_restarts(backend)[1:4] == [
+        ("restart_pve_cluster", ["pve2"]),
+        ("primary_gate", ["pve1", "pve2", "pve3"]),
+        ("restart_pve_cluster", ["pve2"]),
+    ]
+
+
 def test_beside_a_node_of_an_earlier_release_all_confirm_each_restart():
     backend = three_with_own_gates()
     backend.earlier_nodes = {"pve2"}
