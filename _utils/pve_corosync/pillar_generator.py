@@ -126,7 +126,7 @@ def _of_the_file(item: Finding, cluster: Cluster) -> Finding:
         """``corosync:nodes:pve2:nodeid`` is ``pve2 nodeid``."""
         return " ".join(w for w in place[0].split(":") if w not in _OF_THE_PILLAR) or "corosync.conf"
 
-    version = cluster.highest + 1
+    version = cluster.last_used_version + 1
     remedy = format_message("adopt-correct", version=version)
     return item | {"text": _PLACE.sub(in_words, item["text"]), "remedy": remedy}
 

@@ -90,5 +90,5 @@ def explain_unsafe_start(
         next_commands.append(format_message("next-by-ssh", nodes=unreachable, command=retry))
     if any(node.runs for node in observed.answered.values()):
         next_commands.append(format_message("next-on-master", command=commands.command("status")))
-    details = {"version": observed.highest + 1}
+    details = {"version": observed.last_used_version + 1}
     return found("alone-not-started", node=local_name, why=reasons, words=details), next_commands

@@ -47,7 +47,8 @@ def in_file(cluster: Cluster) -> str:
     """Return where corosync.conf is changed by hand: in ``/etc/pve``, or in each local file where that is
     read-only."""
     writable = any(node.writable for node in cluster.members.values())
-    return format_message("in-cluster-file" if writable else "in-local-files", version=cluster.highest + 1)
+    version = cluster.last_used_version + 1
+    return format_message("in-cluster-file" if writable else "in-local-files", version=version)
 
 
 def replaced(cluster: Cluster, copy: Text) -> str:
