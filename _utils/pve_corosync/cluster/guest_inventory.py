@@ -1,7 +1,6 @@
 """Guests as the cluster's files describe them: their disks, replication jobs and HA services. Pure.
 
-Sources: pve-guest-common ``ReplicationConfig.pm``; pve-ha-manager ``select_service_node`` in ``Manager.pm``,
-``Groups.pm`` (Proxmox VE 8, and 9 until the groups are migrated) and ``Rules/NodeAffinity.pm``.
+Sources: pve-guest-common ``ReplicationConfig.pm``; pve-ha-manager ``select_service_node`` in ``Manager.pm``.
 """
 
 from __future__ import annotations
@@ -157,44 +156,22 @@ def _parse_jobs(config: str) -> dict[str, dict[str, JobRecord]]:
 
 
 def _parse_services(texts: Mapping[str, str], status: Mapping[str, Any]) -> dict[str, ServiceRecord]:
-    groups = ha.sections(texts[ha_services.GROUPS])
-    affinities = _parse_affinities(texts[ha_services.RULES])
+    affinities = ha_services.parse_affinities(texts)
     services = {}
     for name, options in ha.sections(texts[ha_services.RESOURCES]).items():
         row = status.get(name, {})
         state = row.get("state", "")
         requested = options.get("state", "started")
-        group = groups.get(f"group:{options.get('group')}")
-        rule, affinity = ("", group) if group else affinities.get(name, ("", {}))
+        affinity = affinities[name]
         services[name] = ServiceRecord(
             name=name,
             requested="started" if requested == "enabled" else requested,
             state="starting" if state == "started" and not row.get("running") else state,
             origin=row.get("maintenance_node", ""),
-            group=options["group"] if group else "",
-            priorities=_parse_priorities(affinity.get("nodes", "")),
-            rule=rule,
-            is_strict=affinity.get("restricted" if group else "strict", "0") != "0",
-            failback=group.get("nofailback", "0") == "0" if group else options.get("failback") != "0",
+            group=affinity.group,
+            priorities=affinity.priorities,
+            rule=affinity.rule,
+            is_strict=affinity.is_strict,
+            failback=affinity.failback,
         )
     return services
-
-
-def _parse_affinities(config: str) -> dict[str, tuple[str, dict[str, str]]]:
-    """Return ``{service: (name, options) of its node rule}``. Services that are kept together share one."""
-    rules = {name: row for name, row in ha.sections(config).items() if row.get("disable", "0") == "0"}
-    members = {name: re.findall(r"\w+:\d+", row.get("resources", "")) for name, row in rules.items()}
-    assigned: dict[str, str] = {}
-    for name in rules:
-        if name.startswith("node-affinity:"):
-            assigned |= dict.fromkeys(members[name], name)
-    for name, options in rules.items():
-        shared = {assigned[service] for service in members[name] if service in assigned}
-        if options.get("affinity") == "positive" and len(shared) == 1:
-            assigned |= dict.fromkeys(members[name], shared.pop())
-    return {service: (name.partition(":")[2], rules[name]) for service, name in assigned.items()}
-
-
-def _parse_priorities(nodes: str) -> dict[str, float]:
-    """Parse a list such as ``pve1:2,pve2``."""
-    return {name: int(priority or 0) for name, priority in re.findall(r"([\w.-]+)(?::(\d+))?", nodes)}

@@ -54,6 +54,17 @@ class Service:
 
 
 @dataclass(frozen=True)
+class Affinity:
+    """What a service's group or node affinity rule says of its place."""
+
+    group: str
+    rule: str
+    priorities: dict[str, float]  #: of the nodes that it names
+    is_strict: bool  #: it allows only these nodes
+    failback: bool
+
+
+@dataclass(frozen=True)
 class Services:
     """The HA services of the whole cluster."""
 
@@ -65,7 +76,7 @@ class Services:
     master: str  #: the node of the manager
     written: float | None  #: when it last wrote its status
     queued: tuple[str, ...]  #: commands that it has not processed yet
-    bound: frozenset[str]  #: services that a strict rule or a restricted group names
+    bound: frozenset[str]  #: services that a strict rule or a restricted group binds
 
     @classmethod
     def read(cls, texts: Mapping[str, str | None], now: float) -> Services:
@@ -99,7 +110,7 @@ class Services:
             master=status.get("master_node") or "",
             written=status.get("timestamp"),
             queued=tuple(split_lines(texts.get(QUEUE) or "")),
-            bound=frozenset(_list_limits(texts)),
+            bound=frozenset(name for name, row in parse_affinities(texts).items() if row.is_strict),
         )
 
     def describe_node(self, node: str) -> dict[str, Any]:
@@ -185,46 +196,56 @@ class Services:
 def may_use_node(texts: Mapping[str, str | None], node: str) -> bool:
     """Return whether HA has a service on a node, or may move one there.
 
-    Only a strict rule or a restricted group keeps a service away. A rule also binds the services that must
-    stay together with its own.
+    Only a strict rule or a restricted group keeps a service away.
 
     :param texts: the contents of :data:`FILES`.
     :raises ValueError: the manager's status cannot be read.
     """
     if any(node in (row.node, row.target) for row in Services.read(texts, 0).rows):
         return True
-    limits = _list_limits(texts)
-    kept_away = {name for name, rows in limits.items() if not any(node in nodes for nodes in rows)}
-    for rule in _list_rules(texts):
-        together = _list_resources(rule)
-        if rule.get("affinity") == "positive" and "nodes" not in rule and together & kept_away:
-            kept_away |= together - limits.keys()
-    return bool(ha.resources(texts.get(RESOURCES) or "").keys() - kept_away)
+    managed = ha.resources(texts.get(RESOURCES) or "")
+    affinities = [row for name, row in parse_affinities(texts).items() if name in managed]
+    return any(node in row.priorities or not row.is_strict for row in affinities)
 
 
-def _list_limits(texts: Mapping[str, str | None]) -> dict[str, list[set[str]]]:
-    """Return for each service the nodes of its restricted group, and of each strict rule that names it."""
+def parse_affinities(texts: Mapping[str, str | None]) -> dict[str, Affinity]:
+    """Return the affinity of each service (``Groups.pm`` and ``Rules/NodeAffinity.pm``).
+
+    :param texts: the contents of :data:`FILES`.
+    """
     groups = ha.sections(texts.get(GROUPS) or "")
-    limits: dict[str, list[set[str]]] = {}
-    for name, options in ha.sections(texts.get(RESOURCES) or "").items():
-        group = groups.get(f"group:{options.get('group')}", {})
-        if group.get("restricted") == "1":
-            limits[name] = [_list_nodes(group)]
-    for rule in _list_rules(texts):
-        if rule.get("strict") == "1":
-            for name in _list_resources(rule):
-                limits.setdefault(name, []).append(_list_nodes(rule))
-    return limits
+    rules = _assign_node_rules(texts.get(RULES) or "")
+    resources = ha.sections(texts.get(RESOURCES) or "")
+    affinities = {}
+    for name in sorted({*resources, *rules}):
+        options = resources.get(name, {})
+        group = groups.get(f"group:{options.get('group')}")
+        rule, section = ("", group) if group else rules.get(name, ("", {}))
+        affinities[name] = Affinity(
+            group=options["group"] if group else "",
+            rule=rule,
+            priorities=_parse_priorities(section.get("nodes", "")),
+            is_strict=section.get("restricted" if group else "strict", "0") != "0",
+            failback=group.get("nofailback", "0") == "0" if group else options.get("failback") != "0",
+        )
+    return affinities
 
 
-def _list_rules(texts: Mapping[str, str | None]) -> list[dict[str, str]]:
-    return [rule for rule in ha.sections(texts.get(RULES) or "").values() if rule.get("disable", "0") == "0"]
+def _assign_node_rules(config: str) -> dict[str, tuple[str, dict[str, str]]]:
+    """Return ``{service: (name, options) of its node rule}``. Services that are kept together share one."""
+    rules = {name: row for name, row in ha.sections(config).items() if row.get("disable", "0") == "0"}
+    members = {name: re.findall(r"\w+:\d+", row.get("resources", "")) for name, row in rules.items()}
+    assigned: dict[str, str] = {}
+    for name in rules:
+        if name.startswith("node-affinity:"):
+            assigned |= dict.fromkeys(members[name], name)
+    for name, options in rules.items():
+        shared = {assigned[service] for service in members[name] if service in assigned}
+        if options.get("affinity") == "positive" and len(shared) == 1:
+            assigned |= dict.fromkeys(members[name], shared.pop())
+    return {service: (name.partition(":")[2], rules[name]) for service, name in assigned.items()}
 
 
-def _list_resources(rule: dict[str, str]) -> set[str]:
-    return set(re.findall(r"\w+:\d+", rule.get("resources", "")))
-
-
-def _list_nodes(section: dict[str, str]) -> set[str]:
-    """Return the names in ``nodes pve1:2,pve2``, without their priorities."""
-    return {item.partition(":")[0] for item in re.split(r"[,;\s]+", section.get("nodes", ""))}
+def _parse_priorities(nodes: str) -> dict[str, float]:
+    """Parse a list such as ``pve1:2,pve2``."""
+    return {name: int(priority or 0) for name, priority in re.findall(r"([\w.-]+)(?::(\d+))?", nodes)}
