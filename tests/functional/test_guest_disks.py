@@ -142,6 +142,13 @@ def test_a_folder_counts_only_while_its_file_system_is_mounted(node, option):
     assert list_volumes(node, section) == ["bulk:200/vm-200-disk-0.raw"]
 
 
+def test_a_folder_that_cannot_be_listed_is_not_empty(node):
+    node.file("mnt/bulk/images/README", "")
+    assert list_volumes(node, "dir: bulk\n\tpath /mnt/bulk\n") == {}
+    (node.root / "mnt/bulk/images/200").symlink_to("200")  # a loop fails for root too
+    assert list_volumes(node, "dir: bulk\n\tpath /mnt/bulk\n") is None
+
+
 def test_the_volumes_of_other_types(node):
     assert list_volumes(node, "dir: bulk\n\tpath /mnt/bulk\n") is None
     node.file("mnt/bulk/images/200/vm-200-disk-0/disk.raw", "")

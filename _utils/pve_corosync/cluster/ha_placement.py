@@ -101,13 +101,16 @@ def _inspect_target(survey: GuestSurvey, source: Node, target: Node, vmid: str, 
         disk for disk, row in survey.find_copies(vmid, target.name).items() if has_job and row["synced"]
     }
     mounted = [name for name, pool in shared.items() if pool["type"] not in SELF_CONNECTING_TYPES]
+    host_paths = guest.get("host_paths")
+    if host_paths is None:
+        host_paths = [format_message("obstacle/not-reported")]
     return HaMove(
         target=target.name,
         is_for_load=is_for_load,
         storages=storages,
         bridges=[name for name in guest.get("bridges") or () if interfaces and name not in interfaces],
         subnets=_list_lacking_subnets(source, target, shared),
-        unchecked=[*(guest.get("host_paths") or ()), *mounted],
+        unchecked=[*host_paths, *mounted],
         unreplicated=[d for d in guest["disks"] if d not in replicas and get_storage(d) not in storages],
     )
 
@@ -127,13 +130,13 @@ def format_request(service: ServiceRecord, state: str) -> str:
     return shlex.join(["ha-manager", "set", service["name"], "--state", state])
 
 
-def format_hold(service: ServiceRecord, source: str, move: HaMove) -> tuple[str, str]:
+def format_hold(service: ServiceRecord, source: str, is_balancing: bool) -> tuple[str, str]:
     """Return the command that keeps a running guest on its node, and the one that releases it.
 
     Turning failback off keeps HA's protection. It binds neither the balancer nor a guest outside the nodes of
     a strict rule, and in Proxmox VE 8 only a group has that option.
     """
-    if move.is_for_load or not service["priorities"] or _is_outside(service, source):
+    if is_balancing or not service["priorities"] or _is_outside(service, source):
         return format_request(service, "ignored"), format_request(service, "started")
     return _format_failback(service, False), _format_failback(service, True)
 

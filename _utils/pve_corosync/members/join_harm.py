@@ -77,7 +77,7 @@ def check_failback(survey: GuestSurvey, cluster: Cluster, node: str, online: lis
         if not move or not (is_container or move.is_blocked):
             continue
         variant = "vm" if not is_container else "quick" if move.is_quick else ""
-        hold, release = format_hold(service, source, move)
+        hold, release = format_hold(service, source, bool(inventory.get("is_balancing")))
         jobs = [name for name, job in guest["jobs"].items() if node in job["nodes"]]
         if jobs and (move.unreplicated or move.storages):
             release = format_message(

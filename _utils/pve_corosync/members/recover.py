@@ -75,7 +75,7 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
         key = "recover/test-ha" if service.is_managed else "recover/test"
         return run.ends("test", format_message(key if loss else "recover/test-resume", **words))
     if loss:
-        _move(run, loss, node, service, is_member=loss.node in writers)
+        _move(run, loss, node, service, writers)
     return _finish(run, cluster, guest, service, loss, words)
 
 
@@ -90,7 +90,7 @@ def _check_recovery(loss: DiskLoss, survey: GuestSurvey, cluster: Cluster) -> li
     service = survey.inventory["guests"][loss.guest]["ha"]
     holder = cluster.node(loss.holder or "")
     words = list_words(loss) | {
-        "error": survey.errors.get(loss.node, "it is not in the pillar"),
+        "error": survey.errors.get(loss.node, format_message("disks/not-in-pillar")),
         "minion": holder.minion,
     }
     storages = sorted(set(map(get_storage, loss.held)))
@@ -154,17 +154,19 @@ def _check_failback(
     return [found("recover-failback", variant, severity=severity, guest=loss.guest, words=words)]
 
 
-def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, is_member: bool) -> None:
+def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, writers: list[str]) -> None:
     """Move the guest's configuration, once nothing on its old node works on it any more.
 
-    :param is_member: the old node has joined, so its HA agent and its tasks may be at work.
+    :param writers: the nodes with quorum, in the order of the first survey: releases describe a guest
+        differently, so the same one must answer again.
     """
+    is_member = loss.node in writers  # so its HA agent and its tasks may be at work
     if service.is_managed:
         service.pause(is_member)
     if is_member:
         _wait_for_tasks(run, loss.node, loss.guest)
     # the waits take minutes, in which a pool may have been imported
-    inventory = read_inventory(run, holder, guest=loss.guest)
+    inventory = read_inventory(run, *writers, guest=loss.guest)
     survey = survey_guests(run.backend, run.observe_cluster(), inventory)
     if loss.guest not in inventory["guests"] or survey.find_loss(loss.guest, holder) != loss:
         raise Stopped(format_message("recover/changed", guest=loss.guest))

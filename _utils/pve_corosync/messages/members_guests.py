@@ -2,6 +2,7 @@
 
 TEXT = """
 keep-job | Do not delete its replication job: that destroys the replica
+disks/not-in-pillar | it is not in the pillar
 disks/rest | It still has {disks:and}.
 disks/restore | restore a backup under a new VMID: removing the guest, or restoring over it, deletes the disks that it still has
 copy/replica | its replica on {node}, which is {age} old
@@ -41,6 +42,7 @@ obstacle/storages | cannot use the {names:storage|storages} {names:and}
 obstacle/bridges | lacks the {names:bridge|bridges} {names:and}
 obstacle/subnets | has no address in {names:or}, where the guest's storage is
 obstacle/unchecked | may lack {names:and}
+obstacle/not-reported | the guest's bridges or mounts, which a member with an older release does not report
 obstacle/unreplicated | needs a whole copy of {names:and}
 after-replication | send its disks while it runs, on {node}: pvesr run --id {job}; then: {command}
 rebuild-failback | HA would stop container {guest} to move it to {node}, and it could stay stopped for long: {node} {obstacles}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import glob
 import os
 from collections.abc import Mapping
 
@@ -106,8 +105,21 @@ def _list_images(pool: storage.Pool) -> list[str] | None:
         mounts = files.read_text(files.path("/proc/mounts"))
         if not storage.is_mounted(mounts, os.path.realpath(mountpoint)):
             return None
-    names = glob.glob("*/*", root_dir=f"{folder}/{pool.get('images', 'images')}")
+    images = f"{folder}/{pool.get('images', 'images')}"
+    try:
+        folders = {vmid: _list_folder(f"{images}/{vmid}") for vmid in _list_folder(images)}
+    except OSError:  # as on a disk that has failed under its file system
+        return None
+    names = [f"{vmid}/{name}" for vmid, entries in folders.items() for name in entries]
     return [f"{name}.raw" if pool["type"] == "btrfs" and "." not in name else name for name in names]
+
+
+def _list_folder(path: str) -> list[str]:
+    """Return the entries of a folder; none if there is no such folder. Unlike ``glob``, it can fail."""
+    try:
+        return os.listdir(path)
+    except (FileNotFoundError, NotADirectoryError):
+        return []
 
 
 def has_disks_in_doubt() -> bool:

@@ -52,7 +52,9 @@ def survey_guests(backend: MasterBackend, cluster: Cluster, inventory: Inventory
     if not pools:
         return GuestSurvey(inventory, {})
     volumes = _Query(backend, cluster.answered, "pve_guests.volumes", VOLUMES_SCHEMA, pools=pools)
-    errors = volumes.errors | dict.fromkeys(cluster.without_facts, format_message("answer/late"))
+    unasked = [name for name in cluster.nodelist if name and name not in cluster.answered]
+    errors = volumes.errors | dict.fromkeys(unasked, format_message("disks/not-in-pillar"))
+    errors |= dict.fromkeys(cluster.without_facts, format_message("answer/late"))
     replicas = _Query(backend, volumes.outdated, "pve_guests.replicas", response_schemas.REPLICAS)
     importable = _find_importable(backend, pools, volumes.values)
     now = time.time()

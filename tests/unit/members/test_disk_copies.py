@@ -137,3 +137,25 @@ def test_a_boot_disk_dies_and_the_pool_survives():
     assert (item["data"]["guest"], item["data"]["disks"]) == ("1001", [disk(1001, 1, "thin")])
     assert disk(1001) in item["text"] and "nas:1001/data.raw" in item["text"]
     assert list_commands(item["remedy"]) == []
+
+
+def test_a_member_that_is_not_in_the_pillar_may_have_the_newest_copy():
+    cluster = strand_guest({"pve1": THREE_MONTHS})
+    gather = cluster.gather
+    cluster.gather = lambda: (gather()[0].without(["pve5"]), [])
+    assert list_errors(cluster.type("recover", "200")) == ["recover-unasked"]
+
+
+@pytest.mark.parametrize("outdated", ["pve1", "pve5"])
+def test_a_guest_is_recovered_while_one_node_has_0_8_0(outdated):
+    cluster = strand_guest({}, more="scsi1: nas:200/data.raw\n")
+    describe = cluster.pve_guests_describe
+
+    def describe_by_release(name, **selection):
+        inventory = describe(name, **selection)
+        if name == outdated:
+            del inventory["guests"]["200"]["shared"]
+        return inventory
+
+    cluster.pve_guests_describe = describe_by_release
+    assert cluster.type("recover", "200")["result"] == "done"

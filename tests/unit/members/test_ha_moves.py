@@ -190,3 +190,21 @@ def test_the_recovery_of_a_disabled_service_names_its_start():
     type_all(cluster, line)
     cluster.wait(60)
     assert cluster.running == {("200", "pve1")}
+
+
+def test_one_command_holds_a_container_against_its_rule_and_the_balancer():
+    cluster = run_container(disks=1)
+    cluster.texts["datacenter.cfg"] = "crs: ha=dynamic,ha-auto-rebalance=1\n"
+    (item,) = select(cluster.type("rebuild"), "rebuild-failback")
+    assert type_command(cluster, *list_commands(item["remedy"])[0]) == ""
+    assert cluster.type("rebuild")["result"] == "rebuilt"
+
+
+def test_a_member_with_0_8_0_does_not_vouch_for_a_quick_restart():
+    cluster = run_container(*NEEDS["a mount"])
+    inventory = cluster.pve_guests_describe("pve1", node="pve2")
+    for key in ("shared", "bridges", "host_paths"):
+        del inventory["guests"]["120"][key]
+    cluster.pve_guests_describe = lambda name, **selection: inventory
+    (item,) = select(cluster.type("rebuild"), "rebuild-failback")
+    assert item["severity"] == "error"
