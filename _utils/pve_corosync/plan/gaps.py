@@ -145,7 +145,8 @@ def list_doubtful(view: reach.NetworkView) -> list[str]:
 
     def may_spare_echoes(ends: dict[str, str]) -> bool:
         is_stalled = any(writes.is_membership_stalled(cluster, cluster.node(name)) for name in ends)
-        return is_stalled or any(row["lost"] for row in quality.list_ping_counts(cluster, ends))
+        is_unexplained = is_stalled and not quality.list_disturbing_paths(cluster)
+        return is_unexplained or any(row["lost"] for row in quality.list_ping_counts(cluster, ends))
 
     return [
         name
