@@ -246,7 +246,11 @@ class Player(
         )
         is_on_duty = not is_begun and watch_duty.is_on_duty(self.world)
         for _ in range(2 * self.world.has_master):
-            self._type("salt-run corosync.watch_look")
+            report = self._type("salt-run corosync.watch_look")[0]
+            if watch_duty.has_stopped_for_outage(self.world, report):  # its process checks again at once
+                calls = len(self.world.calls)
+                self._type("salt-run corosync.watch_look")
+                watch_duty.check_next_run(self.world.called[calls:])
             self.world.nodes.sleep(2 * WATCH["healthy_for"])
         if is_on_duty and not self.is_disturbed:
             watch_duty.check_duty(self.judge)
