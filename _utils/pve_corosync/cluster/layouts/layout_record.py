@@ -86,7 +86,7 @@ class _StoredBase(TypedDict):
 class StoredBase(_StoredBase, total=False):
     """The configuration that ran before a failover; ``cluster.layouts.base_layout`` makes a layout of it."""
 
-    leaves_lossy_links: bool  #: missing in a record before 0.9.0
+    leaves_lossy_links: bool  #: a record has it only if it is true
 
 
 @dataclass(frozen=True)
@@ -180,7 +180,7 @@ def describe_networks(layout: Layout) -> dict[str, Any]:
 
 
 def _describe_base(base: Layout) -> StoredBase:
-    return {
+    stored: StoredBase = {
         "layout": base.name,
         "links": [
             {
@@ -195,8 +195,10 @@ def _describe_base(base: Layout) -> StoredBase:
         "primary": {"network": base.primary, "addresses": base.primary_addresses},
         "totem": base.totem,
         "abandoned": base.abandoned_addresses,
-        "leaves_lossy_links": base.leaves_lossy_links,
     }
+    if base.leaves_lossy_links:  # otherwise it equals the record of an earlier release, which then stays
+        stored["leaves_lossy_links"] = True
+    return stored
 
 
 def _locate(recorded: Mapping[str, list[str]], networks: Networks) -> list[str]:
