@@ -255,7 +255,7 @@ def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str]) -
     they confirm each restart.
     """
     limit = phases.RESTART_LIMIT_S
-    has_own_gates = all(observed.node(name).facts.get(compat.COMBINES_CALLS) for name in addresses)
+    has_own_gates = all(observed.node(name).combines_calls for name in addresses)
     wait = limit * (3 if has_own_gates else 1) + run.settings["step_margin"]
     moved: dict[str, str] = {}
     for node, address in addresses.items():
