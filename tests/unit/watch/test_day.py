@@ -228,7 +228,9 @@ class Day:
         """What holds for every act."""
         assert not self.running, "a second run"
         assert not self.off, f"{decision} with {self.off} dead"
-        assert all(self.now - born >= 15 for born in self.born.values()), "a daemon is fresh"
+        # a fresh daemon proves nothing, but two older ones can show an outage without it
+        witnesses = 2 if decision.do == "failover" else len(self.born)
+        assert sum(self.now - born >= 15 for born in self.born.values()) >= witnesses, "a daemon is fresh"
         if decision.do == "failover":
             hold = self.policy["hold"]
             # dead at every moment of the hold, but for the last, in which no ping was due
