@@ -30,6 +30,8 @@ class GuestSurvey:
     #: the ZFS pools that are attached to a node and not imported; asked only of a node that lacks one.
     importable: dict[str, list[str]] = field(default_factory=dict)
     now: float = 0.0
+    #: the nodes with 0.8.0 that lack a pool or have an empty folder: they see neither imports nor mounts.
+    outdated: list[str] = field(default_factory=list)
 
     def find_copies(self, vmid: str, node: str) -> Copies:
         storages = self.volumes.get(node, {})
@@ -53,7 +55,12 @@ class GuestSurvey:
             return None
         others = sorted({*self.volumes, *self.errors} - {node})
         copies = {name: row for name in others if (row := self.find_copies(vmid, name))}
-        hidden = {name: [key for key in pools if self._may_hide_copy(vmid, name, key)] for name in others}
+        unseen = {get_storage(d) for d in missing if all(d not in row for row in [own, *copies.values()])}
+        hidden = {
+            name: [key for key in pools if self._may_hide_copy(vmid, name, key, key in unseen)]
+            for name in others
+        }
+        unsure = {*self.errors, *self.outdated}
         unreadable = {get_storage(d) for d in missing if d in own or self._may_hide_own(node, get_storage(d))}
         return DiskLoss(
             guest=vmid,
@@ -63,7 +70,7 @@ class GuestSurvey:
             shared=guest.get("shared") or [],
             copies=copies | ({node: own} if own else {}),
             unreadable=sorted(unreadable),
-            unasked={name: [] if name in self.errors else keys for name, keys in hidden.items() if keys},
+            unasked={name: [] if name in unsure else keys for name, keys in hidden.items() if keys},
             holder=holder or _choose_holder(copies),
             pools=pools,
             now=self.now,
@@ -104,14 +111,15 @@ class GuestSurvey:
         volumes = self.volumes.get(node, {}).get(storage)
         if not is_allowed(pool, node):
             return is_disabled(pool) or self._can_import(node, pool)
-        # Without ``is_mountpoint``, Proxmox VE creates the folder of a file system that is not mounted.
-        may_be_bare = pool["type"] == "dir" and pool["place"] != INSTALLED_FOLDER and "mountpoint" not in pool
-        return volumes is None or (may_be_bare and not volumes)
+        return volumes is None or (not volumes and self._may_be_unmounted(node, pool))
 
-    def _may_hide_copy(self, vmid: str, node: str, storage: str) -> bool:
+    def _may_hide_copy(self, vmid: str, node: str, storage: str, is_unseen: bool) -> bool:
         """Return whether another node may have copies of a guest's disks that it has not reported.
 
         The jobs do not show all such nodes: they forget one from which HA has recovered the guest.
+
+        :param is_unseen: no node has reported a disk on that storage. Folders have no replicas, so an empty
+            one is in doubt only then.
         """
         pool = self.inventory["pools"][storage]
         is_in_job = any(node in job["nodes"] for job in self.inventory["guests"][vmid]["jobs"].values())
@@ -121,9 +129,14 @@ class GuestSurvey:
             return False
         if node in self.errors or storage not in self.volumes[node]:
             return True
-        if self.volumes[node][storage] is not None:
-            return False
-        return pool["type"] != "zfspool" or is_in_job
+        if (volumes := self.volumes[node][storage]) is not None:
+            return is_unseen and not volumes and self._may_be_unmounted(node, pool)
+        return pool["type"] != "zfspool" or is_in_job or node in self.outdated
+
+    def _may_be_unmounted(self, node: str, pool: Pool) -> bool:
+        """Without ``is_mountpoint``, Proxmox VE creates the folder of a file system that is not mounted."""
+        is_checked = "mountpoint" in pool and node not in self.outdated
+        return pool["type"] == "dir" and pool["place"] != INSTALLED_FOLDER and not is_checked
 
     def _can_import(self, node: str, pool: Pool) -> bool:
         return pool["type"] == "zfspool" and get_zpool(pool) in self.importable.get(node, ())

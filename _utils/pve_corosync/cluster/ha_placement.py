@@ -46,7 +46,7 @@ class HaMove:
         return not (self.is_blocked or self.unchecked or self.unreplicated)
 
     def describe_obstacles(self, inventory: Inventory) -> str:
-        places = {name: pool["place"] for name, pool in inventory["pools"].items()}
+        places = {name: pool["place"] for name, pool in inventory["pools"].items() if pool["place"] != name}
         obstacles = {
             "storages": [f"{name} ({places[name]})" if places.get(name) else name for name in self.storages],
             "bridges": self.bridges,
@@ -158,6 +158,14 @@ def list_start_commands(service: ServiceRecord, holder: str, recover: str) -> li
         rule = service.get("rule", "")
         commands.insert(0, shlex.join(["ha-manager", "rules", "set", "node-affinity", rule, "--strict", "0"]))
     return commands
+
+
+def list_undo_options(service: ServiceRecord, holder: str) -> list[str]:
+    """Return the options that undo what :func:`list_start_commands` changes in HA's configuration."""
+    failback, strict = (
+        ("--nofailback 0", "--restricted 1") if service["group"] else ("--failback 1", "--strict 1")
+    )
+    return [failback, strict] if _is_outside(service, holder) else [failback]
 
 
 def _is_outside(service: ServiceRecord, node: str) -> bool:

@@ -15,7 +15,12 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.disk_loss import DiskLoss
 from pve_corosync.cluster.disk_survey import GuestSurvey
 from pve_corosync.cluster.guest_inventory import GuestRecord, ServiceRecord, get_storage
-from pve_corosync.cluster.ha_placement import format_request, list_start_commands, predict_moves
+from pve_corosync.cluster.ha_placement import (
+    format_request,
+    list_start_commands,
+    list_undo_options,
+    predict_moves,
+)
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members.guest_survey import read_inventory
 from pve_corosync.members.nodelist_entry import check_quorum_without
@@ -150,6 +155,7 @@ def _check_failback(
     else:
         variant = "" if move.is_blocked else "slow"
         words["commands"] = list_start_commands(service, holder, again)
+        words["undo"] = list_undo_options(service, holder)
     severity = "error" if move.is_blocked else "warning"
     return [found("recover-failback", variant, severity=severity, guest=loss.guest, words=words)]
 

@@ -27,7 +27,7 @@ guest-disks-missing/surviving | guest {guest} has lost {disks:and} on {node}.{re
 guest-disks-missing/none | guest {guest} has lost {disks:and} on {node}, and no node reports a copy.{rest}
     -> {restore}. If a pool that is not attached may have a replica, do not delete its replication job
 guest-disks-missing/unasked | guest {guest} has lost {disks:and} on {node}; it is not known whether {unasked:or} has a copy.{rest} {keep}
-    -> {checks:;}; then: {salt-run:corosync.status}
+    -> {checks:;}; then: {salt-run:corosync.status}. If no copy turns up, {restore}
 guest-disks-missing/storage | guest {guest} has disks on {unreadable:and}, which {unreadable:is|are} not available on {node}.{rest} {keep}
     -> {steps:;}. If the storage is gone, create it anew, and {restore}
 guest-disks-missing/storage-replica | guest {guest} has disks on {unreadable:and}, which {unreadable:is|are} not available on {node}. They may be newer than {copy}. {keep}
@@ -44,7 +44,7 @@ obstacle/subnets | has no address in {names:or}, where the guest's storage is
 obstacle/unchecked | may lack {names:and}
 obstacle/not-reported | the guest's bridges or mounts, which a member with an older release does not report
 obstacle/unreplicated | needs a whole copy of {names:and}
-after-replication | send its disks while it runs, on {node}: pvesr run --id {job}; then: {command}
+after-replication | replicate the running container, on {node}: pvesr run --id {job}; then: {command}
 rebuild-failback | HA would stop container {guest} to move it to {node}, and it could stay stopped for long: {node} {obstacles}
     -> hold it where it is, on a node with quorum: {hold}. After the join, once {node} is ready: {release}
 rebuild-failback/vm | HA will keep trying to migrate VM {guest} to {node}, which {obstacles}
@@ -71,7 +71,7 @@ recover-refused/storage | guest {guest} has disks on {unreadable:and}, which {un
 recover-refused/none | no node reports a copy of {missing:and}, which guest {guest} has lost.{rest}
     -> {restore}
 recover-refused/unasked | it is not known which disks of guest {guest} are on {unasked:or}.{rest} {keep}
-    -> {checks:;}; then: {recover}
+    -> {checks:;}; then: {recover}. If no copy turns up, {restore}
 recover-refused/surviving | guest {guest} still has {surviving:and} on {node}. After a move, replication would overwrite that newer data. {keep}
     -> copy only {missing:and} to {node}, from {copies:or}
 recover-refused/fresh | {holder} has the best copy of guest {guest}, but has not joined the cluster
@@ -91,7 +91,7 @@ recover-older | {holder} is not known to have all the newest data of guest {gues
 recover-partial | {holder} lacks {lacking:and} of guest {guest}
     -> {restore}
 recover-failback | HA would move guest {guest} on to {target} before it starts it, and it would stay stopped: {target} {obstacles}
-    -> to start it on {holder}, type in turn (ha-manager on a node with quorum): {commands:;}
+    -> to start it on {holder}, type in turn (ha-manager on a node with quorum): {commands:;}. Once {target} is ready, undo that with {undo:and}
 recover-failback/slow | HA moves guest {guest} on to {target} before it starts it, which can take long: {target} {obstacles}
 recover-failback/maintenance | {holder} is in maintenance mode, so HA would move guest {guest} on to {target}, which {obstacles}
     -> end the maintenance first, on a node with quorum: ha-manager crm-command node-maintenance disable {holder}

@@ -56,23 +56,29 @@ def survey_guests(backend: MasterBackend, cluster: Cluster, inventory: Inventory
     errors = volumes.errors | dict.fromkeys(unasked, format_message("disks/not-in-pillar"))
     errors |= dict.fromkeys(cluster.without_facts, format_message("answer/late"))
     replicas = _Query(backend, volumes.outdated, "pve_guests.replicas", response_schemas.REPLICAS)
-    importable = _find_importable(backend, pools, volumes.values)
+    importable, outdated = _find_importable(backend, pools, volumes.values)
     now = time.time()
     partial = {name: _convert_replicas(ages, now) for name, ages in replicas.values.items()}
-    return GuestSurvey(inventory, volumes.values | partial, errors, importable, now)
+    return GuestSurvey(inventory, volumes.values | partial, errors, importable, now, outdated)
 
 
 def _find_importable(
     backend: MasterBackend, pools: Mapping[str, Pool], volumes: Mapping[str, NodeVolumes]
-) -> dict[str, list[str]]:
-    """Return the ZFS pools that are attached to nodes and not imported; without an answer, any may be."""
+) -> tuple[dict[str, list[str]], list[str]]:
+    """Return the ZFS pools that nodes could import, and the nodes whose release cannot say.
+
+    If the call fails, any pool may be attached. A node with an empty mount point is asked for its release.
+    """
     lacking: dict[str, list[str]] = {}
     for node, storages in volumes.items():
         for name, pool in pools.items():
             if pool["type"] == "zfspool" and storages.get(name) is None:
                 lacking.setdefault(node, []).append(get_zpool(pool))
+            elif "mountpoint" in pool and storages.get(name) == {}:
+                lacking.setdefault(node, [])
     query = _Query(backend, lacking, "pve_guests.importable_pools", response_schemas.TEXTS)
-    return query.values | {name: lacking[name] for name in query.errors if name not in query.outdated}
+    unknown = {name: lacking[name] for name in query.errors if name not in query.outdated}
+    return query.values | unknown, query.outdated
 
 
 def add_missing_disks(backend: MasterBackend, cluster: Cluster) -> Cluster:

@@ -115,6 +115,31 @@ def test_disks_on_a_storage_that_their_node_must_not_use_are_not_given_up(option
     assert list_advice(cluster) == {}
 
 
+def outdate(cluster, node):
+    """Give a node 0.8.0, to which a folder that is not mounted is empty."""
+    cluster.returns["pve_guests.importable_pools", node] = "'pve_guests.importable_pools' is not available."
+    volumes = cluster.pve_guests_volumes(node, ["tank"]) | {"bulk": {}}
+    cluster.returns["pve_guests.volumes", node] = volumes
+
+
+def test_a_node_with_0_8_0_cannot_say_that_it_has_no_pool():
+    cluster = strand_guest({"pve1": 60})
+    cluster.dormant.add(("pve5", "tank"))
+    outdate(cluster, "pve5")
+    assert list_errors(cluster.type("recover", "200")) == ["recover-unasked"]
+
+
+@pytest.mark.parametrize("storage", ["plain", "bulk"])
+def test_an_empty_folder_on_another_node_may_be_a_bare_mount_point(storage):
+    cluster = strand_guest({}, disks=0, more=f"scsi0: {disk(200, 0, storage)}\n")
+    cluster.pools["pve1"][disk(100, 0, storage)] = cluster.pools["pve2"][disk(101, 0, storage)] = ORIGINAL
+    assert list_advice(cluster)["200"]["command"]
+    cluster.dormant.add(("pve5", storage))
+    if storage == "bulk":
+        outdate(cluster, "pve5")
+    assert "pve5" in list_advice(cluster)["200"]["text"]
+
+
 def test_a_boot_disk_dies_and_the_pool_survives():
     """1200 has old replicas, as its jobs were disabled. Only 1001 had a disk on the boot disk."""
     cluster = GuestCluster()

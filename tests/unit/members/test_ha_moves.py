@@ -168,6 +168,8 @@ def test_the_printed_commands_start_a_guest_that_ha_wants_on_a_node_without_its_
     report = cluster.type("recover", "200")
     (item,) = [item for item in report["findings"] if item["severity"] == "error"]
     assert (report["result"], item["code"]) == ("refused", "recover-failback")
+    undo = {"rule": "--failback 1", "group": "--nofailback 0"}.get(kind, f"--{kind} 1")
+    assert undo in item["remedy"]
     cluster.status["vm:200"]["state"] = "error"  # at the latest while the operator reads the screen
     type_all(cluster, item["remedy"])
     cluster.wait(60)
