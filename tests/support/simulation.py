@@ -210,8 +210,11 @@ class Sim(Networks, PongCounts, Stalls):
     def is_resending(self, name):
         """Whether Totem keeps resending in the membership of a node; not for loss on the only link."""
         seconds = self.network_seconds(name)
-        pairs = itertools.permutations(self.find_partition(name) if seconds else (), 2)
-        return seconds == STALL_S or any(self.is_black_hole(self.rank_connected(*pair)[0]) for pair in pairs)
+        if seconds < math.inf:
+            return seconds > 0
+        pairs = itertools.permutations(self.find_partition(name), 2)
+        paths = [(self.rank_connected(*pair)[0], *pair) for pair in pairs]
+        return not any(self.loss(*path) >= STALLING_LOSS for path in paths)
 
     def network_seconds(self, name):
         """How long a write of a node takes for faults of the networks."""
