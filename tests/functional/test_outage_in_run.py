@@ -141,6 +141,8 @@ def test_a_run_to_a_named_layout_stops_and_names_the_failover(job, kind):
         fault = Fault(world, job, break_carrier(kind))
         report = run(world, f"{FAILOVER} avoid-private-via-public")
         assert (report["result"], report["retcode"]) == ("failed", 1) and "run-outage" in list_codes(report)
+        (finding,) = (item for item in report["findings"] if item["code"] == "run-outage")
+        assert finding["data"]["networks"] == ["public"]
         assert fault.stalled_s <= 12
         assert world.follow(report["verdict"]["command"])["retcode"] == 0
         assert_served(world)

@@ -65,11 +65,12 @@ def find_outage(request: Request, observation: Observation) -> Outage | None:
     diagnosis = diagnose_request(request, observed)
     if not diagnosis.is_split() or not (diagnosis.networks.disturbing or _is_cut(diagnosis)):
         return None
-    networks = diagnosis.networks.disturbing or diagnosis.networks.select_cut(diagnosis.topology.dead())
+    view = diagnosis.networks
+    cut = view.select_cut(diagnosis.topology.dead())
     # what a failover has left was down before the run
-    down = diagnosis.networks.select_cut(diagnosis.topology.dead()) | networks
-    new = {name: pairs for name, pairs in down.items() if name not in diagnosis.networks.left}
-    words = {"faults": diagnosis.describe_down_networks(new or networks)}
+    new = {name: pairs for name, pairs in (cut | view.disturbing).items() if name not in view.left}
+    networks = new or view.disturbing or cut
+    words = {"faults": diagnosis.describe_down_networks(networks)}
     return Outage(found("run-outage", networks=sorted(networks), words=words), observation)
 
 
