@@ -12,7 +12,6 @@ from typing import Any
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.ha import list_armed_nodes
-from pve_corosync.cluster.quorum_loss import predict_loss
 from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, check_force, found
@@ -28,6 +27,7 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import ChecklistItem, Report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.outage_monitor import find_outage
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.survey import Purpose, complete_facts
@@ -206,7 +206,7 @@ def reboot(
                 run.backend.report_progress(format_message("reboot-earlier", node=node))
             if prior and prior.finished:
                 continue
-            outage = OutageDetector(run, node)
+            outage = OutageDetector(run)
             error = ""
             if not prior:
                 if number:
@@ -445,20 +445,16 @@ def _wait_for_boot(
 class OutageDetector:
     """Detector of a network failure during a reboot, which needs a failover rather than waiting."""
 
-    def __init__(self, run: Procedure, node: str):
+    def __init__(self, run: Procedure):
         self.run = run
-        self.node = node
-        cluster = run.observe_cluster()
-        loss = predict_loss(cluster.toward(run.request.layout), cluster.node(node))
-        #: the others lose quorum through the reboot itself, which the operator has accepted
-        self.accepted = bool(loss and loss.losers)
-        self.known_command = self._find_failover(cluster)
+        self.known_command = self._find_failover()
         self.since: float | None = None
 
-    def _find_failover(self, cluster: Cluster) -> str:
-        """Return the failover command that status names to regain quorum; "" if there is none."""
+    def _find_failover(self) -> str:
+        """Return the failover command that status names in an outage, else "". A node that is off is none."""
+        cluster = self.run.observe_cluster()
         self.last_check = self.run.backend.elapsed()
-        if all(node.quorate for node in cluster.answered.values()):
+        if not find_outage(self.run.request, (cluster, [])):
             return ""
         self.diagnosis = verdict.of_request(self.run.request, cluster)
         command = self.diagnosis["command"]
@@ -469,10 +465,8 @@ class OutageDetector:
         now = self.run.backend.elapsed()
         if now < self.last_check + OUTAGE_S / 3:
             return
-        cluster = self.run.observe_cluster()
-        command = self._find_failover(cluster)
-        accepted = self.accepted and self.node not in cluster.answered
-        if accepted or not command or command == self.known_command:
+        command = self._find_failover()
+        if not command or command == self.known_command:
             self.since = None
         elif self.since is None:
             self.since = now
