@@ -144,12 +144,12 @@ class History:
 
     def describe_faults(self, now: float) -> list[str]:
         """Return what suggests an unstable network, one text each. The master measures before it acts."""
-        flapping = self.find_flapping(now)
+        flapping, lossy = self.find_flapping(now), self.count_lost_pings(now)
         texts = []
-        for (node, link), samples in sorted(self.links.items()):
+        for node, link in sorted(self.links):
             if link in flapping.get(node, ()):
                 texts.append(f"link {link} to {node} keeps failing")
-            elif _count_lost([row for row in samples if now - row.at <= RECENT_S]):
+            elif link in lossy.get(node, ()):
                 texts.append(f"link {link} to {node} loses packets")
         counts = [count for _at, count in self.retransmits]
         if sum(old < new for old, new in itertools.pairwise(counts)) >= RETRANSMIT_LOOKS:
