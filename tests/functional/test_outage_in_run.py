@@ -18,6 +18,7 @@ from tests.support.failback_site import (
 )
 from tests.support.orchestration_states import load_states, run_states
 from tests.support.relapse import FAULTS
+from tests.support.simulated_cluster import ARMED
 
 pytestmark = pytest.mark.slow
 
@@ -193,6 +194,20 @@ def test_a_single_phase_stops_and_names_the_failover(function, job):
         assert (report["result"], report["retcode"]) == ("failed", 1) and fault.stalled_s <= 12
         assert world.follow(report["verdict"]["command"])["retcode"] == 0
         assert_served(world)
+
+
+@pytest.mark.parametrize("command", ["apply", "failover"])
+@pytest.mark.parametrize("job", ["ha_manager.disarm", "ha_manager.wait_released"])
+def test_an_outage_ends_the_wait_for_ha_and_the_failover_arms_it_again(command, job):
+    with open_site() as world:
+        facts = ARMED | {"disarm_supported": True, "lrm": "active", "crm": "active"}
+        world.nodes.ha = dict.fromkeys(world.running, facts)
+        fault = Fault(world, job, break_carrier("cut"))
+        report = run(world, f"salt-run corosync.{command} degraded strategy=restart")
+        assert (report["result"], report["retcode"]) == ("failed", 1) and fault.stalled_s <= 12
+        assert {"run-outage", "ha-left-released"} <= {*list_codes(report)} and not world.steps
+        assert world.follow(report["verdict"]["command"])["retcode"] == 0
+        assert is_stable(world) and world.nodes.ha_done[-1][0] == "arm" and not world.nodes.undo
 
 
 def test_the_names_are_refused_in_an_outage_that_began_before():

@@ -15,6 +15,7 @@ HANGS_S = {
     "pvesr.run_all": 150,
     "corosync.exit_facts": 6,
     "pmxcfs.wait_writable": 4,
+    **dict.fromkeys(("ha_manager.disarm", "ha_manager.wait_released", "ha_manager.stop_lrm"), 140),
 }
 #: seconds that an abandoned job needs once its node can write again.
 REST_S = 5

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 from pve_corosync import commands
 from pve_corosync.api.settings import build_facts_call, compute_facts_timeout
@@ -23,14 +23,14 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import Report
 from pve_corosync.results import Result, is_success
 from pve_corosync.run import probe, write_guards
-from pve_corosync.run.backend import Observation, RunBackend
+from pve_corosync.run.backend import MasterBackend, Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.link_ports import open_link_ports
-from pve_corosync.run.outage_monitor import find_outage
+from pve_corosync.run.outage_monitor import OutageMonitor, find_outage
 from pve_corosync.run.pillar_refresh import check_before_change, refresh_pillars
 from pve_corosync.run.rollback import Rollback, build_rollback_request
-from pve_corosync.run.run import texts_by_node
+from pve_corosync.run.run import Outage, texts_by_node
 from pve_corosync.run.split_brain import Merge
 from pve_corosync.run.steady_links import await_steady_links
 from pve_corosync.run.survey import Purpose, complete_facts
@@ -117,7 +117,12 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
         return run.retry_without_backup(plan, partial(attempt, run, rollback, findings)) or result
 
     merge = Merge(run, plan.findings)
-    failed, without_rollback = _carry_out(run, plan, rollback, merge)
+    try:
+        failed, without_rollback = _carry_out(run, plan, rollback, merge)
+    except Outage as outage:  # its facts still have this run's locks, which would hide the failover
+        outage.observation = run.backend.gather()
+        run.observed = outage.observation[0]
+        raise
     older = []
     if not failed:
         older = _update_skipped(run, plan.steps[-1])
@@ -193,7 +198,7 @@ def _report_next(run: LayoutRun) -> None:
 def _carry_out(
     run: LayoutRun, plan: Plan, rollback: Rollback, merge: Merge
 ) -> tuple[list[Finding], list[Finding]]:
-    """Change the nodes. Whatever happens, HA is armed again, and then their locks are given back.
+    """Change the nodes. Then HA is armed again, unless an outage forbids it, and their locks are given back.
 
     :returns: the findings of what failed, and those on nodes that do not roll back if nobody confirms.
     """
@@ -221,9 +226,19 @@ def _change_nodes(run: LayoutRun, plan: Plan, rollback: Rollback, merge: Merge, 
         return failed
     if rollback.wanted:
         write_guards.arm_guards(run, plan, rollback.target, run.request.backup is BackupPolicy.KEEP)
-    if failed := ha.before(plan.expected_loss_s, run.observed):
-        return failed
-    return run.execute_steps(plan)
+    return _release_ha(run, plan, ha) or run.execute_steps(plan)
+
+
+def _release_ha(run: LayoutRun, plan: Plan, ha: HaGuard) -> list[Finding]:
+    """Release HA if the plan needs it. That can take minutes, so a new outage ends the wait."""
+    if plan.expected_loss_s <= 0 or find_outage(run.request, (run.observed, [])):
+        return ha.before(plan.expected_loss_s, run.observed)
+    try:
+        with OutageMonitor(run.request, cast(MasterBackend, run.backend)).watching():
+            return ha.before(plan.expected_loss_s, run.observed)
+    except Outage:
+        ha.undo = []  # HA cannot be armed now; the failover inherits that from the nodes' notes
+        raise
 
 
 def _finish(run: LayoutRun, rollback: Rollback, done: bool) -> list[Finding]:

@@ -14,7 +14,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan.request import Request
 from pve_corosync.run.request_commands import format_command
-from pve_corosync.run.run import Run
+from pve_corosync.run.run import Outage, Run
 from pve_corosync.verification.ha_release import find_pending_undo
 
 #: how long all nodes may take to be members again before HA is given up on.
@@ -185,7 +185,11 @@ class HaGuard:
         # the node's own bound is the shorter one, so that its text arrives
         limit = run.settings["ha_timeout"]
         call = entry["kwargs"] | {"timeout": max(limit / 2, limit - NODE_MARGIN_S)}
-        bad = run.ask(nodes, function, call, limit)[1]
+        try:
+            bad = run.ask(nodes, function, call, limit)[1]
+        except Outage:
+            run.add_row(entry["text"], nodes, dict.fromkeys(nodes, format_message("abandoned")), begun, "HA")
+            raise
         run.add_row(entry["text"], nodes, bad, begun, number="HA")
         self.note("HA ended", function=function, bad=bad)
         return bad
