@@ -191,6 +191,9 @@ MENDED = {
     "echoes show the loss where the test ports are closed": """rented/2/generated:
         public closes the test ports; public fails; operator; public returns; public loses 30 %; failback;
         expect refused""",
+    "one network flaps, and the other loses packets": """guide/4/generated:
+        add_ring public; operator; lossy links are never found down; public loses 10 %; private flaps;
+        the watch checks""",
 }
 
 

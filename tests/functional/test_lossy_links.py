@@ -251,9 +251,8 @@ def test_status_warns_if_the_key_has_no_effect(plain):
     assert status["verdict"]["kind"] == "healthy" and find(status, "layout-no-fallback")
 
 
-#: the first five are played in CI. In the one that is left out, the watch prefers loss to flapping, as it
-#: does without the key.
-SEEDS = [FIRST_SEED + number for number in range(60) if number != 2]
+#: the first five are played in CI.
+SEEDS = [FIRST_SEED + number for number in range(60)]
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ from pve_corosync.tools.packets import MTU_ROUNDS, SIZES
 UNSTABLE_LOSS = 0.04
 #: below this share TCP only slows down, as it does beside a backup.
 SLIGHT_LOSS = 0.08
-#: the loss that is as bad as a link that flaps.
+#: the loss that a link that flaps counts for, as the substitute of a lossy one.
 FLAPPING_LOSS = 0.3
 #: the smallest MTU of IPv6. No working network drops packets of this size, and ssh hangs on one that does.
 LOW_MTU = 1280
@@ -57,6 +57,16 @@ class Quality:
         if self.loss >= UNSTABLE_LOSS and not self.limit:
             return self.loss
         return 1.0 if self.limit or self.stalls else FLAPPING_LOSS if self.flaps else 0.0
+
+    def is_worth_leaving_for(self, other: Quality) -> bool:
+        """Return whether another path is clearly better.
+
+        Half the loss is well beyond the scatter of a burst, so two equal paths never swap. A link that only
+        flaps passes every write while it is up, and a lossy one stalls them all the time.
+        """
+        if not replace(self, flaps=0).is_unstable:
+            return self.is_unstable and not other.is_unstable
+        return 2 * other.severity < self.severity
 
     @property
     def percent(self) -> int:

@@ -244,8 +244,7 @@ class NetworkView:
     def _is_better(self, other: str, network: str) -> bool:
         """Return whether it is worth leaving an unstable network for another.
 
-        Half the loss is well beyond the scatter of a burst, so two equal networks never swap. An untested one
-        is worth a try only for a cluster that is on the unstable one.
+        An untested one is worth a try only for a cluster that is on the unstable one.
         """
         state = self.state(other, self.cluster.members)
         if other == network or state is NetworkState.DOWN:
@@ -254,7 +253,7 @@ class NetworkView:
             is_complete = self.usage[other].addresses.keys() >= self.cluster.members.keys()
             is_used = self.usage[network].connects_nodes
             return is_complete and is_used and substitutes.can_replace(self.cluster, other, network)
-        return 2 * self.quality(other).severity < self.quality(network).severity
+        return self.quality(network).is_worth_leaving_for(self.quality(other))
 
     def _are_servers_cut_off(self, usage: Usage) -> bool:
         """Return whether a network that is down between the nodes is down toward its servers, too.
