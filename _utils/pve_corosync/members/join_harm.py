@@ -79,11 +79,11 @@ def check_failback(survey: GuestSurvey, cluster: Cluster, node: str, online: lis
         variant = "vm" if not is_container else "quick" if move.is_quick else ""
         hold, release = format_hold(service, source, bool(inventory.get("is_balancing")))
         jobs = [name for name, job in guest["jobs"].items() if node in job["nodes"]]
+        steps = format_message("release-container", command=release)
         if jobs and (move.unreplicated or move.storages):
-            release = format_message(
-                "after-replication", job=shlex.quote(jobs[0]), node=source, command=release
-            )
-        words = {"obstacles": move.describe_obstacles(inventory), "hold": hold, "release": release}
+            steps = format_message("after-replication", job=shlex.quote(jobs[0]), node=source, step=steps)
+        obstacles = move.describe_obstacles(inventory)
+        words = {"obstacles": obstacles, "hold": hold, "release": release, "steps": steps}
         data: dict[str, Any] = {"guest": vmid, "node": node, "storages": move.storages}
         yield found(
             "rebuild-failback", variant, severity="warning" if variant else "error", words=words, **data

@@ -44,9 +44,10 @@ obstacle/subnets | has no address in {names:or}, where the guest's storage is
 obstacle/unchecked | may lack {names:and}
 obstacle/not-reported | the guest's bridges or mounts, which a member with an older release does not report
 obstacle/unreplicated | needs a whole copy of {names:and}
-after-replication | replicate the running container, on {node}: pvesr run --id {job}; then: {command}
+release-container | release the container: {command}
+after-replication | replicate the running container, on {node}: pvesr run --id {job}; then {step}
 rebuild-failback | HA would stop container {guest} to move it to {node}, and it could stay stopped for long: {node} {obstacles}
-    -> hold it where it is, on a node with quorum: {hold}. After the join, once {node} is ready: {release}
+    -> hold it where it is, on a node with quorum: {hold}. After the join, add any storage or network that {node} lacks. Then {steps}
 rebuild-failback/vm | HA will keep trying to migrate VM {guest} to {node}, which {obstacles}
 rebuild-failback/quick | HA restarts container {guest} to move it to {node}
     -> to choose the time yourself, before the join and on a node with quorum: {hold}. Later: {release}
