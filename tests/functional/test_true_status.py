@@ -42,6 +42,21 @@ def report_storages(player, describe):
     nodes.corosync_exit_facts = lambda name, primary: usual(name, primary) | describe(name)
 
 
+@pytest.mark.parametrize(
+    "tried, joined, retcode", [(900, 1000, 0), (1100, 1000, 1), (None, 1000, 1), (900, None, 1)]
+)
+def test_a_job_has_not_failed_on_a_node_that_joined_after_its_last_attempt(play, tried, joined, retcode):
+    player = play("guide/3/generated: highstate")
+    error = "command 'ssh root@10.66.0.2 -- pvesr prepare-local-job 200-0' failed: exit code 255"
+    job = {"enabled": True, "target": "pve2", "state": error, "fail_count": 1, "last_sync": None}
+    facts = {
+        "pve1": {"jobs": {"200-0": job}, "last_tries": tried and {"200": {"pve2": tried}}, "joined": 2000},
+        "pve2": {"joined": joined},
+    }
+    report_storages(player, lambda name: facts.get(name, {}))
+    assert ask_status(player)["retcode"] == retcode
+
+
 def set_up_ceph(player, network):
     player.world.sim.storage_cfg = "rbd: guests\n\tpool guests\n"
     player.world.sim.ceph_conf = f"[global]\npublic_network = {simulation.address(network, 0)}/24\n"

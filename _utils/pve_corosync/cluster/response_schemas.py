@@ -338,6 +338,8 @@ EXIT = {
     "resolved": {text: TEXTS},
     "certificates": translated(CERTIFICATES, compat.convert_certificates),
     "jobs": {text: JOB},
+    "joined": number,
+    "last_tries": {text: {text: number}},
     "ssh": {text: maybe({"ok!": flag, "error": text, "connection": {"to": text}})},
     "ha": {
         "facts!": {

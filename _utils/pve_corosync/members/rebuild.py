@@ -308,7 +308,13 @@ def _run_checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[Checklis
     old disk, and PVE's schedule resends them, which can take any length of time.
     """
     cluster, items, accepted = run.run_exit_checklist()
-    if checklist.passed(items):
+    has_waiting_jobs = any(
+        checklist.has_failed_before_join(cluster, node.name, job, row)
+        for node in cluster.answered.values()
+        for job, row in (node.exit.get("jobs") or {}).items()
+        if row["target"] == rebuilt
+    )
+    if checklist.passed(items) and not has_waiting_jobs:
         return cluster, items, accepted
     nodes = []
     incoming_jobs = []
@@ -320,7 +326,7 @@ def _run_checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[Checklis
     other_items, warnings = check_layout(run.request.view(cluster.with_nodes(*nodes)), full=True)
     if not incoming_jobs or not checklist.passed(other_items):
         return cluster, items, accepted
-    params = {"node": rebuilt, "seen": next(item["seen"] for item in items if not item["ok"])}
+    params = {"node": rebuilt, "seen": next(item["seen"] for item in items if item["item"] == "replication")}
     return (
         cluster,
         other_items,

@@ -434,6 +434,8 @@ def _remarkable_jobs(world: World) -> str:
                 lost.append(f"job {job} goes to {row['target']}, which is not in the cluster: {remedy}")
             elif job.partition("-")[0] in world.cluster.node(name).missing_disks:
                 lost.append(f"{where} waits for the recovery of its guest")
+            elif has_failed_before_join(world.cluster, name, job, row):
+                lost.append(f"{where} was last tried before {row['target']} joined")
             elif row["enabled"] and row["state"] == "SYNCING":
                 busy.append(where)
             elif row["enabled"] and row["last_sync"] is None:
@@ -447,12 +449,25 @@ def _lost(world: World, job: dict[str, Any]) -> bool:
     return target not in world.layout.nodes and not any(target in node.nodelist for node in world.here)
 
 
+def _has_failed(job: dict[str, Any]) -> bool:
+    return bool(job["enabled"] and (job["fail_count"] or job["state"] not in ("OK", "SYNCING")))
+
+
+def has_failed_before_join(cluster: Cluster, source: str, name: str, job: dict[str, Any]) -> bool:
+    """Return whether a job's failed last attempt predates the join of its target, and so says nothing now."""
+    target = cluster.nodes.get(job["target"])
+    joined = target.exit.get("joined") if target else None
+    tries = cluster.node(source).exit.get("last_tries") or {}
+    tried = tries.get(name.partition("-")[0], {}).get(job["target"])
+    return bool(_has_failed(job) and joined and tried and tried < joined)
+
+
 def select_failed_jobs(world: World, node: Node, jobs: dict[str, dict]) -> dict[str, dict]:
     """Return the enabled jobs of a node that have failed, except those that must not or cannot run."""
     return {
         job: row
         for job, row in sorted(jobs.items())
-        if row["enabled"] and (row["fail_count"] or row["state"] not in ("OK", "SYNCING"))
+        if _has_failed(row) and not has_failed_before_join(world.cluster, node.name, job, row)
         if not _lost(world, row) and job.partition("-")[0] not in node.missing_disks
     }
 

@@ -248,6 +248,19 @@ def test_only_replication_to_the_node_is_left_to_its_schedule(target):
     assert "100-0" in found[0]["text"] and "101-0" not in found[0]["text"]
 
 
+def test_a_job_that_failed_before_the_join_is_named_without_its_error():
+    backend = Joining("quorum")
+    job = {"enabled": True, "state": "boom", "fail_count": 1, "last_sync": None, "target": backend.node}
+    backend.jobs["pve1"] = {"100-0": job}
+    times = {"joined": 1000, "last_tries": {"100": {backend.node: 900}}}
+    usual = backend.corosync_exit_facts
+    backend.corosync_exit_facts = lambda name, primary: usual(name, primary) | times
+    report = rebuild(backend)
+    (warning,) = [item for item in report["findings"] if item["code"] == "rebuild-replication"]
+    assert (report["result"], warning["data"]["jobs"]) == ("rebuilt", ["100-0"])
+    assert "boom" not in warning["text"]
+
+
 @pytest.mark.parametrize("dead", [False, True])
 def test_a_rebuilt_node_takes_part_in_the_quorum_device_and_a_dead_arbiter_undoes_no_join(dead, monkeypatch):
     asked = []
