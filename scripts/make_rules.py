@@ -146,7 +146,7 @@ def takes(key: pillar_keys.Key) -> str:
         return f"{option.low} to {option.high}"
     choice = option.values if key.kind == "option" and option else key.range.split()
     return KINDS.get(key.kind) or (
-        key.range if key.kind == "number" else " or ".join(f"`{word}`" for word in choice)
+        key.range if key.kind in ("number", "mtu") else " or ".join(f"`{word}`" for word in choice)
     )
 
 
