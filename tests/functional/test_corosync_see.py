@@ -5,6 +5,7 @@ import time
 
 import pytest
 from pve_corosync import render
+from pve_corosync.adapters import base
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
@@ -12,6 +13,9 @@ from pve_corosync.diagnosis import status
 from pve_corosync.pillar.config import parse_pillar
 
 pytestmark = pytest.mark.slow
+
+#: the product's own patience, which the fixture ``pair`` shortens.
+SETTLE_S = base.SETTLE_S
 
 
 def test_another_nodes_facts_have_the_shape_of_its_own(pair):
@@ -167,8 +171,9 @@ def test_status_shows_both_nodes(pair):
 
 
 @pytest.mark.parametrize("who", ["one", "two"])
-def test_a_daemon_that_puts_its_answers_off_is_asked_again(pair, who):
+def test_a_daemon_that_puts_its_answers_off_is_asked_again(pair, who, monkeypatch):
     """It does so while its membership changes: it neither stopped nor hangs (exec/ipc_glue.c)."""
+    monkeypatch.setattr(base, "SETTLE_S", SETTLE_S)
     getattr(pair, who).daemon(syncs_until=time.time() + 2)
     assert pair.call("corosync.status")["result"] == "ok"
     getattr(pair, who).daemon(syncs_until=time.time() + 2)
