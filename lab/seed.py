@@ -46,7 +46,7 @@ d /var/log/salt 0755
 f /var/log/salt/key 0640 {user} {user}
 f /var/log/salt/master 0640 {user} {user}
 """
-# The settings of the state corosync.minion, and some that shorten a boot.
+# The settings of the state corosync.minion without its keepalive, and some that shorten a boot.
 TUNED_MINION = """mine_enabled: False
 enable_gpu_grains: False
 enable_fqdns_grains: False

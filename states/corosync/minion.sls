@@ -1,4 +1,6 @@
 # Let the minion keep its results while the master is unreachable, and reconnect in 3 s instead of 20 s.
+# A master of Salt 3008 drops a minion after 40 s of silence, and only a TCP keepalive tells the minion so: by default
+# after 300 s. The count is Linux's highest, because a new connection is tried at ever longer intervals.
 /etc/salt/minion.d/reconnect.conf:
   file.managed:
     - makedirs: true
@@ -7,6 +9,9 @@
         cache_jobs: True
         recon_default: 500
         recon_max: 1000
+        tcp_keepalive_idle: 15
+        tcp_keepalive_intvl: 5
+        tcp_keepalive_cnt: 127
 
 # The restart would kill this job, so a unit of its own waits for the end of the job's process, the shell's parent.
 # It also waits, for up to ten minutes, while the master is still rebuilding this node.
