@@ -633,9 +633,15 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             if name not in link["addresses"]:
                 found[key] = {"error": "0 and not 1 of the addresses are on this node"}
                 continue
+            sockets = {node: (address, link["port"]) for node, address in link["addresses"].items()}
+            busy = {node for node in sockets if sockets[node] in self.sim.daemons[node].list_sockets()}
+            if name in busy:
+                found[key] = {"busy": "corosync", "peers": {}, "seconds": 0.0}
+                continue
             network = self.sim.nets[link["addresses"][name]]
             ways = set(itertools.permutations(link["addresses"], 2))
             alive = {way for way in ways if self.sim.alive(network, *way) and (key, *way) not in self.shut}
+            alive = {way for way in alive if busy.isdisjoint(way)}
             arrives = alive if self.sim.is_port_open(network, link["port"]) else set()
             peers = {}
             for peer in set(link["addresses"]) - {name}:

@@ -136,6 +136,10 @@ class Daemon:
         self.met = False
         self.starts += 1
 
+    def list_sockets(self):
+        """``(address, port)`` of each link that it runs."""
+        return [(ends.get(self.name), self.ports[n]) for n, ends in self.links.items() if self.runs]
+
     def transport(self, number):
         """Transport of one link."""
         return self.options.get(number, {}).get("knet_transport", "udp")

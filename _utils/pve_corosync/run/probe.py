@@ -385,7 +385,7 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     if not links:
         return [], None
     run.backend.report_progress(format_message("probing/new", count=len(links), links=links))
-    tested = measure(run, links)
+    tested = _measure_free_ports(run, links, observed)
     if plan.path != "planned":
         tested = _drop_known_gaps(reach.view_networks(request.view(observed)), links, tested[0]), tested[1]
     ways = judge(links, observed, *tested)["ways"]
@@ -408,6 +408,21 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     run.backend.report_progress(summary)
     run.mark_forced(verdict["findings"])
     return [*verdict["findings"], found("link-probed", links=list(links), words={"summary": summary})], later
+
+
+def _measure_free_ports(run: Run, links: dict[str, LinkTest], cluster: Cluster) -> tuple[dict, dict]:
+    """Return what :func:`measure` does, without the nodes that run a link, as after a step that was given up.
+
+    Corosync has the port there, so the other nodes would wait for them in vain.
+    """
+    free = {}
+    for key, link in links.items():
+        ends = {name: at for name, at in link.addresses.items() if not _runs(cluster, link, names=[name])}
+        free[key] = replace(link, addresses=ends if len(ends) > 1 else {})
+    results, heard = measure(run, free)
+    for key, link in links.items():
+        results[key] |= {name: {"peers": {}} for name in link.addresses.keys() - free[key].addresses.keys()}
+    return results, heard
 
 
 def _drop_known_gaps(view: reach.NetworkView, links: dict[str, LinkTest], results: dict) -> dict:

@@ -2,6 +2,9 @@
 
 import pytest
 from pve_corosync.findings import refusal
+from pve_corosync.run import probe
+from pve_corosync.run.layout_run import LayoutRun
+from pve_corosync.run.planning import plan_request
 
 from tests.support.dead_links import DEAD, explain
 from tests.support.simulated_cluster import cluster, run
@@ -70,6 +73,20 @@ def test_a_network_that_dies_meanwhile_is_no_filter_and_the_run_goes_on():
     assert (report["result"], report["retcode"], report["path"]) == ("reached", 0, "degraded"), report
     assert "port-filtered" in [item["code"] for item in report["first"]["findings"]]
     assert len(probes(backend)) == 1
+
+
+@pytest.mark.parametrize(("nodes", "testers"), [(3, {"pve1", "pve2"}), (2, set())])
+def test_nobody_waits_for_a_node_whose_corosync_has_the_port(nodes, testers):
+    """As after a step that only some nodes have reloaded."""
+    names = [f"pve{number}" for number in range(1, nodes + 1)]
+    backend = cluster(dead=(), nodes=names)
+    plan = plan_request(backend.request, backend.gather()[0])
+    backend.sim.take(plan.steps[0], reloads=names[-1:])
+    (number,) = plan.steps[0].add
+    findings = probe.before(LayoutRun(backend.request, backend), plan, backend.gather()[0])[0]
+    ((_function, _nodes, kwarg),) = probes(backend)
+    assert kwarg["links"][f"{number} public"]["addresses"].keys() == testers
+    assert [item["code"] for item in findings] == ["link-probed"]
 
 
 def test_no_time_is_lost_before_quorum():
