@@ -70,3 +70,15 @@ def test_the_next_plan_has_higher_versions_and_ends_the_outage(arrives):
         texts = {step["conf"] for step in world.steps}
         assert len({*map(version_of, texts)}) == len(texts) > 1
         assert (late.arrives, late.refusals, is_stable(world), world.nodes.sent) == (False, [], True, {})
+
+
+def test_the_next_plan_starts_from_the_facts_that_followed_the_step():
+    with open_site() as world:
+        LateRename(world, arrives=False)
+        world.calls.clear()
+        run(world, FAILBACK)
+        functions = [call[0] for call in world.calls]
+        after_step = functions[functions.index("corosync.finish") :]
+        before_plan = after_step[: after_step.index("corosync.stage")]
+        assert before_plan.count("corosync.facts") == 1
+        assert is_stable(world)

@@ -82,7 +82,7 @@ def apply(
                 f"{run.jid}{BACK}",
                 run.started_by,
             )
-            rollback.carry_out(rollback.target, way, partial(_attempt_rollback, way, run.jid))
+            rollback.carry_out(rollback.target, way, partial(_attempt_rollback, way, run))
             _report_next(run)
         elif run.has_lost_carrier and (outage := find_outage(run.request, (run.observed, []))):
             run.add_findings(outage.finding, first=True)
@@ -138,9 +138,9 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     return result
 
 
-def _attempt_rollback(way: LayoutRun, jid: str) -> Result:
-    """Carry out the run that undoes the run with this ID."""
-    findings = way.refresh_facts(own_ids=frozenset({jid, f"{jid}{AGAIN}"}))
+def _attempt_rollback(way: LayoutRun, failed: LayoutRun) -> Result:
+    """Carry out the run that undoes a failed one."""
+    findings = way.refresh_facts(_reuse_evidence(failed), frozenset({failed.jid, f"{failed.jid}{AGAIN}"}))
     result = attempt(way, Rollback(way, wanted=False), findings)
     if is_success(result):
         write_guards.release_guards(way.backend, way.observed)
@@ -148,6 +148,11 @@ def _attempt_rollback(way: LayoutRun, jid: str) -> Result:
 
 
 # -- between two attempts ------------------------------------------------------------------------------------
+
+
+def _reuse_evidence(run: LayoutRun) -> Observation | None:
+    """Return the facts and measurements that followed a step that was given up: no write passes meanwhile."""
+    return None if run.stop_findings is None else (run.observed, run.stop_findings)
 
 
 def _has_regained_etc_pve(run: LayoutRun) -> bool:
@@ -164,7 +169,7 @@ def _try_again(run: LayoutRun, rollback: Rollback, reason: str = "planning-again
     summary = run.report.get("summary", "")
     run.report["first"] = {"summary": summary, "findings": run.report["findings"]}
     run.txn = f"{run.jid}{AGAIN}"
-    findings = run.refresh_facts(own_ids=frozenset({run.jid}))
+    findings = run.refresh_facts(_reuse_evidence(run), frozenset({run.jid}))
     run.observed = complete_facts(run.request, run.backend, run.observed)
     result = attempt(run, rollback, findings)
     if result != "refused" or not run.touched:
@@ -177,8 +182,10 @@ def _explain(run: LayoutRun, failed: list[Finding]) -> None:
     """Put what happened, the state that the cluster is in now, and how to go on into the report."""
     if failed and not step_effects.has_stalled(failed):  # else the cause is known, and HA's watchdog runs
         run.backend.report_progress(format_message("asking-state"))
-        run.observed = run.backend.gather()[0]
-        if run.rounds and not run.has_lost_carrier:
+        run.observed, findings = run.backend.gather()
+        if run.has_lost_carrier:
+            run.stop_findings = findings
+        elif run.rounds:
             last = run.rounds[-1]
             links = probe.unconnected(last.step, last.outcomes)
             failed = failed + probe.after(run, links, run.observed)
