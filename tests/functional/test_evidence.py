@@ -274,3 +274,25 @@ def test_the_watch_fails_back_although_it_has_forgotten_its_failover(watched):
     world.clear_cache()
     set_down(world)
     assert [look(world), look(world, 600)] == ["watch-healing", "watch-home"]
+
+
+@pytest.mark.parametrize(("loss_s", "checks"), [(6, 1), (0, 2)], ids=["it has lasted", "it has ended"])
+def test_a_check_during_the_run_of_a_node_counts_while_the_loss_lasts(watched, loss_s, checks):
+    """The beacons' time starts anew whenever no ping was lost for 3 s, so it may prove nothing."""
+    world = watched("guide/3/generated", hold=5)
+    read_beacon = world.nodes.read_beacon
+    world.nodes.read_beacon = lambda *node: read_beacon(*node) | {"disturbed_for": {}}
+    report_facts = world.nodes.report_facts
+    lock = {"txn": "20261231T024119-pve1", "by": "highstate", "since": world.now}
+    world.nodes.report_facts = lambda name: report_facts(name) | ({"busy": lock} if name == "pve1" else {})
+    world.sim.lose("private", 30)
+    assert look(world) == "watch-run-under-way"
+    if not loss_s:
+        world.sim.repair("private")
+        assert look(world, 2) == "watch-run-under-way"
+        world.sim.lose("private", 30)
+    world.nodes.report_facts = report_facts
+    calls = len(world.calls)
+    look(world, loss_s)
+    functions = world.called[calls:]
+    assert functions[: functions.index("corosync.stage")].count("corosync.watch_facts") == checks
