@@ -32,7 +32,8 @@ def test_a_reinstalled_node_joins_again_and_guests_stay(lab):
     assert json.loads(refused.stdout)["result"] == "already", "a healthy member is left alone"
     reinstall(lab, "pve2")
     wait_for(lambda: not lab.quorate("pve1"), 30, what="pve1 to lose quorum")
-    asked = lab.call("pve2", "state.single", "corosync.ring_layout", "name=links of the cluster", "rebuild=3")
+    state = ["state.single", "corosync.ring_layout", "name=links of the cluster", "rebuild=3"]
+    asked = lab.call("-t", "60", "pve2", *state)
     row = layout_state(asked["pve2"])
     assert row["result"] is False and "is its reactor configured" in row["comment"]
     assert "corosync.rebuild" in row["comment"]
