@@ -258,9 +258,9 @@ class Situation:
         held = [name for name in seen.daemons if name in seen.held]
         if held or (seen.locked and not seen.may_displace):
             if seen.view.disturbing and not seen.presumed_networks:  # the check counts if the run ends first
-                fault, hold = Fault("quorum", seen.view.disturbing), self.policy.hold
-                suspect = suspicion.judge_fault(self.state.suspect, seen, fault, hold, self.now)[0]
-                case = self.keep(suspect=suspect)
+                fault = Fault("quorum", seen.view.disturbing)
+                judged = suspicion.judge_fault(self.state.suspect, seen, fault, self.policy.hold, self.now)
+                case = self.keep(suspect=judged[0])
             return case._do_nothing("watch-run-under-way", "" if held else "master", nodes=held)
         if states and not silent and (pauses := find_pauses(seen.view.cluster)):
             return self._name_node_fault(pauses, BUSY_S)
