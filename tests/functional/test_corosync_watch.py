@@ -19,7 +19,7 @@ from tests.support.incidents.world import CALL_S, COMMAND_S, Master
 from tests.support.simulated_cluster import member
 
 POLICY = {"failover": "degraded", "hold": 2, "home": "auto"}
-QUICK = "corosync_look.look"
+CHECK = "corosync.watch_facts"
 THREE = ("pve1", "pve2", "pve3")
 
 
@@ -42,15 +42,13 @@ def list_tags(world):
     return [tag.rpartition("/")[2] for tag, _ in world.events if "/watch/" in tag]
 
 
-def list_questions(world):
-    """Whether each question of the watch was the quick one."""
-    return [name == QUICK for name in world.called if name in (QUICK, "corosync.watch_facts")]
+def count_checks(world):
+    return world.called.count(CHECK)
 
 
 def list_work(world):
     """What was asked of the nodes besides their facts and a timed write."""
-    looks = (QUICK, "corosync.time_write")
-    return [name for name in world.called if name not in looks and not name.endswith("facts")]
+    return [name for name in world.called if name != "corosync.time_write" and not name.endswith("facts")]
 
 
 def count_down(world):
@@ -64,11 +62,11 @@ def open_cluster(world):
 
 
 def before_call(world, function, action):
-    """Do something once, just before the master publishes a function."""
+    """Do something once, just before the master publishes a function; for a check, the second one."""
     publish = world.publish
 
     def publish_later(minions, name, *args):
-        if name == function:
+        if name == function and (name != CHECK or CHECK in world.called):
             world.publish = publish
             action()
         return publish(minions, name, *args)
@@ -137,14 +135,14 @@ def test_a_cut_is_looked_at_twice_and_the_whole_way_is_gone(world):
     world.sim.dead.add("vrack")
     report = look(world)
     assert (report["retcode"], report["result"]) == (0, "watch-failover"), report
-    assert list_questions(world) == [False, True]
+    assert count_checks(world) == 2
     assert world.watch_runs == [("degraded", [])]
-    first = ["corosync.ping", "corosync.stage", "corosync.step"]  # the ping is of the substitute
-    assert list_work(world)[:3] == first, "planned from what the first look saw"
+    first = [CHECK, "corosync.ping"] * 2 + ["corosync.stage", "corosync.step"]  # they ping the substitute
+    assert world.called[:6] == first, "planned from what the last check saw"
     times = report["times"]
     order = ["first_look", "dead_since", "last_look", "decided", "links", "way"]
     assert times.pop("process") and sorted(times, key=lambda name: (times[name], order.index(name))) == order
-    assert times["decided"] - times["dead_since"] == pytest.approx(POLICY["hold"] + CALL_S)
+    assert times["decided"] - times["dead_since"] == pytest.approx(POLICY["hold"] + 2 * CALL_S)
     assert list_tags(world) == ["watch-second-look", "watch-failover", "ended"]
     end = world.events[-1][1]
     assert end["ok"] is True and "degraded" in end["steps"]["way"]["report"] and end["cluster"] == "prod"
@@ -175,9 +173,7 @@ def test_a_planned_failover_stays_until_its_time_is_over(world):
 def test_a_healthy_cluster_costs_one_question_and_is_told_once(world):
     for _ in range(3):
         assert look(world)["result"] == "watch-healthy"
-    assert (
-        len(list_questions(world)) == 3 and list_tags(world) == ["watch-healthy"] and world.watch_runs == []
-    )
+    assert count_checks(world) == 3 and list_tags(world) == ["watch-healthy"] and world.watch_runs == []
     world.nodes.sleep(301)
     look(world)
     assert list_tags(world) == ["watch-healthy"] * 2
@@ -247,7 +243,7 @@ def test_half_of_the_votes_moves_nothing(world):
     """The others may have quorum together, or get it from a master of their own."""
     world.sim.silent |= {"pve3", "pve4"}
     world.sim.dead.add("vrack")
-    assert look(world)["result"] == "watch-silent" and list_work(world) == []
+    assert look(world)["result"] == "watch-silent" and set(list_work(world)) == {"corosync.ping"}
 
 
 def test_a_node_that_has_not_joined_yet_is_no_silent_one(world):
@@ -257,7 +253,7 @@ def test_a_node_that_has_not_joined_yet_is_no_silent_one(world):
 
 def test_a_network_that_is_back_at_the_second_look_stops_it(world):
     world.sim.dead.add("vrack")
-    before_call(world, QUICK, world.sim.dead.clear)
+    before_call(world, CHECK, world.sim.dead.clear)
     assert look(world)["result"] == "watch-healthy"
     assert world.watch_runs == []
 
@@ -387,7 +383,7 @@ def test_while_one_process_looks_another_one_ends_at_once(world):
     with kept.lock() as free:
         assert free
         assert look(world)["result"] == "already"
-    assert len(list_questions(world)) == 0
+    assert count_checks(world) == 0
 
 
 def test_a_failover_of_an_operator_goes_first(world):
@@ -399,7 +395,7 @@ def test_a_failover_of_an_operator_goes_first(world):
 
 @pytest.mark.parametrize(
     ("call", "first", "second"),
-    [(QUICK, "watch-failover", "watch-healing"), ("corosync.step", "watch-run-under-way", "watch-failover")],
+    [(CHECK, "watch-failover", "watch-healing"), ("corosync.step", "watch-run-under-way", "watch-failover")],
 )
 def test_of_two_masters_one_moves_the_cluster(world, tmp_path, call, first, second):
     """The other master comes to it during the hold, or while a run of this one holds the nodes."""
@@ -416,17 +412,30 @@ def test_of_two_masters_one_moves_the_cluster(world, tmp_path, call, first, seco
     assert results == [first, second] and len(world.watch_runs) == 1
 
 
-def test_facts_that_are_no_longer_true_are_asked_for_again(world):
-    """Someone wrote a file during the hold: the quick second look says so, and all facts are asked for."""
+def test_the_failover_plans_from_the_last_check(world):
+    """Someone wrote a file during the hold."""
     world.sim.dead.add("vrack")
 
     def meanwhile():
         for daemon in world.sim.daemons.values():
             daemon.local = daemon.local.replace("config_version: ", "config_version: 9")
 
-    before_call(world, QUICK, meanwhile)
-    look(world)
-    assert list_questions(world)[:3] == [False, True, False]
+    before_call(world, CHECK, meanwhile)
+    assert look(world)["retcode"] == 0
+    assert all(daemon.version > 90 for daemon in world.sim.daemons.values())
+
+
+@pytest.mark.parametrize("layout", ["degraded", "auto"])
+def test_a_short_cut_that_ends_during_a_slow_measurement_moves_nothing(world, layout):
+    world.pillar["watch"] = POLICY | {"failover": layout}
+    world.sim.dead.add("vrack")
+
+    def repair_and_delay():
+        world.sim.dead.clear()
+        world.nodes.sleep(6)
+
+    before_call(world, "corosync.ping", repair_and_delay)
+    assert look(world)["result"] == "watch-healthy" and world.watch_runs == []
 
 
 def test_a_run_that_began_after_the_look_makes_it_ask_again(world, monkeypatch):
@@ -462,7 +471,7 @@ def test_a_run_that_was_killed_holds_its_nodes_and_is_gone_on_with(world):
 
 def test_a_pause_that_comes_during_the_hold_is_heard(world):
     world.sim.dead.add("vrack")
-    before_call(world, QUICK, lambda: watch(world, pause=60))
+    before_call(world, CHECK, lambda: watch(world, pause=60))
     assert look(world)["result"] == "watch-paused"
     assert 55 < world.next_check - world.now < 60
 
@@ -471,12 +480,12 @@ def test_a_pause_that_comes_during_the_hold_is_heard(world):
 def test_a_minion_that_is_no_node_starts_nothing(world, minion):
     report = world.run("corosync.watch_look", minion=minion)
     assert report["retcode"] == 2 and "minion=" in report["findings"][0]["text"]
-    assert len(list_questions(world)) == 0
+    assert count_checks(world) == 0
 
 
 def test_without_a_pillar_nothing_is_looked_at(world):
     del world.pillar["watch"]
-    assert look(world)["result"] == "off" and len(list_questions(world)) == 0
+    assert look(world)["result"] == "off" and count_checks(world) == 0
     assert count_down(world) == 600, "no process for each sign of life"
     assert watch(world)["watch"]["state"] == "off"
 
@@ -485,7 +494,7 @@ def test_a_pillar_that_is_wrong_is_told_by_an_event_once(world):
     world.pillar["watch"] = POLICY | {"failover": "degarded", "hold": "long"}
     for _ in range(2):
         report = look(world)
-        assert (report["retcode"], report["result"]) == (2, "refused") and len(list_questions(world)) == 0
+        assert (report["retcode"], report["result"]) == (2, "refused") and count_checks(world) == 0
     assert list_tags(world) == ["watch-pillar"]
     told = world.events[0][1]
     assert (
@@ -510,7 +519,7 @@ def test_a_full_disk_is_told_and_leaves_nothing_behind(world, monkeypatch):
 
     monkeypatch.setattr(os, "fsync", full)
     report = look(world)
-    assert (report["retcode"], report["result"]) == (1, "refused") and list_work(world) == []
+    assert (report["retcode"], report["result"]) == (1, "refused") and list_work(world) == ["corosync.ping"]
     assert list_tags(world)[-1] == "master-failed"
     told = world.events[-1][1]
     assert "No space left" in told["text"] and told["cluster"] == "prod" and told["remedy"]
@@ -533,7 +542,7 @@ def test_a_pillar_that_cannot_be_compiled_is_told_by_an_event(world):
     world.master_fields["pillar"] = lambda minion: BROKEN
     world.nodes.returns = {("corosync.fleet_facts", name): ... for name in world.running}  # no last good one
     for _ in range(2):
-        assert look(world)["result"] == "refused" and len(list_questions(world)) == 1
+        assert look(world)["result"] == "refused" and count_checks(world) == 1
     assert list_tags(world) == ["watch-healthy", "watch-pillar"]
     assert "Rendering SLS 'nodes' failed" in world.events[-1][1]["text"]
 
@@ -550,7 +559,7 @@ def test_the_pillar_of_one_node_that_cannot_be_compiled_stops_nothing(world):
     look(world)
     whole = {"corosync": world.pillar}
     world.master_fields["pillar"] = lambda minion: BROKEN if minion.startswith("pve1") else whole
-    assert look(world)["result"] == "watch-healthy" and len(list_questions(world)) == 2
+    assert look(world)["result"] == "watch-healthy" and count_checks(world) == 2
 
 
 def test_a_pillar_that_goes_by_grains_that_the_master_lost_is_told_by_an_event(world):
@@ -559,7 +568,7 @@ def test_a_pillar_that_goes_by_grains_that_the_master_lost_is_told_by_an_event(w
     world.master_fields["pillar"] = lambda minion: {}
     world.master_fields["without_grains"] = list
     for _ in range(2):
-        assert look(world)["result"] == "refused" and len(list_questions(world)) == 1
+        assert look(world)["result"] == "refused" and count_checks(world) == 1
     assert list_tags(world) == ["watch-healthy", "watch-pillar"]
     assert "saltutil.refresh_grains" in world.events[-1][1]["remedy"]
 

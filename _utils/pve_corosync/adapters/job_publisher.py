@@ -26,13 +26,7 @@ DRAIN_S = 0.3
 CONNECT_S = 25.0
 REPEAT_S = 1.0
 #: functions that only read, and may be called once more
-READS = (
-    "corosync.exit_facts",
-    "corosync.facts",
-    "corosync.outcome",
-    "corosync.watch_facts",
-    "corosync_look.look",
-)
+READS = ("corosync.exit_facts", "corosync.facts", "corosync.outcome", "corosync.watch_facts")
 #: seconds of silence after which minions are asked whether they still work on a call, and between two such
 #: questions; seconds after which one that said no is asked again, as its answer may be on its way.
 ALIVE_S = 10.0

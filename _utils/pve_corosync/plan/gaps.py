@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 from collections.abc import Collection
 
-from pve_corosync.cluster import pauses, writes
+from pve_corosync.cluster import writes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import list_regained_networks, runs_links_of
 from pve_corosync.cluster.layouts.backup_link import find_backup_links
@@ -82,16 +82,6 @@ def _needs_write(request: Request, observed: Cluster, purpose: Purpose) -> bool:
         return True
     is_failover = purpose is Purpose.CHANGE and request.layout.name != request.config.default_layout
     return is_failover and not runs_links_of(observed, request.layout)
-
-
-def is_clean_cut(request: Request, observed: Cluster) -> bool:
-    """Return whether two running daemons have no link left, and nothing suggests loss or a pause."""
-    nodes = {name: node for name, node in observed.without(request.skip).answered.items() if node.runs}
-    return not (quality.has_losses(observed) or pauses.list_just_paused(observed)) and any(
-        peer in nodes and not any(links.values())
-        for node in nodes.values()
-        for peer, links in node.links.items()
-    )
 
 
 def _is_lone_console(request: Request, observed: Cluster) -> bool:

@@ -60,13 +60,14 @@ def judge_fault(
         recorded_s = 0 if any(view.quality(name).stalls for name in unstable) else disturbed_s
     else:  # an answer needs both directions and both ends, so the end that knows longer counts
         known = [[seconds or 0 for seconds in ends] for ends in downtimes if not is_measured] or [[0]]
-        since, recorded_s = now - min(hold, *map(max, known)), min(map(min, known))
+        since = now - min(hold, *map(max, known))
+        recorded_s = min(map(min, known)) - (now - asked)
     since, first = (min(before.since, since), before.first) if before else (since, asked)
     due = max(since + hold, first + second)
     marks = before.links if before else marks
     suspicion = Suspicion(str(fault.kind), first, marks, now, since, due, [*fault.networks], bool(unstable))
-    # test packets tell of the moment they were sent, and a beacon notes an answer up to a second late
-    if (before and due <= (asked if unstable else now)) or recorded_s >= hold + second + SECOND_LOOK_S:
+    # a check tells of the moment when it began, and a beacon notes an answer up to a second late
+    if (before and due <= asked) or recorded_s >= hold + second + SECOND_LOOK_S:
         return suspicion, 0
     is_unknown = not unstable and (is_measured or not links or any(None in ends for ends in downtimes))
     longest = SECOND_LOOK_S if is_unknown and not before else min(hold, PING_S) if is_measured else hold

@@ -15,7 +15,6 @@ from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.cluster.networks import quality
 from pve_corosync.cluster.networks.network_usage import Usage
 from pve_corosync.cluster.networks.reach import NetworkView
-from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import extract_error
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_search import search_failover
@@ -141,70 +140,32 @@ class WatchedCluster:
 
 
 def parse_responses(answers: dict) -> tuple[dict, dict]:
-    """Return ``{node: value}`` for the valid responses, and all responses in the form of corosync.facts.
+    """Return the ``looks`` of the valid responses, and all responses in the form of corosync.facts.
 
     :param answers: ``{node: return event}`` of corosync.watch_facts.
     """
-    values = {}
-    facts = {}
+    looks = {}
+    facts = dict(answers)
     for name, event in sorted(answers.items()):
-        value, error = _validate(event, response_schemas.WATCHED)
-        if value:
-            values[name] = value
-        facts[name] = event | {"return": value["facts"] if value else error or event.get("return")}
-    return values, facts
-
-
-def refresh_status(values: dict, status_events: dict) -> dict | None:
-    """Return the nodes' values with fresh daemon status; None if their other facts are outdated.
-
-    A node's facts stay valid while its running configuration, local file and links are unchanged. A node that
-    is now unreachable or busy is shown as such. A run that locks a node blocks other runs by itself.
-
-    :param values: from :func:`parse_responses`.
-    :param status_events: the current ``{node: return event}`` of corosync_look.look.
-    """
-    fresh = {}
-    for name, old in values.items():
-        if status := _validate(status_events.get(name), response_schemas.LOOK)[0]:
-            if status["state"] != "busy" and not _is_unchanged(old, status):
-                return None
-            fresh[name] = old | {"look": status, "ago": 0}
-    return fresh
-
-
-def _is_unchanged(old: dict, status: dict) -> bool:
-    node = Node("", old["facts"])
-    copies, links = (
-        node.copies,
-        {peer: {str(n): up for n, up in row.items()} for peer, row in node.links.items()},
-    )
-    versions = status.get("version"), status.get("local")
-    return (
-        status["state"] == "running"
-        and versions == (copies["runtime"].version, copies["local"].version)
-        and links == status.get("links")
-    )
-
-
-def _validate(event: dict | None, shape: Any) -> tuple[Any, str]:
-    """Validate a node's return value against a shape; return ``(value, "")`` or ``(None, error)``."""
-    if not event or extract_error(event):
-        return None, ""
-    return response_schemas.checked(event.get("return"), shape)
+        if not extract_error(event):
+            value, error = response_schemas.checked(event.get("return"), response_schemas.WATCHED)
+            facts[name] = event | {"return": value["facts"] if value else error}
+            if value:
+                looks[name] = value["look"] | {"ago": value.get("ago") or 0}
+    return looks, facts
 
 
 def choose_nodes_to_skip(
-    cluster: Cluster, layout: Layout, skip: list[str], values: Iterable[dict]
+    cluster: Cluster, layout: Layout, skip: list[str], looks: Iterable[dict]
 ) -> list[str]:
     """Return the nodes to skip so that the others can fail over to a layout; none while a node can write.
 
     The failover search chooses them. The others keep more than half of all votes, which rules out split
     brain.
 
-    :param skip: nodes that are skipped anyway. :param values: from :func:`parse_responses`.
+    :param skip: nodes that are skipped anyway. :param looks: from :func:`parse_responses`.
     """
-    busy = any(row["look"]["state"] == "busy" for row in values)  # lasts a second after a membership change
+    busy = any(look["state"] == "busy" for look in looks)  # lasts a second after a membership change
     is_disturbed = bool(quality.list_disturbing_paths(cluster))  # then it can last as long as the loss
     if (busy and not is_disturbed) or {*cluster.with_quorum} - {*ha.list_stalled_nodes(cluster)}:
         return []

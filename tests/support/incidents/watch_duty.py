@@ -31,7 +31,7 @@ def check_next_run(called):
     :param called: the functions that the watch has called since.
     """
     before = called[: called.index("corosync.stage")] if "corosync.stage" in called else []
-    if (checks := before.count("corosync.watch_facts") + before.count("corosync_look.look")) > 1:
+    if (checks := before.count("corosync.watch_facts")) > 1:
         raise BrokenRule("watch", f"after its run had stopped for an outage, it checked {checks} times")
 
 

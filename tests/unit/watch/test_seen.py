@@ -42,15 +42,10 @@ GOOD = told()
 def look(rows):
     """Do what the watch does with answers; return what it decides on."""
     events = {name: {"return": row} for name, row in rows.items()}
-    known, facts = watched_cluster.parse_responses(events)
+    looks, facts = watched_cluster.parse_responses(events)
     cluster = decode_cluster(MINIONS, facts)[0]
-    looks = {name: row["look"] | {"ago": row.get("ago")} for name, row in known.items()}
     seen = watched_cluster.WatchedCluster(Diagnosis(cluster, LAYOUTS, "nominal"), "nominal", looks)
     decisions.decide(seen, WatchPolicy(**POLICY), LAYOUTS, "nominal", State(), 1_800_000_000.0)
-    good = {name: {"return": row["look"]} for name, row in GOOD.items()}
-    watched_cluster.refresh_status(known, good)
-    bad = {name: {"return": row.get("look") if isinstance(row, dict) else row} for name, row in rows.items()}
-    watched_cluster.refresh_status(GOOD, bad)
     return seen
 
 
