@@ -98,6 +98,7 @@ class GuardFunctions:
 
     def sleep(self, seconds):
         """Move the clock; the guards take a sample at each full second."""
+        self.on_wait(())
         end = self.clock + seconds
         moments = range(int(self.clock) + 1, int(end) + 1)
         for second in [*moments[:REACTION_S], *moments[REACTION_S:][-1:]] if self.guards else ():

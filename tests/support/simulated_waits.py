@@ -1,7 +1,7 @@
 """Jobs of simulated nodes that hang while writes do, and go on after the master has stopped waiting."""
 
-import contextlib
 import functools
+from unittest import mock
 
 from pve_corosync.run.run import Outage
 
@@ -29,9 +29,11 @@ class WaitFunctions:
         """``{node: {"fun", "kwarg", "end"}}``; the end is known once the node can write."""
         return {}
 
+    def on_wait(self, awaited):
+        """Called in each sleep. Only the master of a ``World`` lets time pass in a call."""
+
     def while_waiting(self, check):
-        """Only the master of a ``World`` lets time pass in a call."""
-        return contextlib.nullcontext()
+        return mock.patch.object(self, "on_wait", check)
 
     def has_abandoned_jobs(self):
         return False

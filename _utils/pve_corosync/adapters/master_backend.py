@@ -116,6 +116,7 @@ class MasterRunBackend(base.BaseBackend):
         parts = math.ceil(seconds / LOOK_EVERY_S)
         for _ in range(parts):
             self.stop_if_displaced()
+            self.master.on_wait(())
             super().sleep(seconds / parts)
 
     @contextlib.contextmanager

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Any, get_args
 
 from pve_corosync.cluster import response_schemas
@@ -81,12 +81,9 @@ class BaselineGuard:
         """Return the storages of a node that were active."""
         return sorted(row.name for row in self.baseline if (row.kind, row.node) == ("storage", node))
 
-    def demand(
-        self, node: str, kinds: Collection[Kind] = EVERYTHING, on_wait: Callable[[], None] | None = None
-    ) -> None:
+    def demand(self, node: str, kinds: Collection[Kind] = EVERYTHING) -> None:
         """Wait until the resources of some kinds work as they did.
 
-        :param on_wait: called while something is missing.
         :raises Stopped: it stays so, and that is not forced.
         """
         is_forced = LOST in self.run.request.force
@@ -108,8 +105,6 @@ class BaselineGuard:
             if missing != announced:
                 announced = missing
                 self.run.backend.report_progress(format_message("reboot/until-as-before", missing=missing))
-            if on_wait:
-                on_wait()
             self.run.backend.sleep(PAUSE_S)
         self._add_row(node, started)
 

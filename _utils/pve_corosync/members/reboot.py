@@ -5,7 +5,7 @@ Nothing is installed. Only HA moves guests: before the reboot, which follows onc
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -206,22 +206,22 @@ def reboot(
                 run.backend.report_progress(format_message("reboot-earlier", node=node))
             if prior and prior.finished:
                 continue
-            outage = OutageDetector(run)
-            error = ""
-            if not prior:
-                if number:
-                    ceph_reboot.wait_until_stoppable(run, node, patience)
-                readiness = _prepare_node(run, node, maintenance, changes, baseline)
-                if readiness.find_blockers(request.force):
-                    return _report_readiness(run, {node: readiness}, rebooted=nodes[:number])
-                storages = baseline.list_storages(node)
-                prior, error = _start_reboot(run, node, storages, patience, maintenance, changes)
-            try:
-                _wait_for_boot(run, node, prior, patience, outage, error)
-            except NotRebooted:
-                changes.rebooting.discard(node)
-                raise
-            still_failing = _wait_for_recovery(run, node, prior, patience, outage, changes, baseline)
+            with run.backend.while_waiting(OutageDetector(run).check):
+                error = ""
+                if not prior:
+                    if number:
+                        ceph_reboot.wait_until_stoppable(run, node, patience)
+                    readiness = _prepare_node(run, node, maintenance, changes, baseline)
+                    if readiness.find_blockers(request.force):
+                        return _report_readiness(run, {node: readiness}, rebooted=nodes[:number])
+                    storages = baseline.list_storages(node)
+                    prior, error = _start_reboot(run, node, storages, patience, maintenance, changes)
+                try:
+                    _wait_for_boot(run, node, prior, patience, error)
+                except NotRebooted:
+                    changes.rebooting.discard(node)
+                    raise
+                still_failing = _wait_for_recovery(run, node, prior, patience, changes, baseline)
     still_failing += sorted(resource.name for resource in baseline.accepted)
     return run.ends("done", _summarize(run, nodes, [*earlier], still_failing, sorted(baseline.unchecked)))
 
@@ -265,7 +265,6 @@ def _wait_for_recovery(
     node: str,
     prior: PriorState,
     patience: float,
-    outage: OutageDetector,
     changes: RebootChanges,
     baseline: BaselineGuard,
 ) -> list[str]:
@@ -275,8 +274,6 @@ def _wait_for_recovery(
     def describe_new_failures(items: list[ChecklistItem]) -> str:
         failing[:] = [row for row in items if not row["ok"]]
         new = [row for row in failing if not prior.excuses(row)]
-        if new:
-            outage.check()
         return "; ".join(format_message("item-is", item=row["item"], seen=row["seen"]) for row in new)
 
     def wait(key: str, seconds: float, items: Callable[[Procedure, str], list[ChecklistItem]]) -> None:
@@ -292,11 +289,11 @@ def _wait_for_recovery(
     changes.arm()
     ceph_reboot.wait_for_daemons(run, node, prior.ceph, patience)
     changes.unset_noout(node)
-    baseline.demand(node, INFRASTRUCTURE, outage.check)
+    baseline.demand(node, INFRASTRUCTURE)
     changes.end_maintenance(node)
     changes.rebooting.discard(node)
     wait("reboot/in-service", patience, _check_ha)
-    baseline.demand(node, on_wait=outage.check)
+    baseline.demand(node)
     ha_reboot.report_displaced_guests(run, node)
     _repeat_failed_replication(run, node)
     wait("reboot/checks", VERIFY_S, _check_all)
@@ -410,9 +407,7 @@ def _start_reboot(
     return PriorState.read({"boot": boot} | details, finished=False), failures.get(node, "")
 
 
-def _wait_for_boot(
-    run: Procedure, node: str, prior: PriorState, patience: float, outage: OutageDetector, error: str
-) -> None:
+def _wait_for_boot(run: Procedure, node: str, prior: PriorState, patience: float, error: str) -> None:
     """Wait until the node reports a new boot id.
 
     :param error: of the call that was to reboot it.
@@ -435,8 +430,6 @@ def _wait_for_boot(
             raise NotRebooted(format_message(key, node=node, seconds=BEGINS_S, error=error))
         if now - started > patience:
             raise Stopped(format_message("reboot/away", node=node, minutes=patience / 60))
-        if last_silence > started:
-            outage.check()
         run.backend.sleep(PAUSE_S)
     run.backend.write_journal("rebooted", node=node, boot=answer["boot"])
     run.note_act(run.add_row(format_message("reboot/started", node=node), [node], {}, started))
@@ -460,10 +453,10 @@ class OutageDetector:
         command = self.diagnosis["command"]
         return command if self.diagnosis["kind"] in NO_QUORUM and "corosync." in command else ""
 
-    def check(self) -> None:
-        """Raise :class:`Stopped` if a new outage has lasted for :data:`OUTAGE_S` seconds."""
+    def check(self, awaited: Collection[str]) -> None:
+        """Between two calls, raise :class:`Stopped` if a new outage has lasted for :data:`OUTAGE_S`."""
         now = self.run.backend.elapsed()
-        if now < self.last_check + OUTAGE_S / 3:
+        if awaited or now < self.last_check + OUTAGE_S / 3:
             return
         command = self._find_failover()
         if not command or command == self.known_command:

@@ -117,7 +117,7 @@ class MasterBackend(RunBackend, Protocol):
         """Return the recent journal lines of this operation on a node since it last succeeded."""
 
     def while_waiting(self, check: Callable[[Collection[str]], None]) -> AbstractContextManager:
-        """Call ``check(awaited minions)`` about once a second while a call to the nodes waits in this block.
+        """Call ``check(awaited minions)`` about once a second while this block waits for nodes, or sleeps.
 
         It may call nodes itself, and end the wait with an exception.
         """

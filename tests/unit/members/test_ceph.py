@@ -53,6 +53,20 @@ def test_a_daemon_that_is_down_elsewhere_refuses_it_also_while_ceph_still_says_y
     assert (report["result"], codes(report), backend.stops) == ("refused", ["reboot-ceph"], [])
 
 
+def test_a_cut_ends_the_wait_for_ceph_with_the_failover(backend, monkeypatch):
+    wait = reboots.ceph_reboot.wait_for_daemons
+
+    def cut_and_wait(*arguments):
+        backend.sim.dead.add("vrack")
+        backend.ceph.switch("osd", "pve2", False, at=-500)
+        wait(*arguments)
+
+    monkeypatch.setattr(reboots.ceph_reboot, "wait_for_daemons", cut_and_wait)
+    report = reboot(backend, "pve2")
+    assert report["findings"][0]["command"].startswith("salt-run corosync.failover"), report["findings"]
+    assert backend.clock < 180
+
+
 @pytest.mark.parametrize("kind", ["mgr", "mon"])
 def test_no_answer_is_not_known_and_can_be_forced(backend, kind):
     for node in NODES:
