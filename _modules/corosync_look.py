@@ -13,7 +13,6 @@ look each second costs less than a millisecond. It has a virtual name of its own
 import ctypes
 import functools
 import itertools
-import json
 import os
 import re
 import threading
@@ -24,7 +23,7 @@ from typing import TYPE_CHECKING, Any
 from salt.exceptions import SaltInvocationError
 
 if TYPE_CHECKING:
-    from pve_corosync.adapters.salt_globals import __opts__
+    from pve_corosync.adapters.salt_globals import __opts__, __salt__
 
 __virtualname__ = "corosync_look"
 
@@ -46,9 +45,7 @@ THREAD = "pve-corosync-look"
 
 LOCAL_CONF = "/etc/corosync/corosync.conf"
 PID_FILE = "/run/corosync.pid"
-#: the beacon writes it at least every 10 s while something is wrong; older, it says nothing of now.
-NOTE = "/run/pve-corosync/watch.json"
-NOTE_AGE_S = 15
+HISTORY = "corosync.link_history"
 VERSION = re.compile(rb"^\s*config_version\s*:\s*(\d+)\s*$", re.MULTILINE)
 
 _STATE: dict[str, Any] = {"holder": None, "last": None}
@@ -108,7 +105,10 @@ def look(patience: Any = PATIENCE_S, counts: Any = False) -> dict[str, Any]:
         return {"state": "hung" if passed >= HUNG_S else "busy", "for": round(passed, 1)}
     if waiting.counts != counts or waiting.seen is None:
         return {"state": "busy", "for": 0.0}
-    return waiting.seen
+    if not counts or waiting.seen["state"] != "running":
+        return waiting.seen
+    history = __salt__[HISTORY]() if HISTORY in __salt__ else {}
+    return waiting.seen | {key: history.get(key, {}) for key in ("dead_for", "disturbed_for", "flapping")}
 
 
 def _holder() -> "Holder":
@@ -277,7 +277,6 @@ class Holder:
         }
         answer["silent"], answer["interval"] = self._timers(icmap, answer["links"])
         if counts:
-            answer |= _noted(self.root)
             answer["retransmits"] = _get(stats, "stats.srp.mcast_retx")
             answer["pings"] = self._per_link(stats, own, "tx_ping_packets", int)
             answer["downs"] = self._per_link(stats, own, "down_count", int)
@@ -335,27 +334,6 @@ class Holder:
         except OSError:
             self.local = (None, None)
         return self.local[1]
-
-
-def _noted(root: str | None) -> dict[str, dict]:
-    """Return the keys that come from the beacon's note; nothing by one that is not kept up."""
-    nothing: dict[str, dict] = {"dead_for": {}, "disturbed_for": {}, "flapping": {}}
-    try:
-        with open(_under(root, NOTE), encoding="ascii") as file:
-            note = json.load(file)
-        now = time.clock_gettime(time.CLOCK_BOOTTIME)
-        if not 0 <= now - note["at"] <= NOTE_AGE_S:
-            return nothing
-        times = {
-            f"{key}_for": {
-                node: {link: round(now - since, 2) for link, since in links.items()}
-                for node, links in note.get(key, {}).items()
-            }
-            for key in ("dead", "disturbed")
-        }
-        return times | {"flapping": note.get("flapping", {})}
-    except (OSError, ValueError, TypeError, KeyError, AttributeError):
-        return nothing
 
 
 def _under(root: str | None, path: str) -> str:

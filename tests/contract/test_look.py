@@ -16,18 +16,21 @@ LOOKS = int(os.environ.get("LOOKS", "5000"))
 DRIVER = r"""
 import gc, importlib.util, json, os, resource, subprocess, sys, threading, time
 repo = sys.argv[1]
+functions = {}
 def load(path="_modules/corosync_look.py"):
     spec = importlib.util.spec_from_file_location(path.replace("/", "_")[:-3], os.path.join(repo, path))
     module = importlib.util.module_from_spec(spec)
-    module.__opts__ = {}
+    module.__opts__, module.__context__, module.__salt__ = {}, {}, functions
     spec.loader.exec_module(module)
     return module
 look = load()
 def begin_beacon(note):
     global beacon
     beacon = load("_beacons/corosync.py")
-    beacon.__salt__ = {beacon.LOOK: look.look}
-    beacon.NOTE = look.NOTE = note
+    sys.path.insert(0, os.path.join(repo, "_utils"))
+    corosync = load("_modules/corosync.py")
+    corosync.beacon_note.NOTE = note
+    functions.update({beacon.LOOK: look.look, beacon.HISTORY: corosync.link_history})
 def tick():
     now = time.clock_gettime(time.CLOCK_BOOTTIME)
     beacon.beacon([])

@@ -17,7 +17,7 @@ from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.highstate.enforced_layout import select_enforced_layout
 from pve_corosync.masterless.node_request import build_node_request
 from pve_corosync.messages import format_message
-from pve_corosync.node import files, runs, systemd_timer
+from pve_corosync.node import beacon_note, files, systemd_timer
 from pve_corosync.plan import planner
 
 from tests.support import rules_world
@@ -186,7 +186,7 @@ def test_a_run_that_began_before_the_upgrade_is_seen_and_goes_on(pair, monkeypat
     wanted = pair.call("corosync.rebuild_wanted", "aae654cb3be43646188ad66580b79bef")
     assert "not freshly installed" in wanted["text"], "it did ask"
     monkeypatch.setattr(files, "root", lambda: str(pair.one.root))
-    assert runs.alive_for(377) == {"pve2": {"2": 0.8}}
+    assert beacon_note.read_note(377)["alive_for"] == {"pve2": {"2": 0.8}}
     pair.one.tool("systemctl", "exit 0")
     assert pair.call("corosync.disarm_back", run) == "nominal"
     assert pair.call("corosync.finish", run) is True

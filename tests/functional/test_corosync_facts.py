@@ -178,6 +178,14 @@ def test_each_question_is_one_process(node):
     assert len(node.calls()) == len(set(node.calls())) == 6, node.calls()
 
 
+def test_the_looks_of_a_beacon_add_up_to_the_lost_pings_of_the_facts(node):
+    for pings, pongs in enumerate((0, 0, 1, 1, 2, 2, 3)):
+        values = {"links": True, "pings": pings, "pongs": pongs}
+        look = {key: {"pve2": {"0": value}} for key, value in values.items()}
+        node.salt["corosync.link_history"](look | {"state": "running", "version": 5})
+    assert node.salt["corosync.facts"]()["lost_pings"] == {"pve2": {"0": {"sent": 6, "lost": 2}}}
+
+
 def test_for_how_long_links_have_been_alive_is_what_the_beacon_noted_lately(node):
     assert node.salt["corosync.facts"]()["alive_for"] == {}
     note, now = node.root / "run/pve-corosync/watch.json", time.clock_gettime(time.CLOCK_BOOTTIME)

@@ -18,6 +18,7 @@ from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.cluster.networks import external_servers, flapping
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import (
+    beacon_note,
     boot_network,
     ceph,
     daemon,
@@ -65,12 +66,10 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         report["next_boot"] |= boot_network.report_addresses(rows["addresses"].text, may_query, timeout)
     if corosync.OVS in report["cards"]:
         _add_open_vswitch(report, rows["addresses"].text)
-    uptime = time.clock_gettime(time.CLOCK_BOOTTIME)
-    report["alive_for"] = runs.alive_for(uptime)
-    note = runs.read_beacon_note(uptime)
-    report["flap_pings"] = note.get("flapping") or {}
+    note = beacon_note.read_note(time.clock_gettime(time.CLOCK_BOOTTIME))
+    report |= {"alive_for": note.get("alive_for", {}), "flap_pings": note.get("flapping", {})}
     if note:
-        report |= {"dead_for": runs.alive_for(uptime, "dead"), "lost_pings": note.get("lost_pings") or {}}
+        report |= {key: note.get(key, {}) for key in ("dead_for", "lost_pings")}
     report["routes"] = _query_routes(report["runtime"], report["links"])
     report["database"] = _index_database(report["quorum"], report["runtime"], report["problems"])
     report["package"] = files.package("corosync")
@@ -137,7 +136,7 @@ def _count_flaps(node: Node) -> dict[str, dict[int, int]]:
     if not node.quorate or max(counts, default=0) < flapping.MIN_FAILURES:
         return {}
     logged = link_log.parse_failures(subprocesses.run(link_log.COMMAND, timeout=0.5).out)
-    failures = flapping.select_flaps(logged, time.time())
+    failures = {key: len(times) for key, times in logged.items() if flapping.is_flapping(times, time.time())}
     flaps = {
         name: {number: count for (nodeid, number), count in failures.items() if nodeid == row["nodeid"]}
         for name, row in node.nodelist.items()

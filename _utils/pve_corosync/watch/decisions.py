@@ -15,6 +15,7 @@ from pve_corosync.cluster import absent_members, ha
 from pve_corosync.cluster.layouts.layout_record import WATCH
 from pve_corosync.cluster.networks import stability
 from pve_corosync.cluster.networks.reach import NetworkState
+from pve_corosync.cluster.networks.samples import FRESH_S
 from pve_corosync.cluster.node import Presence
 from pve_corosync.cluster.pauses import list_just_paused
 from pve_corosync.diagnosis.network_users import list_fixed_users, list_users
@@ -31,8 +32,6 @@ from pve_corosync.watch import auto_layout, suspicion
 from pve_corosync.watch.state import DAY_S, Goal, State
 from pve_corosync.watch.watched_cluster import Fault, WatchedCluster
 
-#: a daemon younger than this shows dead links and no quorum whatever the network is (1 to 2 s measured).
-FRESH_S = 15
 #: a network without a link sends no events. It is checked at the first sign of life after this.
 POLL_S = 45
 #: a daemon that is busy is asked again after this, and two ends that disagree about a link.

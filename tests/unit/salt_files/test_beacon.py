@@ -6,9 +6,9 @@ import pathlib
 import pytest
 import yaml
 from pve_corosync import timespec
-from pve_corosync.cluster.networks import flapping, samples
-from pve_corosync.cluster.node import Node
-from pve_corosync.tools import link_log
+from pve_corosync.cluster.networks import flapping
+from pve_corosync.cluster.networks.link_history import LinkHistory
+from pve_corosync.node import beacon_note, files
 
 from _beacons import corosync as beacon
 
@@ -37,12 +37,16 @@ class Minion:
     """Ticks of a second; ``now`` is what the next look finds."""
 
     def __init__(self, monkeypatch, root):
-        monkeypatch.setattr(beacon, "__opts__", {"pve_corosync": {"root": str(root)}}, raising=False)
+        monkeypatch.setattr(files, "root", lambda: str(root))
         self.note = root / "run/pve-corosync/watch.json"
         self.clock, self.now = 1000.0, dict(WELL)
         monkeypatch.setattr(beacon.time, "monotonic", lambda: self.clock)
-        monkeypatch.setattr(beacon.time, "clock_gettime", lambda _clock: self.clock)
-        monkeypatch.setattr(beacon, "__salt__", {beacon.LOOK: lambda counts: dict(self.now)}, raising=False)
+        history = LinkHistory()
+        self.functions = {
+            beacon.LOOK: lambda counts: dict(self.now),
+            beacon.HISTORY: lambda look: beacon_note.record_look(history, look, self.clock),
+        }
+        monkeypatch.setattr(beacon, "__salt__", self.functions, raising=False)
         beacon._SEEN.clear()
 
     def tick(self, found=None, seconds=1):
@@ -115,12 +119,12 @@ def test_versions_may_differ_for_a_while_as_in_a_change_but_not_for_long(minion)
 
 def test_since_when_links_are_dead_is_kept_for_who_asks_the_node(minion):
     minion.tick()
-    well = {"dead": {}, "flapping": {}, "disturbed": {}, "lost_pings": {}}
+    well = {"dead": {}, "flapping": {}, "disturbed": {}, "lost_pings": {}, "is_resending": False}
     assert json.loads(minion.note.read_text()) == well | {"at": 1000.0, "alive": {"pve2": {"0": 1000.0}}}
     minion.tick(CUT)
     minion.tick(LOST, seconds=12)
     kept = json.loads(minion.note.read_text())
-    assert kept["dead"] == {"pve2": {"0": 1001.0}} and kept["at"] == 1012.0 and kept["alive"] == {}
+    assert kept["dead"] == {"pve2": {"0": 1001.0}} and kept["at"] == 1013.0 and kept["alive"] == {}
     minion.tick(WELL)
     minion.tick(seconds=60)
     kept = json.loads(minion.note.read_text())
@@ -240,18 +244,23 @@ def test_short_pauses_of_a_peer_are_no_flapping(minion):
     assert link.flapping == {}
 
 
-@pytest.mark.parametrize("seconds", ["..x.xx.x..", "..xxxx....", ".x2.x.x2.xx.x.."])
-def test_it_counts_lost_pings_as_the_guard_does(minion, seconds):
-    link, taken = Link(minion), []
-    for second in seconds:
-        link.play(second)
-        taken.append(
-            samples.Sample(
-                minion.clock, Node("", {"links": {"pve2": {0: link.counts | {"connected": True}}}})
-            )
-        )
-    noted = json.loads(minion.note.read_text())["lost_pings"]
-    assert noted == json.loads(json.dumps(samples.count_lost_pings(taken)))
+def test_a_ping_on_its_way_after_a_cut_is_no_loss(minion):
+    link = Link(minion)
+    assert [wrong for second in "..xXxx...x2.." if (wrong := link.play(second))] == []
+
+
+def test_a_cut_is_reported_while_an_upgrade_has_removed_the_history(minion):
+    minion.tick()
+    del minion.functions[beacon.HISTORY]
+    (event,) = minion.tick(CUT)
+    assert event["wrong"] == ["link 0 to pve2 is dead"]
+
+
+def test_the_faults_of_an_old_note_are_not_known(minion):
+    Link(minion).play("..x.x.x.")
+    assert beacon_note.read_note(minion.clock)["lost_pings"] == {"pve2": {"0": {"sent": 7, "lost": 2}}}
+    assert beacon_note.read_note(minion.clock + 20) == {"alive_for": {"pve2": {"0": 28.0}}}
+    assert beacon_note.read_note(minion.clock + 80) == {}
 
 
 def test_it_notes_since_when_messages_are_resent(minion):
@@ -272,7 +281,6 @@ def test_the_third_failure_within_two_minutes_is_noted_until_it_is_long_ago(mini
 
 
 def test_a_link_flaps_for_as_long_as_by_the_log(minion):
-    assert (beacon.FLAP_FAILURES, beacon.FLAP_WINDOW_S) == (flapping.MIN_FAILURES, link_log.WINDOW_S)
     link = Link(minion)
     link.play("..xX" * flapping.MIN_FAILURES + "." * (flapping.RECENT_S - 1))
     assert link.flapping

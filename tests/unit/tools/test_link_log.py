@@ -1,7 +1,7 @@
 """Links that flap, in lines that Corosync 3.1.9 has logged."""
 
 import pytest
-from pve_corosync.cluster.networks.flapping import select_flaps
+from pve_corosync.cluster.networks.flapping import is_flapping
 from pve_corosync.tools.link_log import parse_failures
 
 DOWN = "  [KNET  ] link: host: 12 link: 0 is down"
@@ -24,4 +24,5 @@ START = "  [MAIN  ] Corosync Cluster Engine  starting up"
 )
 def test_only_repeated_recent_failures_of_the_running_link_count(lines, flaps):
     text = "".join(f"{1000 - ago}.123456 pve1 corosync[781]: {line}\n" for ago, line in lines.items())
-    assert select_flaps(parse_failures(text or "-- No entries --\n"), now=1000) == flaps
+    failures = parse_failures(text or "-- No entries --\n")
+    assert {link: len(times) for link, times in failures.items() if is_flapping(times, now=1000)} == flaps

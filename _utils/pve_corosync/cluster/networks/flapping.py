@@ -21,13 +21,9 @@ OUTAGE_PINGS = 2
 OUTAGE_SHARE = 0.2
 
 
-def select_flaps(failures: Mapping[tuple[int, int], list[float]], now: float) -> dict[tuple[int, int], int]:
-    """Return ``{(nodeid, link): failures}`` of the links that flap, from the times of their failures."""
-    return {
-        link: len(times)
-        for link, times in failures.items()
-        if len(times) >= MIN_FAILURES and now - max(times) <= RECENT_S
-    }
+def is_flapping(failures: list[float], now: float) -> bool:
+    """Return whether a link flaps, from the times of its failures."""
+    return len(failures) >= MIN_FAILURES and now - max(failures) <= RECENT_S
 
 
 def count_flaps(cluster: Cluster, ends: Mapping[str, str]) -> tuple[int, bool]:

@@ -1,4 +1,4 @@
-"""What a node's samples of its daemon say against a network. Guard, step, console and status ask here. Pure.
+"""What a node's samples of its daemon say against a network. All that sample a daemon ask here. Pure.
 
 knet's pings travel with the real traffic, so no firewall spares them. A daemon that stands still answers them
 late, but loses none (libknet's ``threads_rx.c``).
@@ -19,6 +19,8 @@ from pve_corosync.cluster.node import Node, PingCount
 
 #: seconds for which writes must hang, or a link must be down, before a network is judged.
 FAILED_AFTER_S = 5.0
+#: a daemon that is younger loses pings and shows dead links, whatever the network does (1 to 2 s measured).
+FRESH_S = 15
 #: seconds for which lost pings count.
 PINGS_S = 30.0
 #: a link that is down must have lost two pings within these seconds; otherwise knet is counting its answers.
@@ -43,6 +45,7 @@ class LinkReading(NamedTuple):
     has_peer: bool  #: any link connects its peer
     sent: int
     unanswered: int
+    downs: int  #: its failures so far
 
 
 def collect_evidence(samples: Sequence[Sample], addresses: Mapping[str, str], hangs: bool) -> Evidence:
@@ -57,7 +60,7 @@ def collect_evidence(samples: Sequence[Sample], addresses: Mapping[str, str], ha
     links = [*itertools.product(node.links.keys() & addresses.keys(), numbers)]
     # a daemon that does not answer may be standing still, so its links' downtime starts anew
     unbroken = [*itertools.takewhile(lambda sample: sample.node.links, reversed(samples))][::-1]
-    is_down = any(_stays_down(_trace_link(unbroken, *link), _get_token_s(node)) for link in links)
+    is_down = any(_stays_down(trace_link(unbroken, *link), _get_token_s(node)) for link in links)
     evidence = Evidence(has_link_failed=is_down, has_paused=pauses.has_just_paused(node))
     if not hangs:
         return evidence
@@ -77,17 +80,17 @@ def count_lost_pings(samples: Sequence[Sample]) -> dict[str, dict[int, PingCount
     recent = [sample for sample in samples if sample.node.links and sample.at >= samples[-1].at - PINGS_S]
     counts: dict[str, dict[int, PingCount]] = {}
     for peer, links in recent[-1].node.links.items() if recent else ():
-        counts[peer] = {number: _count_pings(_trace_link(recent, peer, number)) for number in links}
+        counts[peer] = {number: count_pings(trace_link(recent, peer, number)) for number in links}
         shared = min(row["lost"] for row in counts[peer].values()) if len(links) > 1 else 0
         for row in counts[peer].values():
             row["lost"] -= shared
     return counts if any(row["lost"] for rows in counts.values() for row in rows.values()) else {}
 
 
-def is_resending(samples: Sequence[Sample]) -> bool:
+def is_resending(samples: Sequence[Sample], seconds: float = FAILED_AFTER_S) -> bool:
     """Return whether Totem keeps resending. It does so anyway after a peer has left or returned."""
     known = [sample for sample in samples if sample.node.links]
-    since = samples[-1].at - FAILED_AFTER_S if samples else 0
+    since = samples[-1].at - seconds if samples else 0
     for old, new in itertools.pairwise(known):
         if list_peers(old.node) != list_peers(new.node):
             since = max(since, new.at + pauses.RECOVERY_TOKENS * _get_token_s(new.node))
@@ -104,7 +107,7 @@ def _get_token_s(node: Node) -> float:
     return (node.runtime.get("token") or 0) / 1000
 
 
-def _trace_link(samples: Sequence[Sample], peer: str, number: int) -> list[LinkReading]:
+def trace_link(samples: Sequence[Sample], peer: str, number: int) -> list[LinkReading]:
     """Return the readings of a link, since it was added or its counters were reset."""
     readings: list[LinkReading] = []
     for at, node, _retransmits in samples:
@@ -114,21 +117,26 @@ def _trace_link(samples: Sequence[Sample], peer: str, number: int) -> list[LinkR
             readings = []
         if row:
             has_peer = any(node.links[peer].values())
-            readings.append(LinkReading(at, row["connected"], has_peer, sent, sent - answered))
+            downs = row.get("down_count") or 0
+            readings.append(LinkReading(at, row["connected"], has_peer, sent, sent - answered, downs))
     return readings
 
 
-def _count_pings(readings: Sequence[LinkReading]) -> PingCount:
+def count_pings(readings: Sequence[LinkReading]) -> PingCount:
     """Count a link's pings. Its longest silence is no loss: it may be a flap, a restart or a pause."""
-    # late answers lower the number of unanswered pings again
-    lost = [*itertools.accumulate((row.unanswered for row in reversed(readings)), min)][::-1]
     silences = [0]
-    for (old, new), (before, after) in zip(itertools.pairwise(readings), itertools.pairwise(lost)):
-        has_ended = silences[-1] and new.sent - old.sent > after - before
-        silences[-1] += after - before
+    for (old, new), lost in zip(itertools.pairwise(readings), list_losses(readings)):
+        has_ended = silences[-1] and new.sent - old.sent > lost
+        silences[-1] += lost
         if has_ended:
             silences.append(0)
     return {"sent": readings[-1].sent - readings[0].sent, "lost": sum(silences) - max(silences)}
+
+
+def list_losses(readings: Sequence[LinkReading]) -> list[int]:
+    """Return the pings that were lost from each reading to the next. A late answer undoes a loss."""
+    totals = [*itertools.accumulate((row.unanswered for row in reversed(readings)), min)][::-1]
+    return [after - before for before, after in itertools.pairwise(totals)]
 
 
 def _stays_down(readings: Sequence[LinkReading], token_s: float) -> bool:

@@ -1,0 +1,96 @@
+"""The recent past of a node's links, from the looks of its beacon. ``samples.py`` has the rules. Pure."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from typing import Any
+
+from pve_corosync.cluster.networks import flapping, samples
+from pve_corosync.cluster.node import Node
+from pve_corosync.tools.link_log import WINDOW_S
+
+#: after a longer time without a look, the answers that came in it are not known.
+GAP_S = 3
+#: the keys of a link in the facts, and in a look.
+LOOK_KEYS = {"connected": "links", "pings": "pings", "pongs": "pongs", "down_count": "downs"}
+
+
+class LinkHistory:
+    """The samples of one daemon and configuration: no restart or link change counts as a fault."""
+
+    def __init__(self) -> None:
+        self.samples: list[samples.Sample] = []
+        self.version: int | None = None
+        self.at = -math.inf  #: the time of the latest look
+        #: ``{(peer, link): (whether it is up, since when, its answered pings, when these last changed)}``
+        self.states: dict[tuple[str, int], tuple[bool, float, int | None, float]] = {}
+
+    def add_look(self, look: dict[str, Any], now: float) -> None:
+        """Add a result of ``corosync_look.look``, and forget what is too old to matter."""
+        links: dict[str, dict] = {}
+        for key, source in LOOK_KEYS.items():
+            for peer, values in look.get(source, {}).items():
+                for number, value in values.items():
+                    links.setdefault(peer, {}).setdefault(number, dict.fromkeys(LOOK_KEYS))[key] = value
+        sample = samples.Sample(now, Node("", {"links": links}), look.get("retransmits") or 0)
+        is_fresh = (look.get("age") or math.inf) < samples.FRESH_S
+        if is_fresh or (look["state"] != "hung" and self.version != look.get("version")):
+            self.samples.clear()
+            self.version = look.get("version")
+        self.samples = [row for row in (*self.samples, sample) if row.node.links and row.at >= now - WINDOW_S]
+        self._track_states(sample.node, look, now)
+        self.at = now
+
+    def summarize(self) -> dict[str, Any]:
+        """Return since when links are ``alive``, ``dead`` or ``disturbed``, and the counts of bad ones."""
+        recent = [row for row in self.samples if row.at >= self.at - samples.PINGS_S]
+        resent = [new.at for old, new in itertools.pairwise(recent) if old.retransmits < new.retransmits]
+        note: dict[str, Any] = {"alive": {}, "dead": {}, "disturbed": {}, "flapping": {}}
+        for (peer, number), (is_up, since, *_) in self.states.items():
+            note["alive" if is_up else "dead"].setdefault(peer, {})[number] = since
+            readings = samples.trace_link(recent, peer, number)
+            # the last ping may be on its way
+            losses = [row.at for row, lost in zip(readings[1:-1], samples.list_losses(readings)) if lost]
+            if began := self._find_start([*resent, *losses]):
+                note["disturbed"].setdefault(peer, {})[number] = began
+            if flaps := self._count_flaps(samples.trace_link(self.samples, peer, number)):
+                note["flapping"].setdefault(peer, {})[number] = flaps
+        is_resending = samples.is_resending(recent, samples.PINGS_S)
+        return note | {"lost_pings": samples.count_lost_pings(recent), "is_resending": is_resending}
+
+    def _track_states(self, node: Node, look: dict[str, Any], now: float) -> None:
+        """Date a dead link from its first unanswered ping: at most one interval after the last answer."""
+        before = self.states
+        self.states = {}
+        has_gap = now - self.at > GAP_S  # this node may have stood still
+        for peer, rows in node.measured.items():
+            for number, row in rows.items():
+                was_up, since, pongs, answered = before.get((peer, number), (None, now, None, now))
+                answered = answered if row["pongs"] == pongs and not has_gap else now
+                if row["connected"]:
+                    since = since if was_up else now
+                elif was_up is not False:  # knet waits for its timeout before it calls a link dead
+                    since = now - look.get("silent", {}).get(str(number), 0)
+                    if row["pongs"] is not None:
+                        since = min(since, answered + look.get("interval", {}).get(str(number), math.inf))
+                elif row["pongs"] is not None and answered == now:
+                    since = now
+                self.states[peer, number] = bool(row["connected"]), since, row["pongs"], answered
+
+    def _find_start(self, times: list[float]) -> float | None:
+        """Return the first of the times that lead up to the latest look without a gap."""
+        pairs = itertools.pairwise([self.at, *sorted(times, reverse=True)])
+        unbroken = itertools.takewhile(lambda pair: pair[0] - pair[1] <= GAP_S, pairs)
+        return min((earlier for _later, earlier in unbroken), default=None)
+
+    def _count_flaps(self, readings: list[samples.LinkReading]) -> dict[str, int] | None:
+        """Return the counts of a link that keeps failing. A pause takes it down, too, but loses no ping."""
+        failures = [new.at for old, new in itertools.pairwise(readings) for _ in range(old.downs, new.downs)]
+        if not flapping.is_flapping(failures, self.at):
+            return None
+        last = readings[-1]
+        first = max(row for row in readings if row.unanswered <= readings[0].unanswered)
+        counts = {"sent": last.sent - first.sent, "lost": max(0, last.unanswered - readings[0].unanswered)}
+        has_lost_pings = len(failures) <= 1 + samples.count_pings(readings)["lost"]
+        return counts | {"failures": len(failures)} if has_lost_pings else None

@@ -1,0 +1,49 @@
+"""The file in which the beacon notes the past of this node's links, in seconds since the boot."""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Any
+
+from pve_corosync.cluster.networks.link_history import LinkHistory
+from pve_corosync.cluster.response_schemas import FLAP_PINGS, LOST_PINGS, number, text
+from pve_corosync.node import files, stored_records
+
+NOTE = f"{files.RUN_DIR}/watch.json"
+#: seconds for which a note's uptimes count, and its faults.
+UPTIMES_S = 75
+FAULTS_S = 15
+_FORM = {
+    "at!": number,
+    "flapping": FLAP_PINGS,
+    "lost_pings": LOST_PINGS,
+    "alive dead disturbed": {text: {text: number}},
+}
+
+
+def record_look(history: LinkHistory, look: dict[str, Any], now: float) -> dict[str, Any]:
+    """Add a look to a history, store the new note, and return it as :func:`read_note` does."""
+    history.add_look(look, now)
+    note = history.summarize() | {"at": now}
+    with contextlib.suppress(OSError):  # without it, the master only waits longer
+        files.write_json(files.path(NOTE), note)
+    return _interpret_note(note, now)
+
+
+def read_note(now: float) -> dict[str, Any]:
+    """Return what ``corosync.link_history`` does."""
+    with contextlib.suppress(OSError):
+        if (note := stored_records.read(files.path(NOTE), _FORM)) and 0 <= now - note["at"] <= UPTIMES_S:
+            return _interpret_note(note, now)
+    return {}
+
+
+def _interpret_note(note: dict[str, Any], now: float) -> dict[str, Any]:
+    known: dict[str, Any] = {key: note[key] or {} for key in ("flapping", "lost_pings") if key in note}
+    known["is_resending"] = bool(note.get("is_resending"))
+    for state in ("alive", "dead", "disturbed"):
+        known[f"{state}_for"] = {
+            peer: {link: round(now - since, 1) for link, since in links.items()}
+            for peer, links in (note.get(state) or {}).items()
+        }
+    return known if now - note["at"] <= FAULTS_S else {"alive_for": known["alive_for"]}
