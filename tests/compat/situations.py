@@ -178,7 +178,7 @@ def modelled(folder, _patch, _runners, names):
         got.events(world.events, names)
     _members(got)
     _broken_rules(got)
-    _beacon(got, folder)
+    _beacon(got)
     _network_metrics(got)
     _occasional_metrics(got)
     effects.play_programs(got)
@@ -248,7 +248,8 @@ def _occasional_metrics(got):
     facts["quorum"]["qdevice_votes"] = 1
     link = f"knet.node{world.pillar['nodes']['pve2']['nodeid']}.link0"
     stats = ["srp.mcast_retx", "srp.mtt_rx_token", *(f"srp.{state}_token_lost" for state in TOTEM_STATES)]
-    stats += [f"{link}.{key}" for key in ("tx_ping_packets", "rx_pong_packets", "latency_max")]
+    stats.append(f"{link}.latency_max")
+    facts["links"]["pve2"][0] |= {"pings": 1, "pongs": 1}
     run = {"layout": "nominal", "ok": True, "time": world.now}
     text = metrics.text(
         facts,
@@ -263,12 +264,11 @@ def _occasional_metrics(got):
     got.metrics(text)
 
 
-def _beacon(got, folder):
+def _beacon(got):
     """Add what the beacon of a node sends."""
     from _beacons import corosync as beacon
 
     look = {"state": "running", "quorate": False, "members": [], "nodes": ["pve1"], "links": {}, "local": 1}
-    beacon.__opts__ = {"pve_corosync": {"root": str(folder)}}
     beacon.__salt__ = {beacon.LOOK: lambda counts: look | {"version": 1}}
     (event,) = beacon.beacon([{"interval": 1}])
     beacon._SEEN.clear()

@@ -143,6 +143,9 @@ def _of_links(node: Node, goal: Layout) -> Iterator[Sample]:
             latency = row.get("latency_us")
             yield "link_latency_seconds", labels, latency and latency * 1e-6
             yield "link_downs", labels, row.get("down_count")
+            yield "link_pings", labels, row.get("pings")
+            if None not in (row.get("pings"), row.get("pongs")):
+                yield "link_pings_lost", labels, max(0, row["pings"] - row["pongs"])
             if not node.seen(peer, number) and number not in goal.optional:
                 dead += 1
     if node.runs:
@@ -157,11 +160,8 @@ def _sample_counters(node: Node, counters: Counters) -> Iterator[Sample]:
     yield "token_round_seconds", {}, round_ms and round_ms / 1000
     for peer, row in node.runtime.get("nodes", {}).items():
         for number in sorted(node.measured.get(peer, ())):
-            labels = {"peer": peer, "link": str(number)}
-            link = counters.get_link(row["nodeid"], number)
-            yield "link_pings", labels, link.pings
-            yield "link_pings_lost", labels, link.lost_pings
-            yield "link_latency_max_seconds", labels, link.max_latency_us and link.max_latency_us * 1e-6
+            peak = counters.get_max_latency_us(row["nodeid"], number)
+            yield "link_latency_max_seconds", {"peer": peer, "link": str(number)}, peak and peak * 1e-6
 
 
 def _line(name: str, labels: dict[str, str], value: Any) -> str:

@@ -10,11 +10,10 @@ from typing import Any
 
 from pve_corosync.cluster.node import Node
 from pve_corosync.corosync_timers import is_answering
-from pve_corosync.node import daemon
+from pve_corosync.node import sampler
 
 #: seconds between the two readings: three of knet's ticks, and a margin.
 SAMPLE_S = 0.7
-TIMEOUT_S = 1.0
 
 
 def mark_counting(node: Node, read_at: float) -> None:
@@ -31,7 +30,7 @@ def mark_counting(node: Node, read_at: float) -> None:
     if not waiting:
         return
     time.sleep(max(0.0, read_at + SAMPLE_S - time.monotonic()))
-    later = daemon.parse_links(daemon.query("stats", timeout=TIMEOUT_S), node.runtime)
+    later = sampler.take_sample().node.measured
     for peer, number, row in waiting:
         if number in later.get(peer, {}):
             row["counting"] = is_answering(row, later[peer][number])

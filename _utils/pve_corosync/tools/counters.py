@@ -15,16 +15,6 @@ TOTEM_STATES = ("operational", "gather", "commit", "recovery")
 
 
 @dataclass(frozen=True)
-class LinkCounters:
-    """The counters of one link to one peer; None where the daemon has none."""
-
-    pings: int | None
-    lost_pings: int | None
-    #: knet keeps the highest value of its moving average, not the slowest ping (``threads_heartbeat.c``).
-    max_latency_us: int | None
-
-
-@dataclass(frozen=True)
 class Counters:
     """The stats map of one daemon, as parsed by ``cmap`` of ``tools/corosync.py``."""
 
@@ -44,10 +34,6 @@ class Counters:
         """The mean time between the last tokens. An idle cluster holds the token back, which counts."""
         return self.stats.get("stats.srp.mtt_rx_token")
 
-    def get_link(self, nodeid: int, number: int) -> LinkCounters:
-        sent, answered, latency = (
-            self.stats.get(f"stats.knet.node{nodeid}.link{number}.{key}")
-            for key in ("tx_ping_packets", "rx_pong_packets", "latency_max")
-        )
-        lost = None if sent is None or answered is None else max(0, sent - answered)
-        return LinkCounters(sent, lost, latency)
+    def get_max_latency_us(self, nodeid: int, number: int) -> int | None:
+        """Return the peak of a link's moving average, not its slowest ping (``threads_heartbeat.c``)."""
+        return self.stats.get(f"stats.knet.node{nodeid}.link{number}.latency_max")

@@ -79,12 +79,13 @@ def test_dead_links_and_a_lost_quorum():
 def test_the_counters_of_an_unstable_link():
     told = facts()
     link = f"stats.knet.node{told['runtime']['nodes']['pve2']['nodeid']}.link0."
-    stats = {link + "tx_ping_packets": 100, link + "rx_pong_packets": 64, link + "latency_max": 2500}
+    told["links"]["pve2"][0] |= {"pings": 100, "pongs": 64}
+    stats = {link + "latency_max": 2500}
     stats |= {"stats.srp.mcast_retx": 78, "stats.srp.mtt_rx_token": 190}
     lost = {"operational": 8, "gather": 0, "commit": 2, "recovery": 1}
     stats |= {f"stats.srp.{state}_token_lost": count for state, count in lost.items()}
     found = parsed(told, counters=Counters(stats))
-    assert {name: found[name] for name in found.keys() - parsed(told).keys()} == {
+    assert {name: found[name] for name in found.keys() - parsed(facts()).keys()} == {
         'link_pings{peer="pve2",link="0"}': 100,
         'link_pings_lost{peer="pve2",link="0"}': 36,
         'link_latency_max_seconds{peer="pve2",link="0"}': 0.0025,
