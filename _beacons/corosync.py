@@ -2,7 +2,7 @@
 Tell the master of every change of links, quorum, members and versions, within a second, and of links that
 lose packets or keep failing.
 
-Each look costs the node less than a millisecond (``corosync_look.look``). An event goes out on each change,
+Each look costs the node a few milliseconds (``corosync_look.look``). An event goes out on each change,
 again every ``again`` seconds while something is wrong, and every ``alive`` seconds in any case, so that a
 master that was away hears of the cluster soon. An event is a hint to look, and no proof of anything: the
 master asks the nodes before it acts. See monitoring.md in the manual.
@@ -21,6 +21,7 @@ was synced before the minion was restarted.
 .. versionadded:: 0.2.0
 """
 
+import logging
 import re
 import time
 from typing import TYPE_CHECKING, Any
@@ -28,10 +29,11 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __salt__
 
+log = logging.getLogger(__name__)
+
 __virtualname__ = "corosync"
 
 LOOK = "corosync_look.look"
-#: it can be missing in the middle of an upgrade. Changes are reported without it.
 HISTORY = "corosync.link_history"
 AGAIN_S = 10
 ALIVE_S = 60
@@ -82,7 +84,11 @@ def beacon(config: list[dict]) -> list[dict]:
     now = time.monotonic()
     if look["state"] == "busy":
         return []
-    faults = _describe_faults(__salt__[HISTORY](look)) if HISTORY in __salt__ else []
+    try:
+        faults = _describe_faults(__salt__[HISTORY](look))
+    except Exception:  # as in the middle of an upgrade; a cut must be reported all the same
+        log.debug("%s has failed", HISTORY, exc_info=True)
+        faults = []
     look = {key: value for key, value in look.items() if key not in COUNTS}
     kind, changes = _news(look, _wrong(look, now) + faults, now, options)
     if kind is None:
@@ -103,11 +109,7 @@ def _options(config: list) -> dict:
 
 def _describe_faults(history: dict) -> list[str]:
     """Return what suggests an unstable network, one text each. The master measures before it acts."""
-    counts = history["lost_pings"].items()
-    lossy = {(node, link) for node, rows in counts for link in rows if rows[link]["lost"]}
-    # at a single look, the ping may be on its way
-    faults = dict.fromkeys(lossy & _SEEN.get("lossy", set()), "loses packets")
-    _SEEN["lossy"] = lossy
+    faults = {(node, link): "loses packets" for node, rows in history["lost_pings"].items() for link in rows}
     faults |= {(node, link): "keeps failing" for node, rows in history["flapping"].items() for link in rows}
     texts = [f"link {link} to {node} {fault}" for (node, link), fault in sorted(faults.items())]
     return [*texts, "messages have to be sent again"] if history["is_resending"] else texts

@@ -2,8 +2,8 @@
 One cheap look at the corosync daemon of this node, for the beacon ``corosync`` and for the watch.
 
 It asks the daemon over its own libraries (libcmap and libquorum by ctypes) and keeps the handles, so that a
-look each second costs less than a millisecond. It has a virtual name of its own and imports nothing of
-``pve_corosync`` on purpose: the beacon must keep working while that package is being synced.
+look each second is cheap. It has a virtual name of its own and imports nothing of ``pve_corosync`` on
+purpose: while that package is being synced, only the keys from the beacon's note may be empty.
 
 :depends: libcmap.so.4, libquorum.so.5 (package corosync)
 

@@ -249,6 +249,13 @@ def test_a_ping_on_its_way_after_a_cut_is_no_loss(minion):
     assert [wrong for second in "..xXxx...x2.." if (wrong := link.play(second))] == []
 
 
+def test_loss_on_one_link_does_not_hide_that_on_another(minion):
+    for pings in range(12):
+        values = {"links": True, "pings": pings, "pongs": pings // 2}
+        minion.tick(WELL | {key: {"pve2": dict.fromkeys("01", value)} for key, value in values.items()})
+    assert beacon._SEEN["wrong"] == [f"link {number} to pve2 loses packets" for number in "01"]
+
+
 def test_a_cut_is_reported_while_an_upgrade_has_removed_the_history(minion):
     minion.tick()
     del minion.functions[beacon.HISTORY]
@@ -306,6 +313,7 @@ def test_a_daemon_that_hangs_in_between_forgets_nothing(minion):
     link.play("..xX..xX..")
     minion.tick({"state": "hung", "for": 3.4})
     link.play("xX.")
+    minion.tick({"state": "hung", "for": 3.4})
     assert link.flapping["pve2"]["0"]["failures"] == 3
 
 

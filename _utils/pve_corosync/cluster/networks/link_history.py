@@ -46,18 +46,22 @@ class LinkHistory:
         """Return since when links are ``alive``, ``dead`` or ``disturbed``, and the counts of bad ones."""
         recent = [row for row in self.samples if row.at >= self.at - samples.PINGS_S]
         resent = [new.at for old, new in itertools.pairwise(recent) if old.retransmits < new.retransmits]
-        note: dict[str, Any] = {"alive": {}, "dead": {}, "disturbed": {}, "flapping": {}}
+        note: dict[str, Any] = {"alive": {}, "dead": {}, "disturbed": {}, "flapping": {}, "lost_pings": {}}
         for (peer, number), (is_up, since, *_) in self.states.items():
             note["alive" if is_up else "dead"].setdefault(peer, {})[number] = since
-            readings = samples.trace_link(recent, peer, number)
-            # the last ping may be on its way
-            losses = [row.at for row, lost in zip(readings[1:-1], samples.list_losses(readings)) if lost]
-            if began := self._find_start([*resent, *losses]):
-                note["disturbed"].setdefault(peer, {})[number] = began
-            if flaps := self._count_flaps(samples.trace_link(self.samples, peer, number)):
-                note["flapping"].setdefault(peer, {})[number] = flaps
-        is_resending = samples.is_resending(recent, samples.PINGS_S)
-        return note | {"lost_pings": samples.count_lost_pings(recent), "is_resending": is_resending}
+        for peer, links in recent[-1].node.links.items() if recent else ():
+            for number in links:
+                *readings, last = samples.trace_link(recent, peer, number)
+                # the last ping may be on its way
+                readings.append(last._replace(unanswered=min(r.unanswered for r in (*readings[-1:], last))))
+                losses = [row.at for row, lost in zip(readings[1:], samples.list_losses(readings)) if lost]
+                if began := self._find_start([*resent, *losses]):
+                    note["disturbed"].setdefault(peer, {})[number] = began
+                if losses and (count := samples.count_pings(readings))["lost"]:
+                    note["lost_pings"].setdefault(peer, {})[number] = count
+                if flaps := self._count_flaps(peer, number):
+                    note["flapping"].setdefault(peer, {})[number] = flaps
+        return note | {"is_resending": samples.is_resending(recent, samples.PINGS_S)}
 
     def _track_states(self, node: Node, look: dict[str, Any], now: float) -> None:
         """Date a dead link from its first unanswered ping: at most one interval after the last answer."""
@@ -84,8 +88,11 @@ class LinkHistory:
         unbroken = itertools.takewhile(lambda pair: pair[0] - pair[1] <= GAP_S, pairs)
         return min((earlier for _later, earlier in unbroken), default=None)
 
-    def _count_flaps(self, readings: list[samples.LinkReading]) -> dict[str, int] | None:
+    def _count_flaps(self, peer: str, number: int) -> dict[str, int] | None:
         """Return the counts of a link that keeps failing. A pause takes it down, too, but loses no ping."""
+        ends = samples.trace_link([self.samples[0], self.samples[-1]], peer, number)
+        is_steady = len(ends) > 1 and ends[0].downs == ends[1].downs  # the usual case must be cheap
+        readings = ends if is_steady else samples.trace_link(self.samples, peer, number)
         failures = [new.at for old, new in itertools.pairwise(readings) for _ in range(old.downs, new.downs)]
         if not flapping.is_flapping(failures, self.at):
             return None
