@@ -32,7 +32,9 @@ enable_fqdns_grains: False
 def packages(suite, name):
     """Return the .deb files of a package and of what the root of a suite lacks for it."""
     root, kept = base.provide(suite), host.CACHE / "debs" / suite / name
-    if not list(kept.glob("archives/*.deb")):
+    with base.locked():  # another worker may be fetching, and apt does not wait
+        if fetched := sorted(kept.glob("archives/*.deb")):
+            return fetched
         for folder in ("lists/partial", "archives/partial"):
             (kept / folder).mkdir(parents=True, exist_ok=True)
         places = {
