@@ -22,7 +22,8 @@ FOLDER = "/usr/local/share/lab/states"
 MIRROR = """
 mkdir -p "${2%/*}"
 [ ! -e "$2" ] || mv -T "$2" "$2.$$"
-[ ! -e "$1" ] || cp -aT "$1" "$2"
+# cp fails if a folder appears just before it makes that folder
+[ ! -e "$1" ] || cp -aT "$1" "$2" || cp -aT "$1" "$2"
 rm -rf "$2.$$"
 """
 
