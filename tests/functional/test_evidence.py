@@ -1,6 +1,7 @@
 """Faults that only one kind of evidence shows, and what must not be taken for them. The cluster is judged."""
 
 import pytest
+from pve_corosync.cluster.pauses import RECENT_S
 from pve_corosync.cluster.writes import HANGING_S
 
 from tests.support import simulated_stalls
@@ -141,6 +142,24 @@ def test_a_fault_that_only_writes_have_shown_does_not_blind_the_watch_for_the_ne
     assert_ended_in_time(world)
 
 
+@pytest.mark.parametrize("layout", ["auto", "degraded"])
+@pytest.mark.parametrize("fault", ["loss", "size limit"])
+def test_the_watch_moves_nothing_onto_the_network_that_stalls_the_writes(watched, layout, fault):
+    world = watched("home lab, cable as link 1/3/generated", failover=layout)
+    set_down(world, "lan")
+    if fault == "loss":
+        world.sim.lose("cable", 30)
+    else:
+        world.sim.drop_large("cable")
+    assert not world.run("corosync.status")["verdict"]["command"]
+    assert {look(world, 30), look(world, 30)} <= {"watch-nothing-left", "watch-same-network"}
+    assert not world.watch_runs
+    world.sim.repair("cable")
+    look(world, 30)
+    look(world, 61)
+    assert list_name_networks(world) == {"cable"}
+
+
 @pytest.mark.parametrize("routed", ["/routed=private", ""], ids=["routed", "one segment"])
 def test_the_watch_notices_a_cut_while_a_node_keeps_pausing(watched, routed):
     world = watched(f"rented/2/generated{routed}")
@@ -165,6 +184,21 @@ def test_the_watch_finishes_its_failover_while_a_node_keeps_pausing(watched, mon
     for _ in range(4):
         look(world, 61)
     assert list_name_networks(world) == {"public"}
+
+
+def test_a_failover_succeeds_only_when_the_pauses_are_over(design_world):
+    world = design_world("guide/3/generated")
+    world.sim.keep_pausing("pve3", lambda: world.nodes.clock)
+    world.nodes.sleep(3 * simulated_stalls.CYCLE_S)
+    world.sim.end_pauses()
+    world.nodes.sleep(2 * simulated_stalls.CYCLE_S)
+    set_down(world, "private")
+    report = world.run("corosync.failover")
+    assert list_name_networks(world) == {"public"}
+    assert {item["ok"] for item in report["checklist"]} == {True}
+    assert (report["retcode"], report["verdict"]["kind"]) == (1, "paused")
+    world.nodes.sleep(RECENT_S)
+    assert world.run("corosync.failover")["result"] == "already"
 
 
 @pytest.mark.parametrize(("lost", "is_flapping"), [(0, False), (12, True)], ids=["short pauses", "flaps"])

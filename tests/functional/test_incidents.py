@@ -194,6 +194,8 @@ MENDED = {
     "one network flaps, and the other loses packets": """guide/4/generated:
         add_ring public; operator; lossy links are never found down; public loses 10 %; private flaps;
         the watch checks""",
+    "one network is down, and the other drops large packets": """home lab, cable as link 1/3/generated:
+        cable has jumbo frames; lan fails; cable drops packets above 1500 bytes; the watch checks""",
 }
 
 
