@@ -60,11 +60,11 @@ def ask_status(lab, times):
     return verdicts
 
 
-def assert_left_in_time(lab, break_network):
+def assert_left_in_time(lab, break_network, acts=("failover",)):
     with StabilityMonitor(lab) as monitor:
         fault = time.time()
         break_network()
-        assert acted(lab, "failover")["failovers"] == 1
+        assert acted(lab, *acts)["failovers"] == 1
         gaps = {node: monitor.find_longest_gap(node, fault) for node in lab.nodes}
     print(f"longest time without a write: {gaps}")
     assert max(gaps.values()) < SAFE_LOSS, gaps
@@ -84,7 +84,11 @@ def test_a_corosync_that_keeps_pausing_is_named_and_hides_no_fault(lab, fault):
     assert {row["kind"] for row in verdicts} == {"paused"}
     assert all("pve3" in row["command"] and "pve1" not in row["command"] for row in verdicts)
     assert (watch(lab)["failovers"], version(lab, "pve1")) == (0, before)
-    assert_left_in_time(lab, lambda: lab.cut("vrack") if fault == "cut" else lab.lose_packets("vrack", 30))
+    assert_left_in_time(
+        lab,
+        lambda: lab.cut("vrack") if fault == "cut" else lab.lose_packets("vrack", 30),
+        acts=("failover", "go-on"),  # a run that ends within 45 s of the last pause is repeated
+    )
 
 
 @pytest.mark.weekly

@@ -97,7 +97,7 @@ def await_first_check(lab):
     said(lab, "watch-healthy")
 
 
-def acted(lab, act):
+def acted(lab, *acts):
     """Wait until the watch has completed a failover or failback, and return its status.
 
     If it gives up instead, fail at once with the report of its last try.
@@ -106,9 +106,9 @@ def acted(lab, act):
     def find_last_try():
         state = _kept(lab)
         last = state.get("last") or {}
-        return last.get("do") == act and (last["ok"] or not state.get("goal")) and last
+        return last.get("do") in acts and (last["ok"] or not state.get("goal")) and last
 
-    last = wait_for(find_last_try, 240, every=1, what=f"the end of {act}")
+    last = wait_for(find_last_try, 240, every=1, what=f"the end of {' or '.join(acts)}")
     assert last["ok"], lab.salt_run("corosync.report").stdout + lab.salt_run("corosync.verify").stdout
     return watch(lab)
 
