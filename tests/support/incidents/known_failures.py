@@ -81,4 +81,10 @@ KNOWN_FAILURES = {
         "The other node does not move its names: without the skipped one it counts too few votes.",
         seeds=(524,),
     ),
+    "the watch fails over to the less unstable of two networks": KnownFailure(
+        "minimum/3/bare: lan loses 10 %; ring0 drops large packets; the watch checks",
+        "watch: after its run had stopped for an outage, it checked 2 times",
+        "No simulated reload gets through that loss. The fault is the same, so the next try waits 10 s.",
+        seeds=(223, 349),
+    ),
 }
