@@ -228,6 +228,16 @@ def test_a_link_that_is_down_is_not_the_last_one_left(monkeypatch):
 
 
 @pytest.mark.parametrize("line", [STATUS, "salt-call corosync.status"])
+@pytest.mark.parametrize("cut", ["private", ("private", "pve2", "pve3")], ids=["all", "one pair"])
+def test_no_node_counts_as_writable_while_quorum_outlasts_a_cut(line, cut):
+    with open_site() as world:
+        world.sim.dead.add(cut)
+        world.sim._groups = lambda: [world.running]
+        rows = run(world, line)["state"]
+    assert [(row["quorate"], row["writable"]) for row in rows] == [(True, None)] * 3
+
+
+@pytest.mark.parametrize("line", [STATUS, "salt-call corosync.status"])
 def test_a_link_that_flaps_is_unstable_while_it_is_up(line):
     with open_site("recommended") as world:
         world.sim.flaps = {"ring0": 4}

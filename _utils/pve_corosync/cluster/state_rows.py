@@ -51,8 +51,9 @@ def list_node_states(cluster: Cluster) -> list[dict]:
                 any(other.write_hangs for other in fellows),
                 any(other.name in disturbed for other in fellows),
             )
+            is_cut = any(map(writes.list_unheard_members, fellows))  # quorum outlasts that by some seconds
             # On a bad network, the write that stalls the others can still succeed on its own node.
-            is_in_doubt = (has_paused or any(signs)) if node.write_hangs is None else all(signs)
+            is_in_doubt = (has_paused or is_cut or any(signs)) if node.write_hangs is None else all(signs)
             row["writable"] = None if is_in_doubt else True
         rows.append(row | ({"error": refusals[name].text} if name in refusals else {}))
     return rows
