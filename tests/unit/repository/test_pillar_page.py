@@ -1,8 +1,9 @@
-"""docs/pillar.example and the example of docs/watch.md have no fault; test_findings has the tables."""
+"""docs/pillar.example and the manual's pillar examples have no fault; test_findings has the tables."""
 
 import functools
 import pathlib
 import re
+import textwrap
 
 import yaml
 from pve_corosync.api.settings import SETTINGS
@@ -21,11 +22,32 @@ def examples(page):
 
 
 def test_the_page_of_the_watch_shows_the_defaults():
-    (shown,) = [
-        row["corosync"]["watch"] for row in examples("watch.md") if row.get("corosync", {}).get("watch")
-    ]
+    (shown,) = [row["watch"] for row in examples("watch.md") if row.get("watch")]
     defaults = {name: key.value for name, key in TABLE[WATCH].items()}
     assert shown == defaults | {"failover": "auto"}
+
+
+def test_an_example_that_begins_with_corosync_is_a_whole_pillar():
+    """Pasted into a pillar, a mere part would repeat that key."""
+    blocks = [block for page in [*DOCS.glob("*.md"), REPO / "README.md"] for block in examples(page)]
+    pillars = [block["corosync"] for block in blocks if "corosync" in block]
+    assert pillars and all(load_config(pillar).nodes for pillar in pillars)
+
+
+def test_each_part_of_a_pillar_fits_the_place_that_it_names():
+    text = "".join(page.read_text(encoding="utf-8") for page in DOCS.glob("*.md"))
+    blocks = re.findall(r"```yaml\n( *# (?:add|replace) below .*?) *```", text, re.DOTALL)
+    assert len(blocks) > 5
+    for block in blocks:
+        pillar = yaml.safe_load((DOCS / "pillar.example").read_text(encoding="utf-8"))
+        for verb, place, lines in re.findall(r"# (\w+) below (\S+):\n((?: .*\n)+)", textwrap.dedent(block)):
+            keys = place.split(":")
+            section = functools.reduce(dict.get, keys, pillar)
+            part = yaml.safe_load(lines)
+            assert len(lines) - len(lines.lstrip()) == 2 * len(keys), block
+            assert {key in section for key in part} == {verb == "replace"}, block
+            section.update(part)
+        assert load_config(pillar["corosync"]).nodes
 
 
 def test_the_manual_has_every_setting_of_the_master():
