@@ -155,6 +155,7 @@ LOSSY_BURST = {"sent": 100, "lost": 50, "limit": None, "mtu": 1500, "scattered":
 #: ``{case: (dead links, the burst to the peer, its answer to a ping, the carrier, whether the step ends)}``
 HANGING_STEPS = {
     "a slow disk": ([], SOUND_BURST, True, VRACK, False),
+    "a slow disk beside a slight loss": ([], LOSSY_BURST | {"lost": 12}, True, VRACK, False),
     "a slow disk behind a firewall": ([], None, True, VRACK, False),
     "the peer's Corosync pauses": ([0, 2], SOUND_BURST, True, VRACK, False),
     "it pauses behind a firewall": ([0, 2], None, True, VRACK, False),

@@ -118,6 +118,16 @@ def test_the_state_after(case):
     assert play((3, False, {}), *periods) == state
 
 
+@pytest.mark.parametrize(("reached", "ends"), [(BOTH, True), (NONE, False)])
+def test_a_guard_ends_after_15_minutes_unless_it_has_blocked(reached, ends):
+    rule = GuardRule("10.66.0.1")
+    daemon = Daemon()
+    for now, peers in enumerate([BOTH] * 3 + [reached] * 10):
+        rule.update(daemon.sample(now, SOUND | {"reached": peers}), hangs=False)
+    assert not rule.is_over(15 * 60 - 1)
+    assert rule.is_over(15 * 60) == ends
+
+
 def test_a_new_link_has_time_to_connect():
     before = (30, True, {"is_preferred": False, "reached": NONE})
     slow = {"reached": NONE, "token_s": 12}

@@ -4,6 +4,7 @@ import ast
 import collections
 import os
 import pathlib
+import re
 import subprocess
 import sys
 
@@ -137,6 +138,14 @@ def test_whoever_has_no_salt_can_run_the_unit_tests():
     env["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"
     done = subprocess.run(command, cwd=REPO, env=env, capture_output=True, text=True, check=False)
     assert done.returncode == 0, [line for line in done.stdout.splitlines() if line.startswith("ERROR ")]
+
+
+def test_no_command_overrides_the_expected_votes():
+    """That can start an HA service on both sides of a cut."""
+    source = "".join(path.read_text(encoding="utf-8") for path in REPO.glob("_*/**/*.py"))
+    calls = set(re.findall(r'"(pvecm|corosync-quorumtool)[",\s]+([\w-]+)', source))
+    assert {("pvecm", "add"), ("corosync-quorumtool", "-siH")} <= calls
+    assert not calls & {("pvecm", "expected"), ("pvecm", "e"), ("corosync-quorumtool", "-e")}
 
 
 def test_a_type_name_exists_once():
