@@ -253,6 +253,7 @@ VMID = fits("a VMID", lambda value: isinstance(value, str) and value.isdecimal()
 #: as ``pve_guests.missing_disks`` and ``pve_guests.replicas`` return them.
 MISSING_DISKS = {VMID: {"folder!": one_of("qemu-server", "lxc"), "disks! missing! unreadable!": TEXTS}}
 REPLICAS = {text: number}
+TRANSFER = {"kind! guest! job! volume! task!": text, "pid!": COUNT}
 #: a ``stability.StablePeriod``.
 PERIOD = {
     "since!": number,
@@ -306,6 +307,7 @@ _FACTS = {
     "rolls_back disks_in_doubt lacks_qdevice guards_moves manages_firewall": flag,
     "write_refused open_subnet disks_error": text,
     "missing_disks": MISSING_DISKS,
+    "transfers": [TRANSFER],
     "hosts_changed": number,
     "problems portless no_carrier noout stopped_services": TEXTS,
 }

@@ -32,6 +32,7 @@ from pve_corosync.node import (
     stored_records,
     subprocesses,
     systemd_timer,
+    transfers,
 )
 from pve_corosync.tools import (
     bonds,
@@ -93,6 +94,8 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         report["rolls_back"] = True
     if sent := sent_files.read():
         report["sent"] = sent
+    if running := transfers.list_transfers():
+        report["transfers"] = running
     if storages.has_disks_in_doubt():
         report["disks_in_doubt"] = True
     if node.conf.qdevice and not os.path.isdir(files.path(qdevice.STORE)):

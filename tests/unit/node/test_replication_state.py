@@ -1,7 +1,7 @@
 """The time of a join and of a job's last attempt, from files as Proxmox VE writes them."""
 
 import pytest
-from pve_corosync.node import files, replication_times
+from pve_corosync.node import files, replication_state
 
 
 @pytest.fixture
@@ -17,10 +17,10 @@ def write(tmp_path, monkeypatch):
 
 
 def test_the_newest_backup_of_the_database_dates_the_join(write):
-    assert replication_times.read_join_time() is None
+    assert replication_state.read_join_time() is None
     for name in ("config-999.sql.gz", "config-1798673912.sql.gz", "config-1898673912.sql.gz.mine"):
         write(f"/var/lib/pve-cluster/backup/{name}")
-    assert replication_times.read_join_time() == 1798673912
+    assert replication_state.read_join_time() == 1798673912
 
 
 @pytest.mark.parametrize(
@@ -34,6 +34,6 @@ def test_the_newest_backup_of_the_database_dates_the_join(write):
     ],
 )
 def test_only_a_readable_attempt_has_a_time(write, text, tries):
-    assert replication_times.read_last_tries() is None
+    assert replication_state.read_last_tries() is None
     write("/var/lib/pve-manager/pve-replication-state.json", text)
-    assert replication_times.read_last_tries() == tries
+    assert replication_state.read_last_tries() == tries

@@ -1,0 +1,64 @@
+"""Finding the replications, migrations and backups that run on this node, and ending a replication."""
+
+from __future__ import annotations
+
+import logging
+import os
+import signal
+
+from pve_corosync.node import files, processes, replication_state
+from pve_corosync.node.processes import Process
+from pve_corosync.node.wait import poll_until
+from pve_corosync.tools.transfers import Transfer, identify_transfer
+
+log = logging.getLogger(__name__)
+
+#: seconds for ZFS to discard half a stream, or for a job to delete its snapshots.
+END_TIMEOUT = 30.0
+#: only their command lines are read: that of a process which waits for its memory blocks the reader.
+_PROCESS_NAMES = ("pvesm", "perl", "task UPID:")
+
+
+def list_transfers() -> list[Transfer]:
+    """Return this node's transfers. It starts no program, and needs no quorum."""
+    return [*find_transfers().values()]
+
+
+def find_transfers() -> dict[Process, Transfer]:
+    """Return this node's transfers by their processes. A job that a migration runs counts as that."""
+    running_jobs = replication_state.read_running_jobs()
+    transfers = {}
+    for process in processes.list_processes():
+        argv = process.read_argv() if process.name.startswith(_PROCESS_NAMES) else []
+        if transfer := identify_transfer(process.pid, argv):
+            transfers[process] = transfer
+        elif (process.pid, process.started) in running_jobs and (job := _find_job(process)):
+            guest = job.partition("-")[0]
+            transfers[process] = Transfer(
+                kind="send", pid=process.pid, guest=guest, job=job, volume="", task=""
+            )
+    return transfers
+
+
+def end_receive(receiver: Process) -> None:
+    """End a ``pvesm import`` without a change of its volume, and wait until the volume is free.
+
+    If it sees ``zfs recv`` fail, it rolls the volume back or destroys it, even under a running guest
+    (``volume_import`` in PVE/Storage/ZFSPoolPlugin.pm). So it dies first, by a signal that it cannot catch.
+
+    :raises files.Failed: a process is still there.
+    """
+    log.warning("ending %s", " ".join(receiver.read_argv()))
+    receiver.send_signal(signal.SIGSTOP)  # it must start no further child
+    family = [receiver, *receiver.list_descendants()]
+    for process in family:
+        process.send_signal(signal.SIGKILL)
+    poll_until(lambda: processes.describe_survivors(family), END_TIMEOUT)
+
+
+def _find_job(process: Process) -> str:
+    """Return the replication job whose log a process has open; the state file does not name it."""
+    logs = os.path.realpath(files.path(replication_state.LOG_FOLDER))
+    return next(
+        (name for folder, name in map(os.path.split, process.list_open_files()) if folder == logs), ""
+    )
