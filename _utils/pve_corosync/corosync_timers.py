@@ -13,6 +13,7 @@ from pve_corosync.texts import parse_integer
 
 DEFAULT_TOKEN = 3000  # corosync >= 3.1.0
 DEFAULT_COEFFICIENT = 650  # for each node above two
+PVE_COEFFICIENT = 125  # what pve-cluster 9.1 gives a new cluster
 DEFAULT_PONG_COUNT = 2
 #: knet refuses a shorter ping timeout, since 1.27 (``libknet/links.c``, knet_link_set_ping_timers).
 MIN_PING_TIMEOUT = 200
@@ -34,6 +35,17 @@ def token_timeout(totem: dict[str, Any], nodes: int) -> int:
 def consensus_timeout(totem: dict[str, Any], token: int) -> int:
     """Return the consensus timeout: the configured one, else 1.2 times the token timeout."""
     return parse_integer(totem.get("consensus")) or token * 6 // 5
+
+
+def find_slowest_setting(totem: dict[str, Any], nodes: int) -> str:
+    """Return the key of totem whose usual value would speed up a new membership most."""
+
+    def compute_membership(settings: dict[str, Any]) -> int:
+        token = token_timeout(settings, nodes)
+        return token + consensus_timeout(settings, token)
+
+    usual = {"token": None, "token_coefficient": str(PVE_COEFFICIENT), "consensus": None}
+    return min(usual, key=lambda key: compute_membership(totem | {key: usual[key]}))
 
 
 def ping_timeout(options: dict[str, Any], token: int) -> int:

@@ -85,7 +85,7 @@ def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextO
     failed = sorted({network, *others, *dependent})
     layouts = _select_layouts(diagnosis, network)
     after_failure = Diagnosis(
-        _forget_pings(_fail_networks(failed, diagnosis.topology)),
+        _forget_answers(_fail_networks(failed, diagnosis.topology), failed),
         layouts,
         diagnosis.wanted,
         may_derive=diagnosis.may_derive,
@@ -137,14 +137,18 @@ def _select_layouts(diagnosis: Diagnosis, failed: str) -> dict[str, Layout]:
     return Layouts(selected, diagnosis.wanted).with_base(diagnosis.layouts.base)
 
 
-def _forget_pings(cluster: Cluster) -> Cluster:
-    """Return the cluster without the pings that were answered: they predate the failure."""
-    nodes = [
-        node.with_facts(
-            pings={address: row for address, row in node.pings.items() if not row}, bursts=None, flaps=None
-        )
-        for node in cluster.answered.values()
-    ]
+def _forget_answers(cluster: Cluster, failed: list[str]) -> Cluster:
+    """Return the cluster without the answers that predate a failure.
+
+    The bursts on the other networks stay: the failover's rules will ask for their loss and packet sizes.
+    """
+    networks = cluster.layout.networks
+    surviving = {address for name in networks if name not in failed for address in networks[name].values()}
+    nodes = []
+    for node in cluster.answered.values():
+        pings = {address: row for address, row in node.pings.items() if not row}
+        bursts = {address: row for address, row in node.bursts.items() if address in surviving}
+        nodes.append(node.with_facts(pings=pings, bursts=bursts or None, flaps=None))
     return cluster.with_nodes(*nodes)
 
 

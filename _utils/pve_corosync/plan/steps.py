@@ -29,6 +29,7 @@ from pve_corosync.pillar.link_options import FAST_PING, OPTIONS, FastPing, get_p
 from pve_corosync.plan import link_timers
 from pve_corosync.plan.escape import Escape, list_unstable_addresses
 from pve_corosync.plan.plan import LinkEnds, Step, Wait
+from pve_corosync.rules import packet_size
 
 DEVICE = "quorum.device"
 PVE_DELAY_S = 1.0  # pmxcfs dcdb.c: the writer sleeps 1 s between the file and the reload
@@ -75,7 +76,7 @@ class Builder:
         :param backup: its backup link, which carries the traffic until all other links are in place.
         """
         self.view = view
-        self.layout = view.layout
+        self.layout = packet_size.PacketSize(view.cluster, view.layout).fit_layout()
         self.yielding = link_timers.choose_yielding(view)
         self.goal = goal_links(view.layout, self.yielding)
         self.backup = set(backup)
@@ -110,7 +111,7 @@ class Builder:
         before = [self.maps[node] for node in nodes or self.maps]
         added = sorted(n for n in links if any(n not in m for m in before))
         quick = [n for n in added if self.fast and fast and not any(n in m for m in before)]
-        more = differing(self.doc, self.layout) if lasting and not nodes else {}
+        more = self._select_settings(links, lasting and not nodes)
         old = self.doc
         wanted = self._wanted(links, lasting, quick, self._compute_token(more), restores_quorum)
         ranked = wanted
@@ -263,6 +264,19 @@ class Builder:
         return {"links": sorted(links), "sockets": sockets}
 
     # -- documents and waits ---------------------------------------------------------------------------------
+
+    def _select_settings(self, links: Links, lasting: bool) -> dict[str, str | None]:
+        """Return the goal's settings that a step brings.
+
+        The packet size falls before a narrower link is used, and rises only once all others are gone.
+        """
+        more = differing(self.doc, self.layout)
+        old, new = self.doc.get(packet_size.PATH), more.get(packet_size.PATH)
+        if not lasting:
+            return {packet_size.PATH: new} if packet_size.is_lowering(old, new) else {}
+        if packet_size.is_raising(old, new) and links != self.view.goal:
+            del more[packet_size.PATH]
+        return more
 
     def _change(
         self,

@@ -8,6 +8,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, check_force, errors, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.rules import conf_copies, knet, links, networks, next_boot, nodes, settings, totem, votes
+from pve_corosync.rules.packet_size import check_packet_size
 
 RULES = (
     *nodes.RULES,
@@ -15,6 +16,7 @@ RULES = (
     networks.check_stability,
     networks.check_measurements,
     *knet.RULES,
+    check_packet_size,
     *conf_copies.RULES,
     *totem.RULES,
     *settings.RULES,

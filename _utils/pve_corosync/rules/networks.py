@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Collection, Iterator
 from typing import Any
 
@@ -9,6 +10,8 @@ from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.layouts.active_layout import list_regained_networks
 from pve_corosync.cluster.networks import quality, reach, traffic
+from pve_corosync.conf.links import goal_links
+from pve_corosync.corosync_timers import is_slow_to_return
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.link_options import rank_links
@@ -41,7 +44,8 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
         words = {"fault": describe_instability(view, network, absent), "layout": cluster.layout.name}
         is_entered = is_working and network in view.unstable and _is_entered(view, network)
         is_entered = is_entered or _would_spoil_traffic(view, network)
-        if is_entered or _would_stall_writes(view, network, pairs) or _drops_last_sound_link(view, network):
+        would_stall = _would_stall_writes(view, network, pairs) and not _stays_bypassed(view, network)
+        if is_entered or would_stall or _drops_last_sound_link(view, network):
             yield found(CODE, "entered", words=words, **data)
         elif network in view.unstable:
             yield found(CODE, severity="warning", words=words, **data)
@@ -136,6 +140,20 @@ def _carries_traffic(view: reach.NetworkView, network: str) -> bool:
     )
 
 
+def _stays_bypassed(view: reach.NetworkView, network: str) -> bool:
+    """Return whether Corosync does without a lossy network, and the layout keeps the links that let it."""
+    if network not in view.bypassed:
+        return False
+    topology = view.topology
+    goal = goal_links(view.cluster.layout)
+    numbers = [number for number, link in view.cluster.links.items() if link.network == network]
+    for name, number in itertools.product(topology.running, numbers):
+        loses_timers = number in topology.members[name].slow_links and not is_slow_to_return(goal[number][1])
+        if loses_timers or topology.current[name].get(number) != topology.goal[number]:
+            return False
+    return True
+
+
 def _drops_last_sound_link(view: reach.NetworkView, network: str) -> bool:
     """Return whether two nodes have a sound link now, and the layout has none better than this network."""
     wanted = {link.network for link in view.cluster.links.values()}
@@ -158,5 +176,5 @@ def _is_entered(view: reach.NetworkView, network: str) -> bool:
     links = view.cluster.links
     preferred = rank_links({number: link.options for number, link in links.items()})[0]
     if links[preferred].network == network and not _carries_traffic(view, network):
-        return True
+        return not _stays_bypassed(view, network)
     return not usage.links and any(link.network == network and not link.optional for link in links.values())

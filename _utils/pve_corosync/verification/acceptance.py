@@ -8,6 +8,7 @@ from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 from pve_corosync.report import ChecklistItem
 from pve_corosync.rules import votes
+from pve_corosync.rules.packet_size import PacketSize, check_packet_size
 from pve_corosync.verification import checklist
 from pve_corosync.verification.guest_disks import check_guest_disks
 from pve_corosync.verification.services import check_services
@@ -30,6 +31,8 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistIt
         cluster = cluster.toward(add_backup_links(cluster, cluster.layout), cluster.skip)
     items = checklist.checklist(cluster, None if full else checklist.LINK_ITEMS)
     items, warnings = checklist.accept_dead_backups(cluster, items)
+    if PacketSize(cluster, cluster.layout).is_excused():
+        warnings += [item | {"severity": "warning"} for item in check_packet_size(cluster)]
     if full:
         warnings += check_guest_disks(cluster) + check_services(cluster)
     else:

@@ -23,9 +23,11 @@ from pve_corosync.conf.links import has_options
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options, lossy_links
+from pve_corosync.pillar.keys import KNET_MTU
 from pve_corosync.plan import link_timers, phases
 from pve_corosync.report import ChecklistItem
 from pve_corosync.rules import knet, next_boot, nodes
+from pve_corosync.rules.packet_size import PacketSize
 from pve_corosync.tools.ssh import shorten_job_error
 
 #: the items of the links, some of which may be dead, of /etc/pve, which a node may lack, and of what a
@@ -325,7 +327,10 @@ def _options(world: World, node: Node) -> Iterable[str]:
         have = {key: value for key, value in block.items() if key in link_options.PILLAR_NAMES}
         if not any(has_options(have, link, number in numbers) for numbers in world.yielding):
             yield f"link {number} has {have or 'no options'}"
-    for key, value in world.layout.totem.items():
+    totem = world.layout.totem
+    if PacketSize(world.cluster, world.layout).is_excused():
+        totem = totem | {KNET_MTU: world.cluster.view.totem.get(KNET_MTU)}
+    for key, value in totem.items():
         if node.conf.totem.get(key) != value:
             yield f"totem.{key} is {node.conf.totem.get(key, 'not set')}, not {value or 'unset'}"
 

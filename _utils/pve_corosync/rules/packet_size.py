@@ -1,0 +1,185 @@
+"""``knet_mtu``: the size that a run may give Corosync's packets now, and the findings on it. Pure.
+
+With a fixed size, knet discovers none. It then loses every full packet on a narrower path, and never again
+uses a link whose last discovery has failed (kronosnet 1.31, ``libknet/threads_pmtud.c``).
+
+A planned change to the pillar's layout is refused for a wrong size. A *rescue* is a failover, or any run in
+an outage: it goes on with a size that works.
+"""
+
+from __future__ import annotations
+
+import itertools
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import quality, reach
+from pve_corosync.findings import Finding, found
+from pve_corosync.pillar.keys import KNET_MTU
+from pve_corosync.pillar.layout import Layout, Link
+from pve_corosync.texts import parse_integer
+
+PATH = f"totem.{KNET_MTU}"
+#: the first Corosync that reads ``totem.knet_mtu``; an older one ignores it (corosync 91348f86).
+MTU_VERSION = (3, 1, 7)
+#: the most bytes that a packet has beyond the ``mtu`` of knet's statistics, with any cipher and IPv6.
+MAX_OVERHEAD = 180
+#: knet reports less than this until its discovery has ended.
+DISCOVERED_MTU = 576
+
+
+def is_lowering(old: str | None, new: str | None) -> bool:
+    """Return whether a change of ``knet_mtu`` replaces a fixed size by a smaller one."""
+    return 0 < (parse_integer(new) or 0) < (parse_integer(old) or 0)
+
+
+def is_raising(old: str | None, new: str | None) -> bool:
+    """Return whether a change of ``knet_mtu`` may make packets too large for a link that runs."""
+    return (parse_integer(new) or 0) > (parse_integer(old) or 0)
+
+
+class PacketSize:
+    """The sizes on the way to a layout. A size of 0 stands for knet's own discovery."""
+
+    def __init__(self, cluster: Cluster, layout: Layout) -> None:
+        self.cluster = cluster
+        self.layout = layout
+        self.running = parse_integer(cluster.view.totem.get(KNET_MTU)) or 0
+        self.wanted = parse_integer((cluster.view.totem | layout.totem).get(KNET_MTU)) or 0
+        self.is_failover = layout.home not in ("", layout.name)
+
+    def choose(self) -> int:
+        """Return the size that a run leads to."""
+        size = self.running if self._must_stay() else self.wanted
+        if not size or not self.is_rescue():
+            return size
+        untested = quality.LOW_MTU if self._is_outage() else size
+        added = [link for link in self._list_needed() if self.is_added(link)]
+        return min([size, *(self.measure_limit(link) or untested for link in added)])
+
+    def fit_layout(self) -> Layout:
+        """Return the layout with the result of :meth:`choose`."""
+        size = self.choose()
+        if size == self.wanted:
+            return self.layout
+        value = str(size) if size else self.cluster.view.totem.get(KNET_MTU)
+        return replace(self.layout, totem=self.layout.totem | {KNET_MTU: value})
+
+    def is_excused(self) -> bool:
+        """Return whether there is a reason why another size runs than the layout's."""
+        if 0 < self.running < self.wanted:
+            is_largest = self.running in map(self.measure_limit, self._list_needed())
+            if self.is_failover or is_largest:
+                return True
+        return self._must_stay()
+
+    def is_rescue(self) -> bool:
+        return self.is_failover or self._is_outage()
+
+    def is_spare(self, link: Link) -> bool:
+        """Return whether the layout works without a link."""
+        return link.optional or link.kept or {*link.addresses.values()} <= {*self.layout.abandoned_addresses}
+
+    def is_added(self, link: Link) -> bool:
+        return not self.cluster.base or link.addresses not in self.cluster.base.links.values()
+
+    def list_endangered_links(self) -> list[int]:
+        """Return the links that a first fixed size could keep out of use: they stay, and are down."""
+        if self.running or self.cluster.strategy == "restart":
+            return []
+        return [
+            number
+            for number, link in sorted(self.layout.links.items())
+            if any(
+                node.running.get(number) == link.addresses and node.seen(peer, number) is False
+                for node in self.cluster.members.values()
+                for peer in node.links
+            )
+        ]
+
+    def measure_limit(self, link: Link) -> int | None:
+        """Return the largest packet that passes all tested paths of a link; None if none was tested."""
+        limits: list[int] = []
+        for pair in itertools.combinations(link.addresses.items(), 2):
+            limits += self._measure_path(dict(pair)) or self._estimate_path(dict(pair))
+        return min(limits, default=None)
+
+    def _must_stay(self) -> bool:
+        """Return whether the running size must not give way to the wanted one yet."""
+        if self.wanted <= self.running:
+            return False
+        if any(link.is_backup for link in self.layout.links.values()) or self.list_endangered_links():
+            return True
+        if not self.is_rescue():
+            return False
+        for link in self._list_needed():
+            limit = self.measure_limit(link)
+            if limit is None and not self.is_added(link):  # an earlier run may have lowered it for this link
+                limit = self.running
+            if limit and limit < self.wanted:
+                return True
+        return False
+
+    def _is_outage(self) -> bool:
+        view = reach.view_networks(self.cluster)
+        return not view.topology.joined or bool(view.disturbing)
+
+    def _list_needed(self) -> list[Link]:
+        return [link for link in self.layout.links.values() if not self.is_spare(link)]
+
+    def _measure_path(self, ends: dict[str, str]) -> list[int]:
+        """Return the sizes to which the routes and the test packets limit a path."""
+        bursts = quality.list_bursts(self.cluster, ends)
+        sizes = [row["mtu"] for row in bursts if row.get("mtu")]
+        if (measured := quality.rate_bursts(bursts)) and measured.limit:
+            sizes.append(measured.limit)
+        return sizes
+
+    def _estimate_path(self, ends: dict[str, str]) -> Iterator[int]:
+        """Yield what knet has discovered on a path, if that is clearly below the wanted size."""
+        if self.running:
+            return
+        for name, peer in itertools.permutations(ends):
+            node = self.cluster.node(name)
+            for number, row in node.measured.get(peer, {}).items():
+                is_same = ends.items() <= node.running.get(number, {}).items()
+                payload = row.get("mtu") or 0
+                if (
+                    is_same
+                    and row.get("connected")
+                    and DISCOVERED_MTU <= payload < self.wanted - MAX_OVERHEAD
+                ):
+                    yield payload + quality.KNET_OVERHEAD
+
+
+def check_packet_size(cluster: Cluster) -> Iterator[Finding]:
+    """Every Corosync knows ``knet_mtu``, every link carries packets of that size, and it can be set now."""
+    size = PacketSize(cluster, cluster.layout)
+    if not size.wanted:
+        return
+    is_new = size.wanted != size.running
+    may_refuse = KNET_MTU in cluster.layout.totem and not size.is_rescue()
+    versions = {name: str(node.corosync.get("version") or "") for name, node in cluster.members.items()}
+    if old := [name for name, version in versions.items() if _is_too_old(version)]:
+        words = {"least": ".".join(map(str, MTU_VERSION)), "which": [f"{n} ({versions[n]})" for n in old]}
+        severity = None if may_refuse and is_new else "warning"
+        yield found("mtu-unsupported", severity=severity, words=words, nodes=old)
+    chosen = size.choose()
+    for number, link in sorted(cluster.links.items()):
+        largest = size.measure_limit(link)
+        if largest and largest < size.wanted:
+            is_refused = may_refuse and not size.is_spare(link) and (is_new or size.is_added(link))
+            variant = "" if is_refused or chosen > largest else "avoided"
+            data: dict[str, Any] = {"link": number, "network": link.network, "value": size.wanted}
+            severity = None if is_refused else "warning"
+            yield found("mtu-too-large", variant, severity=severity, largest=largest, **data)
+    for number in size.list_endangered_links():
+        yield found("mtu-postponed", link=number, network=cluster.links[number].network, value=size.wanted)
+
+
+def _is_too_old(version: str) -> bool:
+    match = re.match(r"(\d+)\.(\d+)\.(\d+)", version)
+    return match is not None and tuple(map(int, match.groups())) < MTU_VERSION
