@@ -90,7 +90,7 @@ def rebuild(
     managed, request = managed_cluster.load_with_request(
         salt_master.of(globals()), force=force, cluster=cluster
     )
-    with managed.lock(progress, gives_way=bool(__context__.get(master.ASKED))):
+    with managed.lock(progress, gives_way=test or bool(__context__.get(master.ASKED))):
         return rebuild_run.rebuild(request, managed, node, test=test)
 
 
@@ -201,7 +201,7 @@ def remove(
     managed, request = managed_cluster.load_with_request(
         salt_master.of(globals()), force=force, cluster=cluster
     )
-    with managed.lock(progress):
+    with managed.lock(progress, gives_way=test):
         return remove_run.remove(request, managed, node, test=test)
 
 
@@ -250,7 +250,7 @@ def device(
     managed, request = managed_cluster.load_with_request(
         salt_master.of(globals()), force=force, cluster=cluster
     )
-    with managed.lock(progress):
+    with managed.lock(progress, gives_way=test):
         return qdevice.device(request, managed, test=test)
 
 

@@ -286,9 +286,9 @@ def replicate(
 def _run(work: Callable[..., Report], progress: bool, *wanted: Any, **how: Any) -> Report:
     """Do what follows the links of the layout that is asked for."""
     managed, request = managed_cluster.load_with_request(salt_master.of(globals()), *wanted)
-    if work in (rehearsal.probe, rehearsal.probe_failovers):
+    if how.get("test") or work in (rehearsal.probe, rehearsal.probe_failovers):
         with managed.lock(progress, gives_way=True):
-            return work(request, managed)
+            return work(request, managed, **how)
     with managed.lock(progress, has_outage=managed.has_outage):
         report = run_single_phase(work, request, managed, **how)
         has_moved_names = work is followup_phases.move_primary and report["result"] in ("done", "already")

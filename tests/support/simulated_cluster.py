@@ -313,7 +313,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         return self.gather()
 
     @contextlib.contextmanager
-    def lock(self, has_outage=None):
+    def lock(self, gives_way=False, has_outage=None):
         yield self
 
     def list_active_runs(self):

@@ -60,7 +60,8 @@ class MasterRunBackend(base.BaseBackend):
         An outage outranks any run: unless it deals with outages itself, it loses the lock to one that does.
 
         :param progress: whether it writes what happens to standard error.
-        :param gives_way: whether it also loses the lock to an operator's command without an outage.
+        :param gives_way: whether it also loses the lock to an operator's command without an outage. Such a
+            run displaces no other. Every preview is one.
         :param has_outage: only for a run that ends an outage, or stops for one by itself. It tells whether
             there is one, and is called if that decides who gets the lock.
         :raises RunError: another run holds it, or has taken it.

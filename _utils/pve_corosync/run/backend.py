@@ -98,7 +98,9 @@ class MasterBackend(RunBackend, Protocol):
         Unlike :meth:`gather`, it waits until the nodes have read their network configuration.
         """
 
-    def lock(self, *, has_outage: Callable[[], bool] | None = None) -> AbstractContextManager:
+    def lock(
+        self, *, gives_way: bool = False, has_outage: Callable[[], bool] | None = None
+    ) -> AbstractContextManager:
         """Hold the cluster's lock on this master; see ``adapters.master_backend``."""
 
     def has_outage(self) -> bool:
