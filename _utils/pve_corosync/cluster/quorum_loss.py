@@ -6,9 +6,12 @@ over the membership that the node and its peers see, not over the nodes that res
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 
+from pve_corosync.cluster import pauses
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import quality
 from pve_corosync.cluster.node import Node
 
 #: the node ID of the quorum device in a membership.
@@ -49,6 +52,18 @@ def predict_loss(cluster: Cluster, *nodes: Node) -> Loss | None:
         rows.append(((peer.quorum.get("total") or 0) - leaving_votes, peer.quorum.get("quorum") or 1))
     votes, needed = min(rows, key=lambda row: row[0] - row[1])
     return Loss(tuple(sorted(names.get(member, str(member)) for member in others)), votes, needed)
+
+
+def has_working_quorum(cluster: Cluster, skip: Collection[str] = ()) -> bool:
+    """Return whether all nodes but the skipped ones report quorum, and nothing stalls their writes.
+
+    That is still so in the seconds by which quorum outlasts a cut.
+    """
+    nodes = [cluster.node(name) for name in (*cluster.answered, *cluster.without_facts) if name not in skip]
+    if not all(node.quorate and node.writable for node in nodes):
+        return False
+    have_written = all(node.write_hangs is False for node in nodes)
+    return have_written or not (quality.list_disturbing_paths(cluster) or pauses.list_just_paused(cluster))
 
 
 def has_regained_quorum(before: Cluster, now: Cluster) -> bool:

@@ -18,11 +18,8 @@ def has_unhealthy_node(state: list[dict], skip: Collection[str] = ()) -> bool:
     return not all(row["answers"] and row["quorate"] and row["writable"] for row in rows)
 
 
-def list_node_states(cluster: Cluster, trusts_quorum: bool = False) -> list[dict]:
-    """Return one row a node that says what the cluster is in now; None is what could not be read.
-
-    :param trusts_quorum: count a node as writable in the seconds by which its quorum outlasts a cut.
-    """
+def list_node_states(cluster: Cluster) -> list[dict]:
+    """Return one row a node that says what the cluster is in now; None is what could not be read."""
     refusals = cluster.refusals
     disturbed = set[str]().union(*quality.list_disturbing_paths(cluster))
     has_paused = bool(pauses.list_just_paused(cluster))
@@ -54,7 +51,7 @@ def list_node_states(cluster: Cluster, trusts_quorum: bool = False) -> list[dict
                 any(other.write_hangs for other in fellows),
                 any(other.name in disturbed for other in fellows),
             )
-            is_cut = not trusts_quorum and any(map(writes.list_unheard_members, fellows))
+            is_cut = any(map(writes.list_unheard_members, fellows))  # quorum outlasts that by some seconds
             # On a bad network, the write that stalls the others can still succeed on its own node.
             is_in_doubt = (has_paused or is_cut or any(signs)) if node.write_hangs is None else all(signs)
             row["writable"] = None if is_in_doubt else True
