@@ -138,3 +138,29 @@ def test_a_trial_that_ends_late_counts_only_with_its_test_writes(has_written):
         site.backend.carry_out = end_late
         assert (site.type("salt-run corosync.failback")["retcode"] == 0) == has_written
         assert ("public" in site.links()) != has_written
+
+
+@pytest.mark.parametrize("fault", ["size limit", "loss"])
+def test_status_watch_and_typed_failovers_agree_that_no_network_is_better(fault):
+    with build_site(DESIGNS["home lab, cable as link 1"]) as site:
+        site.pillar["watch"] = {"failover": "auto"}
+        site.sim.dead = {"lan"}
+        if fault == "loss":
+            site.sim.lose("cable", 10)
+        else:
+            site.sim.drop_large("cable")
+        before = site.state()
+        verdict = site.status()["verdict"]
+        assert (verdict["kind"], verdict["command"]) == ("unstable", "")
+        for command in (
+            "salt-run corosync.failover test=True",
+            "salt-run corosync.failover",
+            "salt-call --local corosync.apply degraded=True",
+        ):
+            site.world.run("corosync.watch_look")
+            began = site.backend.clock
+            report = site.type(command, "pve1")
+            assert report["result"] == "refused" and site.backend.clock - began < 15, command
+            finding = report["findings"][0]
+            assert (finding["code"], finding["data"]["networks"]) == ("failover-none", ["cable"]), command
+        assert site.state() == before and not site.world.watch_runs

@@ -28,6 +28,8 @@ class Advice:
     need: Literal["quorum", "traffic", ""] = ""
     down: tuple[str, ...] = ()  #: the networks that are down and in use
     failover: Failover = Failover()  #: without a layout if none is needed, or none helps
+    #: the unstable networks that Corosync sends on, if no other is better: only their repair helps.
+    irreplaceable: tuple[str, ...] = ()
 
     def describe(self) -> str:
         """Return the reason, as part of a sentence."""
@@ -40,7 +42,7 @@ def advise_failover(diagnosis: Diagnosis) -> Advice:
     """Return the failover for all nodes; if none joins them all, that for the largest group with quorum."""
     advice = _advise_all(diagnosis)
     joined = _count_joined(diagnosis, advice.failover)
-    if advice.need != "quorum" or joined == len(diagnosis.nodes):
+    if advice.need != "quorum" or advice.irreplaceable or joined == len(diagnosis.nodes):
         return advice
     for lost in _list_minorities(diagnosis):
         rest = _advise_all(diagnosis.without(lost))
@@ -61,6 +63,8 @@ def _advise_all(diagnosis: Diagnosis) -> Advice:
         with_quorum = diagnosis.observed.as_seen_by(*diagnosis.with_quorum)
         first = choose_reference_layout(find_active_layouts(with_quorum, diagnosis.layouts), diagnosis.wanted)
         return Advice("quorum", down, failover_choice.choose_failover(diagnosis, first))
+    if diagnosis.networks.disturbing:  # writes stall, so even a move of the names would hang
+        return Advice("quorum", down, irreplaceable=tuple(diagnosis.networks.disturbing))
     # what is down only toward a node that does not answer needs a failover from that node's console
     if failover_choice.has_traffic_on(diagnosis, diagnosis.networks.failed):
         # the nodes refuse to move their names out of the reach of an absent member

@@ -50,8 +50,6 @@ def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
     if absent and not (diagnosis.on_node and view.disturbing):
         text, command = outage.advise_consoles(diagnosis, absent)
         return Conclusion(UNSTABLE, f"{headline} {text}", command)
-    if diagnosis.failed_networks.keys().isdisjoint(networks):
-        return Conclusion(UNSTABLE, f"{headline} {format_message('unstable/repair', networks=networks)}")
     text, command = outage.advise(diagnosis)
     return Conclusion(UNSTABLE, f"{headline} {text}", command)
 

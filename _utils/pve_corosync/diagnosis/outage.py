@@ -78,6 +78,8 @@ def diagnose_partial_quorum(diagnosis: Diagnosis) -> Conclusion | None:
 def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
     """Return the advice and the command that restore quorum."""
     advice = advise_failover(diagnosis)
+    if advice.irreplaceable:
+        return format_message("unstable/repair", networks=list(advice.irreplaceable)), Command()
     failover = advice.failover
     is_live = failover.strategy == "live"
     if not failover.layout or (diagnosis.hung and (not is_live or advice.need == "traffic")):

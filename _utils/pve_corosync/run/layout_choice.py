@@ -41,7 +41,7 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
 
     :param usual: the layout to take if it works, or if no other does. The pillar may lack it.
     :raises LayoutError: the pillar lacks it, and no failover is needed.
-    :raises RunError: names or data traffic are on a network that is down, and no layout moves them.
+    :raises RunError: a network in use is down or unstable, and no layout helps.
     """
     diagnosis = diagnose_request(request, observed)
     networks = diagnosis.networks
@@ -49,6 +49,8 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
     has_quorum = diagnosis.quorate and not diagnosis.is_split()
     is_served = has_quorum and not failover_choice.has_traffic_on(diagnosis, down)
     layout = _find_begun_failover(request, diagnosis, down) if is_served else ""
+    if not layout and has_quorum and (unstable := advise_failover(diagnosis).irreplaceable):
+        raise RunError(found("failover-none", "unstable", networks=list(unstable)), exit_codes.FAILED)
     if not layout and not is_served and not failover_choice.ends_outage(diagnosis, usual, request.force):
         layout = advise_failover(diagnosis).failover.layout
     if not layout and has_quorum and not is_served and not failover_choice.can_help(diagnosis, down):

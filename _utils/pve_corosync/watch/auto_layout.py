@@ -22,10 +22,7 @@ def can_choose_layout(policy: WatchPolicy, layouts: Collection[str]) -> bool:
 
 def choose_failover(request: Request, observed: Cluster) -> Failover:
     """Return the failover that status would name; one without a layout if it needs a restart."""
-    diagnosis = diagnose_request(request, observed)
-    if diagnosis.networks.disturbing and not diagnosis.is_split():
-        return Failover()  # writes stall, and no network is better: a move of the names would hang
-    failover = advise_failover(diagnosis).failover
+    failover = advise_failover(diagnose_request(request, observed)).failover
     return failover if failover.strategy == "live" else Failover()
 
 
