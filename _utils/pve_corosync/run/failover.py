@@ -1,57 +1,42 @@
 """A failover or failback as one run: the link change and all phases that follow it.
 
-``corosync.failover``, ``failback``, ``corosync.many`` and the watch run all phases in one call.
-``orch.failover`` and ``orch.nominal`` run one phase per state. The operator sees a line for each phase, and
-the moment when quorum returns. If the command names no layout, the run chooses one (:mod:`.layout_choice`).
-A backup link stays until the last phase, which begins by removing it.
+Start with :meth:`FailoverRun._run_phases`. It runs a phase (:mod:`.failover_phases`), examines the networks,
+decides (:mod:`.failover_decision`) and acts. The outcomes make the report (:mod:`.failover_report`).
 
-An outage ends a phase after the links (:mod:`.outage_monitor`). A guarded change is then rolled back, a run
-that has chosen its layout chooses again, and any other run stops and names the failover.
+``corosync.failover``, ``failback``, ``corosync.many`` and the watch run all phases in one call.
+``orch.failover`` and ``orch.nominal`` enter the same loop once per state. If the command names no layout, the
+run chooses one (:mod:`.layout_choice`), and another if that fails.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
-from itertools import chain, pairwise
-from typing import Any, cast
+from typing import Any
 
-from pve_corosync import results
-from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.cluster.networks.quality import list_disturbing_paths
 from pve_corosync.cluster.networks.write_guard import make_failure_finding
-from pve_corosync.diagnosis import verdict
-from pve_corosync.diagnosis.advice import advise_failover
-from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
-from pve_corosync.findings import Finding, errors, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.backup_choice import BackupPolicy
 from pve_corosync.plan.request import Request
-from pve_corosync.render import progress
+from pve_corosync.plan.rollback_target import RollbackTarget
+from pve_corosync.render.progress import format_first_title
 from pve_corosync.render.progress_screen import ProgressScreen
-from pve_corosync.report import DoneRow, PhaseRow, Report
-from pve_corosync.rules import all_rules
-from pve_corosync.run import checks, followup_phases, rollback, write_guards
-from pve_corosync.run.apply import BACK, LAST, NEXT, apply
+from pve_corosync.report import Report
+from pve_corosync.run import failover_report, rollback, write_guards
+from pve_corosync.run.apply import BACK, NEXT
 from pve_corosync.run.backend import MasterBackend, Observation
-from pve_corosync.run.forecast import forecast_phases
+from pve_corosync.run.fact_cache import FactCache, Freshness
+from pve_corosync.run.failover_decision import Action, PhaseOutcome, decide_next
+from pve_corosync.run.failover_phases import CHECKLIST, LINKS, PHASES, FailoverPhase, PhaseInput
 from pve_corosync.run.layout_choice import LayoutChoice, choose_next_layout, choose_tested_layout
-from pve_corosync.run.layout_run import select_lasting_warnings
 from pve_corosync.run.outage_monitor import OutageMonitor, find_outage, observe_networks
 from pve_corosync.run.progress_backend import ProgressBackend
-from pve_corosync.run.run import Outage
 from pve_corosync.run.survey import Purpose, complete_facts, time_writes
-
-#: report keys taken from the failed phase, or else from the last phase.
-INHERITED_KEYS = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done", "back")
-#: phases whose failure stops the run. The others are best effort.
-ESSENTIAL_PHASES = ("apply", "move_primary")
-#: phases that follow the links in a rollback.
-UNDONE_PHASES = ("move_primary", "update_certs", "reload_services")
 
 
 def run_failover(
@@ -70,52 +55,12 @@ def run_failover(
     :param observation: a fresh result of ``backend.gather`` to start from, if there is one.
     :param journal_fields: extra fields for the first line of the journal.
     """
-    run = Phases(request, backend, screen, command, replication_timeout, observation, **journal_fields)
+    run = FailoverRun(request, backend, screen, command, replication_timeout, observation, **journal_fields)
     return run.run_all()
 
 
-def preview_failover(request: Request, backend: MasterBackend) -> Report:
-    """Return a dry run of :func:`run_failover`.
-
-    The first phase with work is shown in detail; ``changes["later"]`` has a line for each later phase.
-    """
-    reason: Report = {}
-    if request.chooses_layout:
-        observed = backend.gather()[0]
-        request = request.with_base(observed)
-        choice = choose_tested_layout(request, backend, observed)[0]
-        request = request.with_chosen_layout(choice.layout)
-        reason = {"choice": choice.reason} if choice.reason else {}
-    report = _preview_first_phase(request, backend) | reason
-    if report["result"] != "test":
-        return report
-    shown = {row["phase"] for row in report["phases"]}
-    texts, findings = forecast_phases(request, backend)
-    later = {name: text for name, text in texts.items() if name not in shown}
-    if phases.PHASES["move_primary"] in later:
-        report["findings"] = ordered([*report["findings"], *findings])
-        if errors(findings):
-            summary = format_message("forecast/refused")
-            report |= {"result": "refused", "retcode": exit_codes.FAILED, "summary": summary}
-    return report | {"changes": report.get("changes", {}) | {"later": later}}
-
-
-def _preview_first_phase(request: Request, backend: MasterBackend) -> Report:
-    report = checks.report_plan(request, backend, diff=True)
-    rows = [_summarize_phase("apply", report)]
-    if report["retcode"] or report["steps"]:
-        return checks.to_test_report(report) | {"do": "apply", "phases": rows}
-    with backend.lock():
-        report = followup_phases.move_primary(request, backend, test=True)
-    rows.append(_summarize_phase("move_primary", report))
-    if not report["retcode"] and not any(report["changes"].values()):
-        report = checks.verify_layout(request, backend, ends_run=True) | {"do": "verify"}
-        rows.append(_summarize_phase("verify", report))
-    return report | {"phases": rows}
-
-
-class Phases:
-    """The phases of a run and their reports; the arguments are those of :func:`run_failover`."""
+class FailoverRun:
+    """One failover or failback; the arguments are those of :func:`run_failover`."""
 
     def __init__(
         self,
@@ -124,348 +69,271 @@ class Phases:
         screen: ProgressScreen,
         command: str,
         replication_timeout: float | None = None,
-        seen: Observation | None = None,
+        observation: Observation | None = None,
         **journal_fields: Any,
     ):
         self.request = replace(request, backup=BackupPolicy.KEEP)
+        self.backend = backend
         self.screen = screen
         self.command = command
-        self.backend = ProgressBackend(backend, screen)
-        if seen:
-            self.backend.reuse(seen)
-        self.functions: dict[str, Callable[..., Report]] = {
-            "apply": partial(apply, command=command, has_later_phases=True, **journal_fields),
-            "move_primary": partial(followup_phases.move_primary, services=False),
-            "update_certs": followup_phases.update_certs,
-            "reload_services": followup_phases.reload_services,
-            "replicate": partial(followup_phases.replicate, timeout=replication_timeout, is_asked=False),
-            phases.BACKUP_LINK: partial(apply, phase=phases.BACKUP_LINK),
-            "verify": checks.run_verify_phase,
-        }
-        #: ``{runner function: its report}``.
-        self.reports: dict[str, Report] = {}
+        self.replication_timeout = replication_timeout
+        self.journal_fields = journal_fields
+        self.progress = ProgressBackend(backend, screen)
+        self.facts = FactCache(self.progress)
+        if observation:
+            self.facts.record(observation)
+        self.outcomes: list[PhaseOutcome] = []
         #: why the run has chosen its layout, if that is not the usual one.
         self.choice = ""
         #: the name of the latest link change on the nodes, and those that are left for further ones.
         self.txn = backend.jid
         self.spare_txns = [f"{backend.jid}{suffix}" for suffix in NEXT]
-        #: the outage that has ended the latest phase, and whether a network's failure has ended the run.
-        self.outage: Outage | None = None
-        self.has_stopped = False
+        #: the record of the nodes' guard over the latest link change. The last step ends the guard itself.
+        self.guard: dict[str, Any] = {}
+        #: whether a network's failure has ended the run, so that no later state resumes it.
+        self.is_abandoned = False
         #: whether the jobs that an outage has left on the nodes were waited for.
         self.has_awaited_jobs = False
 
     def run_all(self) -> Report:
-        """Run the phases in order, and return the report."""
-        for function in phases.PHASES:
-            if not self._run_phase(function):
-                break
-            self._hand_over(function)
-        return self.report()
+        """Run all phases, and return the report."""
+        self._run_phases(PHASES)
+        return self._finish()
 
-    def run_one(self, title: str, has_last_phase: bool = True) -> Report:
-        """Run one phase, and return the report so far; ``open`` lists the remaining phases.
+    def run_one(self, row: str, has_last_phase: bool = True) -> Report:
+        """Run one state of an orchestration, and return the report so far; ``open`` lists what remains.
 
         :param has_last_phase: False if the orchestration lacks the phase that removes the backup link.
         """
         if not has_last_phase:
             self.request = replace(self.request, backup=BackupPolicy.REMOVE_LAST)
-        function = next(function for function, name in phases.PHASES.items() if name == title)
-        goes_on = not self.has_stopped and self._run_phase(function)
-        return self.report(phases.after(function)[1:] if goes_on else ())
+        self.facts.note_outside_work()  # the operator's own states
+        wanted = [phase for phase in PHASES if phase.row == row]
+        remaining = phases.after(wanted[0].key)[1:]
+        if not self.is_abandoned and self._run_phases(wanted) and remaining:
+            return self._build_report(self.facts.observed) | {"open": remaining}
+        return self._finish()
 
-    def _run_phase(self, function: str) -> bool:
-        """Run one phase; return whether the run goes on."""
-        # a rollback or the last step ends it
-        guard = write_guards.find_guard(self.request, self.backend.observed)
-        if self.request.chooses_layout and not self.reports:
-            self._choose_layout()
-        if function == "verify" and guard:  # the nodes may have rolled back during a long phase
-            self.backend.reuse(self.backend.gather())
-        if function == "verify" and self._has_backup_link():
-            self.reports[function] = self._remove_backup_and_verify()
-        else:
-            self.reports[function] = self._call(function, names_layout=not self.reports)
-        has_tried_links = function == "apply" and self.reports[function]["result"] != "refused"
-        if self.request.chooses_layout and has_tried_links:
-            self._check_networks_again()
-        report = self.reports[function]
-        if report["retcode"] and function != "apply":
-            self._examine_failure()
-            if guard and self._has_relapsed(report, guard):
-                self.reports[function] = self._roll_back(report, guard)
-                self.has_stopped = True
-                return False
-            if self.outage:
-                return self._end_outage(function, self.outage)
-        if function == "verify" and not self._has_backup_link():
-            write_guards.release_guards(self.backend, self.backend.observed)
-        return not report["retcode"] or function not in ESSENTIAL_PHASES
-
-    def _examine_failure(self) -> None:
-        """Find out whether an outage has made a phase fail: the nodes may refuse before any wait is long."""
-        if self.outage:
-            observation = self.outage.observation
-        else:
-            observation = observe_networks(self.request, self.backend.backend)
-            self.outage = find_outage(self.request, observation)
-        self.backend.reuse(observation)
-        self.backend.reuses_facts = bool(self.outage)  # each second counts
-
-    def _has_relapsed(self, failed: Report, guard: dict[str, Any]) -> bool:
-        """Return whether a phase has failed because of the network that the run moves to."""
-        observed = self.backend.observed
-        return "back" in failed or write_guards.has_guarded_network_failed(self.request, observed, guard)
-
-    def _end_outage(self, function: str, outage: Outage) -> bool:
-        """Fail over again if the run may choose, and repeat the phases so far; return whether it goes on."""
-        failed = self.reports[function]
-        if outage.finding not in failed["findings"]:
-            failed["findings"] = ordered([outage.finding, *failed["findings"]])
-        earlier = {name: report for name, report in self.reports.items() if name != "apply"}
-        if not self.request.chooses_layout or not self._change_layout(outage.observation, has_failed=True):
-            self.has_stopped = True
-            return False
-        self.reports = {"apply": self.reports["apply"]}
-        if self.reports["apply"]["retcode"]:
-            self.reports |= earlier
-            self.has_stopped = True
-            return False
-        for previous, name in pairwise(["apply", *earlier]):
-            self._hand_over(previous)
-            if not self._run_phase(name):
-                self.has_stopped = True
-                return False
-            if self.reports[name]["result"] == "already" and not earlier[name]["retcode"]:
-                self.reports[name] = earlier[name]  # what it has changed stays
+    def _run_phases(self, wanted: Sequence[FailoverPhase]) -> bool:
+        """Run phases in order; return whether the run can go on after them."""
+        if self.request.chooses_layout and not self.outcomes:
+            self._choose_first_layout()
+        pending = list(wanted)
+        previous: Report = {}
+        while pending:
+            phase = pending.pop(0)
+            if not self._is_due(phase):
+                continue
+            outcome = self._examine(self._run_phase(phase, self._build_input(previous)))
+            previous = outcome.report
+            match decide_next(outcome):
+                case Action.CONTINUE:
+                    self._record(outcome)
+                case LayoutChoice() as choice:
+                    self._switch_layout(outcome, choice)
+                    pending = self._list_phases_to_repeat(pending)
+                case RollbackTarget() as target:
+                    self._stop(self._roll_back(outcome, target))
+                    return False
+                case Action.STOP:
+                    self._stop(outcome)
+                    return False
         return True
 
-    def _roll_back(self, failed: Report, guard: dict[str, Any]) -> Report:
-        """Take links and names back to where the run began; return the new report of the failed phase."""
-        target = write_guards.read_target(guard)
-        if not target:
-            return failed
-        cause = make_failure_finding(guard)["text"]
-        self.screen.show_choice(
-            format_message("going-back", target=rollback.describe_target(target), cause=cause)
-        )
-        request = self.request
-        self.request = rollback.build_rollback_request(request, target)
-        reports = [
-            self._call(
-                "apply", names_layout=True, jid=f"{self.backend.jid}{BACK}", back=False, is_rollback=True
-            )
-        ]
-        for function in UNDONE_PHASES:
-            if not reports[-1]["retcode"]:
-                reports.append(self._call(function, names_layout=False))
-        self.request = request
-        self.backend.gather()
-        findings = [item for item in failed["findings"] if item["code"] not in ("went-back", "back-failed")]
-        failed = failed | {"result": "failed", "summary": cause, "findings": findings}
-        failed.pop("verdict", None)
-        back = reports[-1] if reports[-1]["retcode"] else reports[0]
-        return failed | rollback.describe_rollback(request, failed, target, back, cause)
+    # -- running a phase -------------------------------------------------------------------------------------
 
-    def _call(self, function: str, names_layout: bool, **options: Any) -> Report:
-        """Call the function of a phase, with its line of progress."""
-        title = phases.PHASES.get(function, function)
-        request = self.request
-        if names_layout:
-            title = progress.format_first_title(title, request.layout.name, request.skip, request.force)
-        self.backend.begin_phase(title)
-        report = self.backend.end_phase(self._call_function(function, **options))
-        if function == "apply" and report["result"] == "already":
-            # the later phases change what its findings describe; a link change with steps does this itself
-            return report | {"before": report["findings"], "findings": []}
-        return report
-
-    def _call_function(self, function: str, **options: Any) -> Report:
-        """Call the function of a phase. An outage ends any but a link change, whose steps have deadlines."""
-        call = partial(self.functions[function], self.request, self.backend, **options)
-        self.outage = None
-        if function in ("apply", phases.BACKUP_LINK):
-            return call()
-        members = [name for name, node in self.backend.observed.answered.items() if node.runs]
-        monitor = OutageMonitor(self.request, self.backend.backend, members)
-        with monitor.watching():
-            if not self.has_awaited_jobs and monitor.await_abandoned_jobs():
-                self.backend.reuses_facts = False
-            report = call()
-        self.outage = monitor.outage
-        self.has_awaited_jobs = not monitor.outage
-        return report
+    def _is_due(self, phase: FailoverPhase) -> bool:
+        if not phase.needs_backup_link:
+            return True
+        if self.guard:  # the nodes may have rolled back during a long phase
+            self.facts.read(Freshness.CURRENT)
+        return self._has_backup_link()
 
     def _has_backup_link(self) -> bool:
         """Return whether this run has reached the links of its layout, and left a backup link."""
-        has_links = "apply" in self.reports and not self.reports["apply"]["retcode"]
-        return has_links and bool(find_backup_links(self.backend.observed, self.request.layout))
+        links = self._find_link_report()
+        if not links or links["retcode"]:
+            return False
+        return bool(find_backup_links(self.facts.observed, self.request.layout))
 
-    def _remove_backup_and_verify(self) -> Report:
-        """Remove the backup link if fresh facts allow it, and run the exit checklist."""
-        self.request = replace(self.request, backup=BackupPolicy.REMOVE_LAST)
-        removal = self._call(phases.BACKUP_LINK, names_layout=False, jid=f"{self.txn}{LAST}")
-        if removal["retcode"]:
-            return removal
-        if removal["result"] == "reached":
-            self.reports["apply"]["result"] = "reached"
-            self.backend.reuses_facts = True  # they were gathered after the last step
-        return self._call("verify", names_layout=False) | {"done": removal["done"]}
+    def _find_link_report(self) -> Report:
+        """Return the report of the link changes; empty if an orchestration has left that phase out."""
+        return failover_report.merge_outcomes(self.outcomes).get(LINKS.key, {})
 
-    def _hand_over(self, function: str) -> None:
-        """Let the next phase start from what this one has seen, if it has succeeded.
+    def _build_input(self, previous: Report, **link_options: Any) -> PhaseInput:
+        return PhaseInput(
+            request=self.request,
+            backend=self.facts,
+            txn=self.txn,
+            link_options={"command": self.command} | self.journal_fields | link_options,
+            replication_timeout=self.replication_timeout,
+            previous=previous,
+        )
 
-        The phases after the links read back what they change, and need of the facts only which nodes can
-        write. But with HA or a guard armed, fresh facts decide whether replication starts. The exit checklist
-        takes none from before the last change.
-        """
-        report = self.reports[function]
-        is_armed = any(node.armed or node.guard for node in self.backend.observed.answered.values())
-        needs_fresh_facts = function == "replicate" or (function == "reload_services" and is_armed)
-        self.backend.reuses_facts = not report["retcode"] and not needs_fresh_facts
-        if function == "update_certs":
-            reloaded = report.get("services", {})
-            self.functions["reload_services"] = partial(followup_phases.reload_services, reloaded=reloaded)
+    def _run_phase(self, phase: FailoverPhase, given: PhaseInput) -> PhaseOutcome:
+        """Run a phase, with its line of progress."""
+        request = given.request
+        title = phase.title or phase.row
+        if phase is LINKS or self.progress.is_first_phase:
+            title = format_first_title(title, request.layout.name, request.skip, request.force)
+        self.progress.begin_phase(title)
+        with self.facts.serving(phase.facts):
+            if phase.ends_on_outage:
+                outcome = self._run_monitored(phase, given)
+            else:
+                outcome = PhaseOutcome(phase, phase.run(given))
+        return replace(outcome, report=self.progress.end_phase(outcome.report))
 
-    def _choose_layout(self) -> None:
-        observed, findings = self.backend.gather()
+    def _run_monitored(self, phase: FailoverPhase, given: PhaseInput) -> PhaseOutcome:
+        """Run a phase once no abandoned job is at work, and end it if there is an outage."""
+        members = [name for name, node in self.facts.observed.answered.items() if node.runs]
+        monitor = OutageMonitor(given.request, self.backend, members)
+        with monitor.watching():
+            if not self.has_awaited_jobs and monitor.await_abandoned_jobs():
+                self.facts.note_outside_work()
+            report = phase.run(given)
+        self.has_awaited_jobs = not monitor.outage
+        return PhaseOutcome(phase, report, monitor.outage if report["retcode"] else None)
+
+    # -- examining the networks ------------------------------------------------------------------------------
+
+    def _choose_first_layout(self) -> None:
+        observed, findings = self.facts.read(Freshness.CURRENT)
         self.request = self.request.with_base(observed)
         request = self.request.with_effective_layout(observed)
         choice, observed = choose_tested_layout(request, self.backend, observed)
-        self._take(choice, (observed, findings))
+        self.facts.record((observed, findings))
+        self._adopt_layout(choice)
 
-    def _check_networks_again(self) -> None:
-        """Go on to a second layout if a network has turned out to be down since the first was chosen.
+    def _examine(self, outcome: PhaseOutcome) -> PhaseOutcome:
+        """Return an outcome with what the decision must know about the networks."""
+        if outcome.phase is LINKS:
+            return self._examine_links(outcome)
+        return self._examine_failure(outcome) if outcome.has_failed else outcome
 
-        This comes before the names move, so that they move once.
-        """
-        observed, findings = self.backend.last_observation or self.backend.gather()
-        request = self.request.with_effective_layout(observed)
-        observed = complete_facts(request, self.backend, observed)
-        self._change_layout((observed, findings), has_failed=bool(self.reports["apply"]["retcode"]))
+    def _examine_links(self, outcome: PhaseOutcome) -> PhaseOutcome:
+        """Check the chosen layout again. This comes before the names move, so that they move once."""
+        if not self.request.chooses_layout or self.outcomes or outcome.report["result"] == "refused":
+            return outcome
+        observed, findings = self.facts.latest
+        observed = complete_facts(self.request.with_effective_layout(observed), self.backend, observed)
+        return self._add_alternative(outcome, (observed, findings))
 
-    def _change_layout(self, observation: Observation, has_failed: bool) -> bool:
-        """Take the links to another layout if the run's own is of no use; return whether there is one."""
+    def _examine_failure(self, outcome: PhaseOutcome) -> PhaseOutcome:
+        """Find out whether a network has made a phase fail: the nodes may refuse before any wait is long."""
+        if outcome.outage:
+            observation = outcome.outage.observation
+        else:
+            observation = observe_networks(self.request, self.backend)
+            outcome = replace(outcome, outage=find_outage(self.request, observation))
+        self.facts.record(observation)
+        if not outcome.outage:  # there is no hurry, and a job that has timed out may go on
+            self.facts.note_outside_work()
+        if self.guard and (
+            "back" in outcome.report
+            or write_guards.has_guarded_network_failed(self.request, self.facts.observed, self.guard)
+        ):
+            return replace(outcome, has_relapsed=True, origin=write_guards.read_target(self.guard))
+        return self._add_alternative(outcome, observation) if outcome.outage else outcome
+
+    def _add_alternative(self, outcome: PhaseOutcome, observation: Observation) -> PhaseOutcome:
+        """Add a better layout if the run may choose one. It starts from the facts that it was chosen by."""
+        if not self.request.chooses_layout or not self.spare_txns:
+            return outcome
         observed = observation[0]
-        choice = choose_next_layout(self.request.with_effective_layout(observed), observed, has_failed)
-        if not choice or not self.spare_txns:
-            return False
-        self._take(choice, observation)
-        self.txn = self.spare_txns.pop(0)
-        report = self._call("apply", names_layout=True, jid=self.txn)
-        if first := self.reports.get("apply"):  # an orchestration may leave that phase out
-            report["result"] = results.combine_attempts(first["result"], report["result"])
-            report["done"] = [*first["done"], *report["done"]]
-        self.reports["apply"] = report
-        return True
+        choice = choose_next_layout(
+            self.request.with_effective_layout(observed), observed, outcome.has_failed
+        )
+        if choice:
+            self.facts.record(observation)
+        return replace(outcome, alternative=choice)
 
-    def _take(self, choice: LayoutChoice, observation: Observation) -> None:
-        """Make a layout the run's; the next phase starts from the facts that it was chosen by."""
+    # -- acting on the decision ------------------------------------------------------------------------------
+
+    def _record(self, outcome: PhaseOutcome) -> None:
+        self.outcomes.append(outcome)
+        self.guard = write_guards.find_guard(self.request, self.facts.observed) or self.guard
+
+    def _stop(self, outcome: PhaseOutcome) -> None:
+        self._record(outcome)
+        self.is_abandoned = any(earlier.has_lost_network for earlier in self.outcomes)
+
+    def _switch_layout(self, outcome: PhaseOutcome, choice: LayoutChoice) -> None:
+        self._record(outcome)
+        self.txn = self.spare_txns.pop(0)
+        self.guard = {}
+        self._adopt_layout(choice)
+
+    def _adopt_layout(self, choice: LayoutChoice) -> None:
         self.request = self.request.with_chosen_layout(choice.layout)
-        self.backend.reuse(observation)
         self.choice = choice.reason
         if choice.reason:
             self.screen.show_choice(choice.reason)
 
+    def _list_phases_to_repeat(self, pending: list[FailoverPhase]) -> list[FailoverPhase]:
+        """Return the phases for a new layout: the links, all that have run, and those still pending."""
+        begun = {outcome.phase.key for outcome in self.outcomes}
+        return [phase for phase in PHASES if phase is LINKS or phase.key in begun or phase in pending]
+
+    def _roll_back(self, failed: PhaseOutcome, target: RollbackTarget) -> PhaseOutcome:
+        """Take links and names back to where the run began; return the failed outcome with that result."""
+        cause = make_failure_finding(self.guard)["text"]
+        self.screen.show_choice(
+            format_message("going-back", target=rollback.describe_target(target), cause=cause)
+        )
+        given = replace(
+            self._build_input({}, back=False, is_rollback=True),
+            request=rollback.build_rollback_request(self.request, target),
+            txn=f"{self.backend.jid}{BACK}",
+        )
+        reports = []
+        for phase in (phase for phase in PHASES if phase.is_rolled_back):
+            reports.append(self._run_phase(phase, given).report)
+            self.facts.note_outside_work()  # the nodes' guards roll back, too
+            if reports[-1]["retcode"]:
+                break
+            given = replace(given, previous=reports[-1])
+        self.facts.gather()
+        report = failover_report.add_rollback(failed.report, reports, self.request, target, cause)
+        return replace(failed, report=report)
+
+    # -- the end ---------------------------------------------------------------------------------------------
+
+    def _finish(self) -> Report:
+        """End the run on the nodes, and return its report with a verdict."""
+        last = self.outcomes[-1]
+        if last.phase.key == CHECKLIST.key and not last.has_lost_network and not self._has_backup_link():
+            write_guards.release_guards(self.facts, self.facts.observed)
+        self.screen.finish()
+        self._record_end()
+        observed = self.facts.observed
+        request = self.request.with_effective_layout(observed)
+        observed = complete_facts(request, self.backend, observed)
+        has_failed = any(row["retcode"] for row in failover_report.merge_outcomes(self.outcomes).values())
+        if has_failed and not list_disturbing_paths(observed):  # the cause may be in the nodes
+            observed = time_writes(request, self.backend, observed, Purpose.VERDICT)
+        if not has_failed and (down := state_rows.list_down_networks(request.view(observed))):
+            self.progress.write_journal("networks down", down=down)
+        report = self._build_report(observed)
+        failover_report.add_verdict(report, self.outcomes, request, observed)
+        return report
+
     def _record_end(self) -> None:
         """Tell the nodes that the failover is over: ``failback: auto`` waits for that."""
-        if "apply" in self.reports and self.reports["apply"]["result"] == "refused":
+        if self._find_link_report().get("result") == "refused":
             return  # the record is that of another run, which may still be at work
-        nodes = self.request.view(self.backend.observed).members
-        record = self.backend.observed.find_newest_note(self.request.config.cluster_name)
+        nodes = self.request.view(self.facts.observed).members
+        record = self.facts.observed.find_newest_note(self.request.config.cluster_name)
         if record and any(node.reached and node.reached.finishing for node in nodes.values()):
             call = {"txn": self.backend.jid, "reached": replace(record, finishing=False).to_dict()}
-            self.backend.call_nodes(
-                [*nodes], "corosync.finish", call, self.backend.settings["gather_timeout"]
-            )
+            self.facts.call_nodes([*nodes], "corosync.finish", call, self.backend.settings["gather_timeout"])
 
-    def _collect_findings(self) -> list[Finding]:
-        findings = chain.from_iterable(report["findings"] for report in self.reports.values())
-        # of duplicate findings, keep the later phase's, which has newer data
-        return ordered({(item["code"], item["text"]): item for item in findings}.values())
-
-    def report(self, remaining: Sequence[str] = ()) -> Report:
-        """Return the report: the current state of the cluster and the result of each phase.
-
-        :param remaining: the remaining phases; the report has no verdict while any remain.
-        """
-        if not remaining:
-            self.screen.finish()
-            self._record_end()
-        backend = self.backend
-        rows = list(self.reports.values())
-        findings = self._collect_findings()
-        failed = next((function for function, row in self.reports.items() if row["retcode"]), "")
-        decisive = self.reports[failed] if failed else rows[-1]
-        report = cast(Report, {key: value for key, value in decisive.items() if key in INHERITED_KEYS})
-        observed = backend.observed
-        if remaining:
-            report["open"] = list(remaining)
-        if failed:
-            report |= {"failed": phases.PHASES[failed], "again": self.command}
+    def _build_report(self, observed: Cluster) -> Report:
+        report = failover_report.build_report(self.outcomes, self.command)
+        report |= failover_report.describe_cluster(self.request, observed)
+        report |= {"jid": self.backend.jid, "seconds": {"total": self.screen.elapsed()}}
+        if self.progress.quorum_after_s:
+            report["seconds"]["quorum"] = self.progress.quorum_after_s
         if self.choice:
             report["choice"] = self.choice
-        if not remaining:
-            request = self.request.with_effective_layout(observed)
-            observed = complete_facts(request, backend, observed)
-            if failed and not list_disturbing_paths(observed):  # the cause may be in the nodes
-                observed = time_writes(request, backend, observed, Purpose.VERDICT)
-            diagnosis = diagnose_request(request, observed, findings)
-            if not failed or _needs_other_command(diagnosis, request):
-                report["verdict"] = verdict.judge(diagnosis)
-            elif "back" in report or self.outage:
-                verdict.attach_fault(report, request, observed)
-        if not remaining and not failed:
-            current = all_rules.check(request.view(observed))
-            findings = ordered([*findings, *select_lasting_warnings(rows[0], current)])
-            if down := state_rows.list_down_networks(request.view(observed)):
-                backend.write_journal("networks down", down=down)
-        seconds = {"total": self.screen.elapsed()}
-        if backend.quorum_after_s:
-            seconds["quorum"] = backend.quorum_after_s
-        summaries = [_summarize_phase(function, row) for function, row in self.reports.items()]
-        changed = [row["phase"] for row in summaries if row["changed"]]
-        if (
-            failed and changed and decisive["result"] == "refused"
-        ):  # its own summary says that nothing changed
-            report["summary"] = format_message("refused-later", phases=changed)
-        result = results.combine_phases([(row["phase"], row["result"]) for row in summaries])
-        return report | {
-            "jid": backend.jid,
-            "phases": summaries,
-            "result": "failed" if result == "not true" else result,  # only verify returns "not true"
-            "retcode": exit_codes.FAILED if failed else exit_codes.OK,
-            "findings": findings,
-            "state": state_rows.list_node_states(observed),
-            "matrix": state_rows.build_link_matrix(backend.observed),
-            "networks": state_rows.list_network_states(observed.toward(self.request.layout)),
-            "seconds": seconds,
-        }
-
-
-def _needs_other_command(diagnosis: Diagnosis, request: Request) -> bool:
-    """Return whether an outage remains that a repeat of the run would not end."""
-    advice = advise_failover(diagnosis)
-    return bool(advice.need) and advice.failover.layout != request.layout.name
-
-
-def _summarize_phase(function: str, report: Report) -> PhaseRow:
-    phase = phases.PHASES[function]
-    # all that the last phase does is to remove the backup link
-    is_writing = function == "verify" or results.may_have_changed(report["result"], phase)
-    changed = report.get("done", []) if is_writing else []
-    return {
-        "phase": phase,
-        "result": report["result"],
-        "summary": report["summary"],
-        "seconds": (report.get("seconds") or {}).get("total"),
-        "retcode": report["retcode"],
-        "changed": [_describe_change(row) for row in changed if row["ok"] and row.get("changed", True)],
-    }
-
-
-def _describe_change(row: DoneRow) -> str:
-    """Return the text of a change, with its node if it was made on only one."""
-    if len(row["nodes"]) != 1:
-        return row["text"]
-    return format_message("change-on-node", text=row["text"], node=next(iter(row["nodes"])))
+        return report

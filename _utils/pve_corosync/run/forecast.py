@@ -1,16 +1,61 @@
-"""What the phases after the links would do. The nodes are only asked; nothing is written."""
+"""What a failover or failback would do. The nodes are only asked; nothing is written."""
 
 from __future__ import annotations
 
+from pve_corosync.api import exit_codes
 from pve_corosync.cluster import certificates
 from pve_corosync.cluster.networks.shared_link import is_replication_held
-from pve_corosync.findings import Finding, found
+from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
+from pve_corosync.report import Report
+from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
-from pve_corosync.run.followup_phases import describe_data_move, describe_name_move, list_jobs
+from pve_corosync.run.failover_report import summarize_phase
+from pve_corosync.run.followup_phases import describe_data_move, describe_name_move, list_jobs, move_primary
+from pve_corosync.run.layout_choice import choose_tested_layout
 from pve_corosync.run.run import Run
+
+
+def preview_failover(request: Request, backend: MasterBackend) -> Report:
+    """Return a dry run of :func:`.failover.run_failover`.
+
+    The first phase with work is shown in detail; ``changes["later"]`` has a line for each later phase.
+    """
+    reason: Report = {}
+    if request.chooses_layout:
+        observed = backend.gather()[0]
+        request = request.with_base(observed)
+        choice = choose_tested_layout(request, backend, observed)[0]
+        request = request.with_chosen_layout(choice.layout)
+        reason = {"choice": choice.reason} if choice.reason else {}
+    report = _preview_first_phase(request, backend) | reason
+    if report["result"] != "test":
+        return report
+    shown = {row["phase"] for row in report["phases"]}
+    texts, findings = forecast_phases(request, backend)
+    later = {name: text for name, text in texts.items() if name not in shown}
+    if phases.PHASES["move_primary"] in later:
+        report["findings"] = ordered([*report["findings"], *findings])
+        if errors(findings):
+            summary = format_message("forecast/refused")
+            report |= {"result": "refused", "retcode": exit_codes.FAILED, "summary": summary}
+    return report | {"changes": report.get("changes", {}) | {"later": later}}
+
+
+def _preview_first_phase(request: Request, backend: MasterBackend) -> Report:
+    report = checks.report_plan(request, backend, diff=True)
+    rows = [summarize_phase("apply", report)]
+    if report["retcode"] or report["steps"]:
+        return checks.to_test_report(report) | {"do": "apply", "phases": rows}
+    with backend.lock():
+        report = move_primary(request, backend, test=True)
+    rows.append(summarize_phase("move_primary", report))
+    if not report["retcode"] and not any(report["changes"].values()):
+        report = checks.verify_layout(request, backend, ends_run=True) | {"do": "verify"}
+        rows.append(summarize_phase("verify", report))
+    return report | {"phases": rows}
 
 
 def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str, str], list[Finding]]:
@@ -98,5 +143,5 @@ def _forecast_jobs(run: Run, is_held: bool) -> str:
 
 def _join(parts: list[str], unknown: dict[str, str]) -> str:
     """Return the parts as one text, with the nodes that failed to report."""
-    errors = [format_message("forecast/unknown", node=node, error=error) for node, error in unknown.items()]
-    return "; ".join([*parts, *errors]) or format_message("forecast/nothing")
+    unread = [format_message("forecast/unknown", node=node, error=error) for node, error in unknown.items()]
+    return "; ".join([*parts, *unread]) or format_message("forecast/nothing")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any, cast
 
-from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import ordered
@@ -18,6 +17,8 @@ from pve_corosync.rules import all_rules
 from pve_corosync.run import write_guards
 from pve_corosync.run.apply import LAST, apply
 from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.fact_cache import FactCache
+from pve_corosync.run.failover_report import describe_cluster
 from pve_corosync.run.layout_run import select_lasting_warnings
 from pve_corosync.run.progress_backend import ProgressBackend
 from pve_corosync.run.survey import complete_facts
@@ -34,23 +35,22 @@ def change_links(
     :param arguments: the arguments of :func:`.apply.apply`.
     """
     progress_backend = ProgressBackend(backend, screen)
+    facts = FactCache(progress_backend)
     title = progress.format_first_title(
         phases.PHASES["apply"], request.layout.name, request.skip, request.force
     )
     progress_backend.begin_phase(title)
-    report = progress_backend.end_phase(apply(request, progress_backend, **arguments))
+    report = progress_backend.end_phase(apply(request, facts, **arguments))
     screen.finish()
     if report["retcode"]:
         return report
-    request = request.with_effective_layout(progress_backend.observed)
-    observed = complete_facts(request, progress_backend, progress_backend.observed)
+    request = request.with_effective_layout(facts.observed)
+    observed = complete_facts(request, facts, facts.observed)
     lasting = select_lasting_warnings(report, all_rules.check(request.view(observed)))
+    report |= describe_cluster(request, observed)
     return report | {
         "verdict": verdict.of_request(request, observed, report["findings"]),
         "findings": ordered([*report["findings"], *lasting]),
-        "state": state_rows.list_node_states(observed),
-        "matrix": state_rows.build_link_matrix(observed),
-        "networks": state_rows.list_network_states(observed.toward(request.layout)),
     }
 
 

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
-from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.step_outcome import StepOutcome, decode_outcome
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import Report
-from pve_corosync.run.backend import MasterBackend, Observation, ResponseCallback
+from pve_corosync.run.backend import MasterBackend, ResponseCallback
 from pve_corosync.verification.quorum_history import summarize_success
 
 #: the node functions that return the outcome of a step.
@@ -17,7 +16,7 @@ STEP_FUNCTIONS = ("corosync.step", "corosync.outcome")
 
 
 class ProgressBackend:
-    """A backend wrapper that shows progress, times the phases, and shares facts between them.
+    """A backend wrapper that shows progress and times the phases.
 
     Times in the journal are relative to the start of each phase.
     """
@@ -32,11 +31,6 @@ class ProgressBackend:
         self.is_first_phase = True
         #: the layout to which the current phase is rolling back.
         self.rollback_layout = ""
-        #: the cluster as last observed.
-        self.observed = Cluster()
-        #: the last result of :meth:`gather`, and whether the next call reuses it as nothing changed.
-        self.last_observation: Observation | None = None
-        self.reuses_facts = False
         #: whether no node had quorum at first; seconds until quorum returned and /etc/pve was writable.
         self.quorum_lost = False
         self.quorum_after_s = self.writable_after_s = 0.0
@@ -65,28 +59,6 @@ class ProgressBackend:
 
     def elapsed(self) -> float:
         return round(self.backend.elapsed() - self.phase_start, 2)
-
-    def gather(self) -> Observation:
-        if self.last_observation is None or not self.reuses_facts:
-            self.last_observation = self.backend.gather()
-        self.reuses_facts = False
-        self.observed, findings = self.last_observation
-        return self.observed, list(findings)
-
-    def reuse(self, observation: Observation) -> None:
-        """Have the next :meth:`gather` return facts that are still fresh."""
-        self.last_observation = observation
-        self.observed = observation[0]
-        self.reuses_facts = True
-
-    def gather_unlocked(self) -> Observation:
-        """Gather the facts with ``ifquery``, unless those to be reused have its cached answer."""
-        nodes = self.observed.answered.values()
-        if self.reuses_facts and not any(node.next_boot.get("unread") or node.busy for node in nodes):
-            return self.gather()
-        self.reuses_facts = False
-        self.observed, findings = self.backend.gather_unlocked()
-        return self.observed, findings
 
     def write_journal(self, event: str, tag: str | int = "run", **data: Any) -> None:
         self.backend.write_journal(event, tag, at=self.elapsed(), **data)

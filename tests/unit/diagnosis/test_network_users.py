@@ -9,6 +9,7 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar_generator import adopt
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import checks, failover
+from pve_corosync.run.forecast import preview_failover
 from pve_corosync.watch import decisions
 from pve_corosync.watch.state import State
 from pve_corosync.watch.watched_cluster import WatchedCluster
@@ -60,7 +61,7 @@ def test_the_preview_of_planned_work_names_what_stays():
     backend, _tree = site("degraded")
     warning = format_message("users-stay", network="vrack", users=FIXED_USERS)
     assert warning in render("plan", checks.report_plan(backend.request, backend))
-    assert warning in render("apply", failover.preview_failover(backend.request, backend))
+    assert warning in render("apply", preview_failover(backend.request, backend))
 
 
 def test_a_failover_succeeds_and_warns_of_the_storage_that_is_still_down():

@@ -10,6 +10,7 @@ from pve_corosync.render import wrapping
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import failover
 from pve_corosync.run.apply import apply
+from pve_corosync.run.forecast import preview_failover
 from pve_corosync.run.progress_backend import ProgressBackend
 
 from tests.support import golden, simulation
@@ -67,7 +68,7 @@ def test_replication_that_is_pinned_to_the_failed_network_follows_there_and_back
     pinned = "migration: insecure,network=10.66.0.0/24\nreplication: secure,network=10.66.0.0/24\n"
     backend = cluster()
     backend.datacenter_cfg = pinned
-    planned = failover.preview_failover(backend.request, backend)
+    planned = preview_failover(backend.request, backend)
     assert "datacenter-network-elsewhere" in [item["code"] for item in planned["findings"]]
     report, lines = run(backend)
     assert report["retcode"] == 0 and "10.66.0.0/24" in " ".join(lines)
@@ -283,7 +284,7 @@ def test_a_test_run_lists_every_phase():
     backend.datacenter_cfg = "migration: secure,network=10.66.0.0/24\n"
     backend.jobs["pve1"] = {"100-0": {"enabled": True, "target": "pve2"}}
     backend.foreign = {"pve2"}
-    report = failover.preview_failover(backend.request, backend)
+    report = preview_failover(backend.request, backend)
     assert [*report["changes"]["later"]] == PHASES and backend.notes == []
     shown = " ".join(" ".join(render.format_report(report)).split())
     for text in (
@@ -300,12 +301,10 @@ def test_a_test_run_lists_every_phase():
 
 def test_a_test_run_shows_the_next_thing_and_writes_nothing():
     backend = cluster()
-    report = failover.preview_failover(backend.request, backend)
+    report = preview_failover(backend.request, backend)
     assert report["result"] == "test" and report["diffs"] and backend.notes == []
     run(backend)
-    assert failover.preview_failover(backend.request, backend)["result"] == "true", (
-        "nothing is open: the checklist"
-    )
+    assert preview_failover(backend.request, backend)["result"] == "true", "nothing is open: the checklist"
     backend.sim.daemons["pve1"].hosts = backend.sim.daemons["pve2"].hosts = dict.fromkeys(NODES, "10.66.0.9")
-    report = failover.preview_failover(backend.request, backend)
+    report = preview_failover(backend.request, backend)
     assert (report["result"], report["changes"]["hosts"]) == ("test", ["pve1", "pve2"])

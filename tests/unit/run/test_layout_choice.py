@@ -8,7 +8,7 @@ from pve_corosync.api import exit_codes
 from pve_corosync.history import journal
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import BEST_FAILOVER, build_request
-from pve_corosync.run import failover
+from pve_corosync.run.forecast import preview_failover
 from pve_corosync.run.layout_choice import choose_layout, choose_next_layout
 from pve_corosync.run.survey import complete_facts
 
@@ -72,7 +72,7 @@ def test_both_rings_lost_says_first_which_layout_and_why(capsys):
         site.sim.dead = {"ring0", "ring1"}
         named = site.status()["verdict"]["command"].split()[-1]
         request = build_request(load_config(site.pillar), BEST_FAILOVER)
-        preview = failover.preview_failover(request, site.backend)
+        preview = preview_failover(request, site.backend)
         assert (preview["result"], preview["layout"], site.list_calls(STEP)) == ("test", named, [])
         assert named in render.format_report({"do": "failover"} | preview)[0]
         capsys.readouterr()

@@ -25,7 +25,7 @@ def backend():
 
 def make_run(backend):
     screen = ProgressScreen(lambda _text: None, backend.elapsed)
-    return failover.Phases(backend.request, backend, screen, "salt-run corosync.failover")
+    return failover.FailoverRun(backend.request, backend, screen, "salt-run corosync.failover")
 
 
 def list_calls(backend):

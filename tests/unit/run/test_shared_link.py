@@ -5,7 +5,7 @@ from pve_corosync.cluster.networks.shared_link import find_shared_link
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import BEST_FAILOVER, build_request
-from pve_corosync.run import failover
+from pve_corosync.run.forecast import preview_failover
 
 from tests.support.checklist_facts import JOB
 from tests.support.network_designs import DESIGNS, build_site
@@ -15,7 +15,7 @@ BOTH = ["migration", "replication"]
 
 
 def preview(site):
-    return failover.preview_failover(build_request(load_config(site.pillar), BEST_FAILOVER), site.backend)
+    return preview_failover(build_request(load_config(site.pillar), BEST_FAILOVER), site.backend)
 
 
 def count_replications(site):

@@ -9,6 +9,7 @@ from pve_corosync.messages import format_finding, format_message
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.results import is_success
 from pve_corosync.run import checks, failover
+from pve_corosync.run.forecast import preview_failover
 from pve_corosync.verification import checklist, repairs
 
 from tests.support.simulated_cluster import cluster
@@ -116,7 +117,7 @@ def test_a_failover_succeeds_and_names_what_it_cannot_repair(item, break_it, rem
     assert remedy in screen and COMMAND not in screen and "checks passed" not in report["summary"]
     ends = [note["result"] for note in backend.notes if note["event"] == "ended"]
     assert all(map(is_success, ends))
-    assert failover.preview_failover(backend.request, backend)["retcode"] == 0
+    assert preview_failover(backend.request, backend)["retcode"] == 0
     assert checks.verify_layout(backend.request, backend)["retcode"] == 1, "corosync.verify still fails"
 
 

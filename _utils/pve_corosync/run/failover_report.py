@@ -1,0 +1,174 @@
+"""The report of a failover or failback, built from the outcomes of its phases. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import chain
+from typing import cast
+
+from pve_corosync import results
+from pve_corosync.api import exit_codes
+from pve_corosync.cluster import state_rows
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis import verdict
+from pve_corosync.diagnosis.advice import advise_failover
+from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
+from pve_corosync.findings import ordered
+from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
+from pve_corosync.plan.request import Request
+from pve_corosync.plan.rollback_target import RollbackTarget
+from pve_corosync.report import DoneRow, PhaseRow, Report
+from pve_corosync.rules import all_rules
+from pve_corosync.run.failover_decision import PhaseOutcome
+from pve_corosync.run.failover_phases import CHECKLIST, LINKS, PHASES
+from pve_corosync.run.layout_run import select_lasting_warnings
+from pve_corosync.run.rollback import describe_rollback
+
+#: report keys taken from the failed phase, or else from the last phase.
+INHERITED_KEYS = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done", "back")
+
+
+def build_report(outcomes: Sequence[PhaseOutcome], command: str) -> Report:
+    """Return the result of a run so far, and of each of its phases.
+
+    :param command: the command line that resumes the run.
+    """
+    reports = merge_outcomes(outcomes)
+    rows = [summarize_phase(key, report) for key, report in reports.items()]
+    failed = next((key for key, report in reports.items() if report["retcode"]), "")
+    decisive = reports[failed or [*reports][-1]]
+    report = cast(Report, {key: value for key, value in decisive.items() if key in INHERITED_KEYS})
+    if failed:
+        report |= {"failed": phases.PHASES[failed], "again": command}
+    changed = [row["phase"] for row in rows if row["changed"]]
+    if changed and decisive["result"] == "refused":  # its own summary says that nothing changed
+        report["summary"] = format_message("refused-later", phases=changed)
+    result = results.combine_phases([(row["phase"], row["result"]) for row in rows])
+    findings = chain.from_iterable(report["findings"] for report in reports.values())
+    return report | {
+        "phases": rows,
+        "result": "failed" if result == "not true" else result,  # only verify returns "not true"
+        "retcode": exit_codes.FAILED if failed else exit_codes.OK,
+        # of duplicate findings, keep the later phase's, which has newer data
+        "findings": ordered({(item["code"], item["text"]): item for item in findings}.values()),
+    }
+
+
+def merge_outcomes(outcomes: Sequence[PhaseOutcome]) -> dict[str, Report]:
+    """Return one report for each row, by the key of its phases.
+
+    Once the links have reached another layout, the later phases run again. One that then finds nothing to do
+    keeps its earlier report, because what it has changed stays.
+    """
+    links: Report = {}
+    later: dict[str, Report] = {}
+    superseded: dict[str, Report] = {}
+    previous = LINKS
+    for outcome in outcomes:
+        phase = outcome.phase
+        report = _add_outage(outcome)
+        if phase is LINKS:
+            links = _merge_attempts(links, report)
+            if not outcome.has_failed:
+                superseded |= {key: earlier for key, earlier in later.items() if not earlier["retcode"]}
+                later = {}
+        elif phase.key == previous.key and PHASES.index(previous) < PHASES.index(phase):
+            later[phase.key] = _merge_parts(later[phase.key], report)
+        elif report["result"] == "already":
+            later[phase.key] = superseded.get(phase.key, report)
+        else:
+            later[phase.key] = report
+        if report["result"] == "reached":  # the removal of a backup link changes the links, too
+            links = links | {"result": "reached"}
+        previous = phase
+    return {LINKS.key: links} | later if links else later
+
+
+def _add_outage(outcome: PhaseOutcome) -> Report:
+    """Return a phase's report with the outage that has made it fail. A relapse has its own finding."""
+    report = outcome.report
+    if not outcome.outage or outcome.has_relapsed or outcome.outage.finding in report["findings"]:
+        return report
+    return report | {"findings": ordered([outcome.outage.finding, *report["findings"]])}
+
+
+def _merge_attempts(first: Report, second: Report) -> Report:
+    """Return the report of a link change, with the steps of those to other layouts before it."""
+    if not first:
+        return second
+    result = results.combine_attempts(first["result"], second["result"])
+    return second | {"result": result, "done": [*first["done"], *second["done"]]}
+
+
+def _merge_parts(first: Report, second: Report) -> Report:
+    """Return the report of two phases that share a row."""
+    decisive = first if first["retcode"] or second["result"] == "already" else second
+    return decisive | {"done": [*first.get("done", ()), *second.get("done", ())]}
+
+
+def add_rollback(
+    failed: Report, undone: Sequence[Report], request: Request, target: RollbackTarget, cause: str
+) -> Report:
+    """Return the report of a failed phase after the run's rollback.
+
+    :param undone: the reports of the rollback's phases, up to the first that failed.
+    """
+    findings = [item for item in failed["findings"] if item["code"] not in ("went-back", "back-failed")]
+    failed = failed | {"result": "failed", "summary": cause, "findings": findings}
+    failed.pop("verdict", None)
+    decisive = undone[-1] if undone[-1]["retcode"] else undone[0]
+    return failed | describe_rollback(request, failed, target, decisive, cause)
+
+
+def add_verdict(
+    report: Report, outcomes: Sequence[PhaseOutcome], request: Request, observed: Cluster
+) -> None:
+    """Add to the report of a run that has ended what the operator should know or do now."""
+    diagnosis = diagnose_request(request, observed, report["findings"])
+    if not report["retcode"] or _needs_other_command(diagnosis, request):
+        report["verdict"] = verdict.judge(diagnosis)
+    elif "back" in report or outcomes[-1].outage:
+        verdict.attach_fault(report, request, observed)
+    if not report["retcode"]:
+        links = merge_outcomes(outcomes).get(LINKS.key, {})
+        lasting = select_lasting_warnings(links, all_rules.check(request.view(observed)))
+        report["findings"] = ordered([*report["findings"], *lasting])
+
+
+def describe_cluster(request: Request, observed: Cluster) -> Report:
+    """Return the keys of a report that show the nodes, links and networks."""
+    return {
+        "state": state_rows.list_node_states(observed),
+        "matrix": state_rows.build_link_matrix(observed),
+        "networks": state_rows.list_network_states(observed.toward(request.layout)),
+    }
+
+
+def _needs_other_command(diagnosis: Diagnosis, request: Request) -> bool:
+    """Return whether an outage remains that a repeat of the run would not end."""
+    advice = advise_failover(diagnosis)
+    return bool(advice.need) and advice.failover.layout != request.layout.name
+
+
+def summarize_phase(key: str, report: Report) -> PhaseRow:
+    """Return the row of a phase in the report."""
+    phase = phases.PHASES[key]
+    # all that the last phase does is to remove the backup link
+    is_writing = key == CHECKLIST.key or results.may_have_changed(report["result"], phase)
+    changed = report.get("done", []) if is_writing else []
+    return {
+        "phase": phase,
+        "result": report["result"],
+        "summary": report["summary"],
+        "seconds": (report.get("seconds") or {}).get("total"),
+        "retcode": report["retcode"],
+        "changed": [_describe_change(row) for row in changed if row["ok"] and row.get("changed", True)],
+    }
+
+
+def _describe_change(row: DoneRow) -> str:
+    """Return the text of a change, with its node if it was made on only one."""
+    if len(row["nodes"]) != 1:
+        return row["text"]
+    return format_message("change-on-node", text=row["text"], node=next(iter(row["nodes"])))
