@@ -49,7 +49,7 @@ def _preview_first_phase(request: Request, backend: MasterBackend) -> Report:
     rows = [summarize_phase("apply", report)]
     if report["retcode"] or report["steps"]:
         return checks.to_test_report(report) | {"do": "apply", "phases": rows}
-    with backend.lock():
+    with backend.lock(gives_way=True):
         report = move_primary(request, backend, test=True)
     rows.append(summarize_phase("move_primary", report))
     if not report["retcode"] and not any(report["changes"].values()):
