@@ -103,6 +103,8 @@ def cmapctl(state, args):
 def map_rows(state):
     yield "totem.config_version", "u64", state["version"]
     yield "totem.cluster_name", "str", "prod"
+    if "prefers" in state:
+        yield f"totem.interface.{state['prefers']}.knet_link_priority", "u8", 2
     yield "runtime.config.totem.token", "u32", 3000
     yield "runtime.config.totem.consensus", "u32", 3600
     yield "runtime.votequorum.this_node_id", "u32", state.get("me", 1)
@@ -134,6 +136,8 @@ def stats_rows(state):
             lost = state.get("lost_pings", {}).get(link, 0)  # every other one
             yield f"stats.knet.node{nodeid}.link{link}.tx_ping_packets", "u64", 400 + 2 * lost
             yield f"stats.knet.node{nodeid}.link{link}.rx_pong_packets", "u64", (400 if up else 380) + lost
+            sent = time.monotonic_ns() if int(link) == state.get("sends_on") else 0
+            yield f"stats.knet.node{nodeid}.link{link}.tx_data_packets", "u64", sent
     yield "stats.srp.mcast_retx", "u64", 0
 
 

@@ -30,7 +30,7 @@ def test_facts_of_a_healthy_node(node):
     assert told["runtime"]["version"] == 5 and told["runtime"]["token"] == 3000
     assert told["runtime"]["nodes"]["pve2"] == {"nodeid": 2, "addresses": {0: "10.66.0.2"}}
     link = {"connected": True, "enabled": True, "mtu": 1397, "latency_us": 180, "down_count": 0}
-    assert told["links"] == {"pve2": {0: link | {"pings": ANY, "pongs": ANY}}}
+    assert told["links"] == {"pve2": {0: link | {"pings": ANY, "pongs": ANY, "data_packets": 0}}}
     assert told["quorum"]["quorate"] is True and told["quorum"]["members"] == [1, 2]
     assert told["pmxcfs"]["mounted"] and told["pmxcfs"]["members"]["nodelist"]["pve1"]["ip"] == "10.66.0.1"
     assert told["addresses"] == {"eth0": ["10.66.0.1/24"]} and told["cards"] == {"eth0": ["eth0"]}

@@ -1,8 +1,9 @@
 """``corosync.step`` on a link that loses packets: the block, and the test writes of a trial."""
 
 import pytest
-from _corosync_world import PUBLIC, VRACK, step
+from _corosync_world import PUBLIC, VRACK, conf, step
 from _steps import BOTH, local
+from salt.exceptions import CommandExecutionError
 
 pytestmark = pytest.mark.slow
 
@@ -90,3 +91,25 @@ def test_a_fault_in_the_nodes_fails_no_trial(staged, read_rules, monkeypatch, fa
     monkeypatch.setattr("pve_corosync.node.trial._write_samples", hang)
     outcome = run_trial(staged)
     assert outcome["ok"] and outcome["notes"] and not read_rules()
+
+
+@pytest.mark.parametrize(
+    ("prefers", "sends_on", "code"),
+    [(2, 2, None), (2, 0, "writes-stalled"), (0, 0, None)],
+    ids=["it is used", "it is connected but unused", "a better link reaches this peer"],
+)
+def test_a_link_on_trial_must_carry_the_writes(staged, read_rules, monkeypatch, prefers, sends_on, code):
+    monkeypatch.setattr("pve_corosync.node.trial.TRIAL_S", 3)
+    staged.daemon(prefers=prefers, sends_on=sends_on)
+    outcome = run_trial(staged)
+    assert (outcome["ok"], outcome.get("code")) == (not code, code)
+
+
+def test_a_link_is_not_removed_while_it_stands_in_for_an_unused_one(staged):
+    assert staged.salt["corosync.step"]("run1", local())["ok"]
+    removal = step(2, "cluster", conf(7, {0: VRACK}), 7, [0], remove=[2])
+    staged.daemon(sends_on=2)
+    with pytest.raises(CommandExecutionError, match="pve2"):
+        staged.salt["corosync.stage"]("run1", [removal])
+    staged.daemon(sends_on=0)
+    assert staged.salt["corosync.stage"]("run1", [removal])["ok"]

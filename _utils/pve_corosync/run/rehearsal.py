@@ -38,7 +38,9 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     request = run.request
     layout = request.layout
     plan = plan_request(request, observed)
-    run.add_findings(*(item for item in plan.findings if item["code"] == "route-elsewhere"))
+    run.add_findings(
+        *(item for item in plan.findings if item["code"] in ("route-elsewhere", "mtu-too-large"))
+    )
     links = fresh(layout, observed, plan.steps, request.excluded)
     links |= dead(layout, observed, request.excluded, links.values())
     run.report["links"] = {key: link.to_dict() for key, link in links.items()}

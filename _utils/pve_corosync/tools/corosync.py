@@ -203,8 +203,8 @@ def link_stats(stats: dict, running: dict) -> dict:
 
     :param running: what :func:`runtime` returned, for the names; a node it does not know is ``#<nodeid>``.
     :returns: ``{node: {link: {"connected": bool, "enabled": bool, "mtu": bytes, "latency_us": average,
-        "down_count": int, "pings": sent, "pongs": answered}}}``; None for a key that is not there (latency
-        before the first sample).
+        "down_count": int, "pings": sent, "pongs": answered, "data_packets": sent}}}``; None for a key that is
+        not there (latency before the first sample).
     """
     names = {entry["nodeid"]: name for name, entry in running["nodes"].items()}
     by_node: dict[str, dict] = {}
@@ -223,6 +223,7 @@ def link_stats(stats: dict, running: dict) -> dict:
                 "down_count": keys.get("down_count"),
                 "pings": keys.get("tx_ping_packets"),
                 "pongs": keys.get("rx_pong_packets"),
+                "data_packets": keys.get("tx_data_packets"),
             }
             for link, keys in sorted(links.items())
         }

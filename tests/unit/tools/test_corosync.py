@@ -185,14 +185,15 @@ def test_runtime_after_a_refused_reload_and_of_nothing():
 
 def test_link_stats_are_of_other_nodes_by_name():
     running = corosync.runtime(corosync.cmap(CMAP))
-    counts = {"pings": None, "pongs": None}
+    counts = {"pings": None, "pongs": None, "data_packets": None}
     pings = "stats.knet.node1.link0.tx_ping_packets (u64) = 90\n"
     pings += "stats.knet.node1.link0.rx_pong_packets (u64) = 88\n"
+    pings += "stats.knet.node1.link0.tx_data_packets (u64) = 7\n"
     none = {"mtu": None, "latency_us": None, "down_count": None} | counts
     assert corosync.link_stats(corosync.cmap(pings + STATS), running) == {
         "pve1": {
             0: {"connected": True, "enabled": True, "mtu": 1397, "latency_us": 180, "down_count": 2}
-            | {"pings": 90, "pongs": 88},
+            | {"pings": 90, "pongs": 88, "data_packets": 7},
             2: {"connected": False, "enabled": True, **none},
         },
         "#9": {0: {"connected": False, "enabled": False, **none}},

@@ -36,6 +36,22 @@ def choose_links(node: Node, numbers: list[int]) -> list[int]:
     return rank_links({number: node.interfaces.get(number, {}) for number in connected})[:1]
 
 
+def find_detours(before: Node, after: Node) -> dict[str, list[int]]:
+    """Return ``{peer: links}`` on which a node has sent between two samples, in place of its best network.
+
+    knet does not use a connected link whose MTU discovery has failed, and only the counts of its data packets
+    show that (kronosnet 1.31, ``libknet/host.c``, _host_dstcache_update_sync).
+    """
+    detours = {}
+    for peer, links in after.measured.items():
+        earlier = before.measured.get(peer, {})
+        steady = [n for n in links if n in after.running and before.seen(peer, n) and after.seen(peer, n)]
+        used = [n for n in steady if links[n].get("data_packets") != earlier[n].get("data_packets")]
+        if used and after.running[choose_links(after, steady)[0]] not in [after.running[n] for n in used]:
+            detours[peer] = used
+    return detours
+
+
 def can_bypass(node: Node, peer: str, number: int) -> bool:
     """Return whether a node's traffic does not depend on a link, provided that another one works.
 
