@@ -6,9 +6,9 @@ import ipaddress
 import itertools
 import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from pve_corosync import addresses as ip
 from pve_corosync.api import exit_codes
@@ -29,6 +29,7 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Link
 from pve_corosync.pillar.validation import NETWORK_NAME
 from pve_corosync.plan import planner
+from pve_corosync.plan.protection import ProtectionPlan, plan_protection
 from pve_corosync.render import wrapping
 from pve_corosync.rules import links
 from pve_corosync.texts import parse_integer
@@ -48,22 +49,35 @@ OPTIONAL_KEYS = """\
   # failback: auto       # highstate ends a failover,
   # failback_after: 600  # once it has seen the networks stable for these seconds
 """
-#: the same for a cluster with more than one link.
-LOSSY_LINKS_KEY = """\
-  # leave_lossy_links: true  # recommended with HA: Corosync leaves a lossy link by itself; see docs/links.md
-"""
+#: the keys of ``protect`` but for the link, as they are offered without it.
+PROTECTION_KEYS = {
+    lossy_links.KEY: "true  # with two links, Corosync leaves a lossy one by itself; see docs/links.md",
+    "watch": "{failover: auto}  # the master fails over by itself; see docs/watch.md",
+}
 
 
-def format_optional_keys(exported: dict) -> str:
-    """Return the comments that end the file of a pillar."""
-    is_offered = len(exported["layouts"][LAYOUT]["links"]) > 1 and lossy_links.KEY not in exported
-    return LOSSY_LINKS_KEY + OPTIONAL_KEYS if is_offered else OPTIONAL_KEYS
+class GeneratedPillar(NamedTuple):
+    """The pillar of a running cluster."""
+
+    pillar: dict  #: the value of the key ``corosync``
+    head: list[str]  #: the comment above it, with the first plan
+    findings: list[Finding]  #: on the protection that was added
+    offered: dict  #: the keys that ``protect`` would add
+
+    def format_file(self, format_yaml: Callable[[dict], str]) -> str:
+        """Return the file. An optional key is a comment in its place."""
+        lines = format_yaml({"corosync": self.pillar}).splitlines()
+        for layout in self.offered.get("layouts", {}).values():
+            end = next(index for index, line in enumerate(lines) if line.startswith("      primary: "))
+            lines[end:end] = [f"        # {line}" for line in format_yaml(layout["links"]).splitlines()]
+        lines += [f"  # {key}: {value}" for key, value in PROTECTION_KEYS.items() if key in self.offered]
+        return "\n".join([*self.head, *lines, OPTIONAL_KEYS])
 
 
-def adopt(answers: dict, target: str) -> tuple[dict, list[str]]:
-    """Return the value of the pillar key ``corosync`` for the cluster whose nodes answered, and what is to
-    stand above it: lines of comment, the first plan among them.
+def adopt(answers: dict, target: str, protect: bool = False) -> GeneratedPillar:
+    """Return the pillar of the cluster whose nodes answered.
 
+    :param protect: add what ``plan.protection`` plans.
     :param answers: ``{minion id: what corosync.facts returned there, or an error's text}``.
     :raises RunError: what is in the way, all at once.
     :raises reader.LayoutError: what is in force breaks the schema.
@@ -87,12 +101,18 @@ def adopt(answers: dict, target: str) -> tuple[dict, list[str]]:
     silent = [node for node in exported["nodes"] if node not in cluster.answered]
     if silent:
         raise RunError([found("adopt-silent", node=node, words=words) for node in silent], exit_codes.FAILED)
-    nominal = cluster.toward(load_config(exported).get_layout())
+    config = load_config(exported)
+    nominal = cluster.toward(config.get_layout())
+    failover_note = _add_failover(exported, nominal)
+    protection = plan_protection(config, nominal)
+    added = protection if protect else ProtectionPlan()
+    _merge_keys(exported, added.keys)
     texts = [
         format_message("adopted", **words),
-        format_message("adopted-layout", **words),
-        *_first_plan(nominal),
-        _add_failover(exported, nominal),
+        format_message("adopted-layout/protected" if protect else "adopted-layout", **words),
+        *(format_message("adopted-protection", **item) for item in added.findings),
+        *_first_plan(cluster.toward(load_config(exported).get_layout())),
+        failover_note,
         *_down(nominal),
         *notes,
     ]
@@ -100,7 +120,15 @@ def adopt(answers: dict, target: str) -> tuple[dict, list[str]]:
     with wrapping.limit_width(100):
         for text in texts:
             head += [f"# {line}" for line in wrapping.wrap_text(text)]
-    return exported, head
+    return GeneratedPillar(exported, head, added.findings, {} if protect else protection.keys)
+
+
+def _merge_keys(pillar: dict, keys: dict) -> None:
+    for key, value in keys.items():
+        if isinstance(pillar.get(key), dict):
+            _merge_keys(pillar[key], value)
+        else:
+            pillar[key] = value
 
 
 def _read(answers: dict) -> tuple[dict[str, Node], list[Finding]]:

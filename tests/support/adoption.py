@@ -10,6 +10,6 @@ def answers(seen):
 
 def adopted(seen):
     """The pillar that is made, and what stands above it."""
-    pillar, head = pillar_generator.adopt(answers(seen), "pve*")
+    pillar, head, *_ = pillar_generator.adopt(answers(seen), "pve*")
     load_config(pillar)
     return pillar, " ".join(line.removeprefix("# ") for line in head)

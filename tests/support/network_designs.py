@@ -125,7 +125,7 @@ class Site(contextlib.ExitStack):
     def adopt(self):
         """Replace the pillar by that of ``corosync.pillar``; return the comment above it, as one line."""
         answers = {simulation.minion(name): self._reader.report_facts(name) for name in self.nodes}
-        pillar, head = pillar_generator.adopt(answers, "pve*")
+        pillar, head, *_ = pillar_generator.adopt(answers, "pve*")
         self.pillar.clear()  # the world has the same dict
         self.pillar.update(pillar)
         return " ".join(line.removeprefix("# ") for line in head)

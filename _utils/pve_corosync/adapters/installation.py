@@ -15,9 +15,14 @@ from pve_corosync.report import Report
 from pve_corosync.tools import salt_errors
 
 
+def get_served_folder(opts: Mapping[str, Any]) -> Path:
+    """Return where setup copies the states and the manual to. No upgrade of Salt changes this path."""
+    return Path(opts.get("root_dir") or "/", "opt/pve-corosync/current")
+
+
 def describe(opts: Mapping[str, Any]) -> Report:
     """Return the version and the folders on this master; a folder that it does not have is None."""
-    manual = _find_checkout_manual(opts) or _find_package_folder("docs")
+    manual = _find_served_manual(opts) or _find_package_folder("docs")
     return {
         "version": __version__,
         "code": str(Path(__file__).parents[1]),
@@ -55,9 +60,11 @@ def _read_version(event: dict[str, Any] | None) -> dict[str, str | None]:
     return {"version": None, "problem": "old" if is_old else "error"}
 
 
-def _find_checkout_manual(opts: Mapping[str, Any]) -> str | None:
-    """Return the manual of the checkout whose states the master serves."""
+def _find_served_manual(opts: Mapping[str, Any]) -> str | None:
+    """Return the manual of the checkout, or of setup's copy, whose states the master serves."""
     for root in (opts.get("file_roots") or {}).get("base") or ():
+        if Path(root).parent == get_served_folder(opts):
+            return str(get_served_folder(opts) / "docs")
         checkout = Path(root).resolve().parent
         if (checkout / "_runners/corosync.py").is_file() and (checkout / "docs").is_dir():
             return str(checkout / "docs")

@@ -23,9 +23,28 @@ conf-none/adopt | no node has a copy of corosync.conf that parses
 adopt-cluster | {cluster}: {minions}
 adopt-correct | correct it in /etc/pve/corosync.conf, with config_version {version}; then repeat the command
 
+# protect=True
+protect-link | the second link is on {network}, {why}
+    -> check that it shares no switch with the first; you can name another network in the pillar
+protect-why/only | the only network of all nodes that does not use the cards of {first}
+protect-why/used | which does not use the cards of {first}, and which the nodes already use between them. {others:and} would do, too
+protect-why/ranked | which does not use the cards of {first}; the default route is preferred, and storage is avoided. {others:and} would do, too
+protect-public | {network} is a PUBLIC network. Corosync encrypts its traffic, and highstate closes its ports to all but the nodes
+    -> if your provider has a firewall, allow UDP 5405-5444 between the nodes
+protect-no-network | a failure of {network} still costs quorum: no independent network can have a second link
+    -> connect the nodes by a second network on other cards; see links.md in the manual
+protect-no-network/cards | a failure of the cards of {network} still costs quorum: all links use them
+protect-no-network/unencrypted | a failure of {network} still costs quorum: the other networks are public, and Corosync does not encrypt
+    -> set secauth: on in corosync.conf, or connect the nodes by a second private network
+protect-master | the master reaches the nodes over {network} or its cards, so the watch cannot act if that fails. Quorum stays, but names and replication do not move
+    -> let the minions reach the master over another network, or keep a console ready; see salt.md in the manual
+protect-master/quorum | the master reaches the nodes over {network} or its cards, so the watch cannot restore quorum if that fails
+
 # comments above the pillar
 adopted | Cluster {cluster}, as its nodes report it. Networks are named after their interfaces. If you rename one, rename it everywhere.
 adopted-layout | `{layout}` is the active layout.
+adopted-layout/protected | `{layout}` is the active layout, with the protection added.
+adopted-protection | Protection: {text} -> {remedy}
 adopted-failover | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. Test its ports: {salt-run:corosync.probe {layout}}
 adopted-failover/more | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. {more:and} could, too: choose the network that does not fail with {first}. Test its ports: {salt-run:corosync.probe {layout}}
 adopted-failover/together | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. It is on the same cards ({cards:and}), so both can fail together: no network on other cards connects all nodes. Test its ports: {salt-run:corosync.probe {layout}}

@@ -34,7 +34,7 @@ def refusal(told, target="*"):
 
 
 def test_a_whole_cluster_gives_a_pillar(told):
-    pillar, head = pillar_generator.adopt(told, "pve*")
+    pillar, head, *_ = pillar_generator.adopt(told, "pve*")
     assert set(pillar["nodes"]) == {facts["node"] for facts in told.values()}
     assert pillar["layout"] == "nominal"
     assert f"# {format_message('first-plan/empty')}" in head and all(line.startswith("# ") for line in head)

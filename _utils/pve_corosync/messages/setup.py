@@ -1,0 +1,105 @@
+"""Messages about setting up a master, and about removing that."""
+
+TEXT = """
+# progress, and the lines of a preview
+setup/serve | serve version {version} from {path}
+setup/write | write {path}
+setup/delete | delete {path}
+setup/restart | restart salt-master
+setup/reconnect | wait for {minions:and} to reconnect
+setup/no-reconnect | no node has reconnected
+setup/rollback | that failed; restore the previous files
+setup/sync | send the code to {minions:and}
+setup/unsync | remove the code from {minions:and}
+setup/unwatch | stop the watch and the metrics on the nodes
+setup/lift-timers | take the timers of leave_lossy_links off the links
+setup/open-firewall | remove this project's firewall rules from the nodes
+setup/top-of-pillar_roots | the top file of your pillar
+setup/top-of-file_roots | the top file of your states
+
+# results and next steps
+setup-result/done | corosync_master.{name} has finished.
+setup-result/already | corosync_master.{name} had nothing to change.
+setup-result/test | corosync_master.{name} would:
+setup-result/refused | corosync_master.{name} was refused, and changed nothing.
+setup-result/failed | corosync_master.{name} did not finish. Correct the error, and run it again.
+setup/do-it | do it: {command}
+setup/again | after the edit: {command}
+setup/apply | read the pillar, then apply it: {command}
+setup/probe | then rehearse the failover: {salt-run:corosync.probe}
+setup/check | check the cluster: {salt-run:corosync.status}
+setup/uninstall | remove the package: salt-pip uninstall saltext.pve-corosync
+setup/by-hand | This master has no files of setup. For an installation by hand, see upgrade.md in the manual.
+
+# the master
+setup-config | Salt cannot read the configuration in {path}
+    -> correct the file that Salt names above
+setup-config/encoding | the configuration in {path} has a file that is not in UTF-8
+    -> save it as UTF-8
+setup-config/backend | the master's {key} lacks `roots`, so it serves no folder
+    -> add `roots` to it, and run setup again. It then adds these settings:
+setup-config/base | the master's {key} has no list of folders under `base`
+    -> add these settings after your own entries, and run setup again:
+setup-config/reactor | the master's {key} is not a list, so setup cannot add to it
+    -> add these settings after your own entries, and run setup again:
+setup-config/unread | with its {key}, the master would not read {path}
+    -> add these settings after your own entries, and run setup again:
+setup-config/include | a file under `include` in {path} sets {key}, and would replace setup's entries
+    -> add these settings after your own entries, and run setup again:
+setup-config/later | {path} sets {key}, and setup's entries would come before yours
+    -> add these settings after your own entries, and run setup again:
+setup-outdated | file_roots or reactor were edited after setup, and {path} may hide the edit
+    -> run setup again, with your nodes' pattern: salt-call --local corosync_master.setup 'pve*'
+setup-conflict | {place} has {files:and}, and so has this project: one would hide the other
+    -> rename yours, or install by hand; see install.md in the manual
+setup-conflict/installed | {place} already serves another copy of this project
+    -> remove that copy from the master's configuration, and run setup again. Or keep it, and upgrade by hand
+setup-hidden | {files:and} in {place} {files:is|are} used in place of this project's
+    -> unless that is intended, rename yours
+setup-failed | {error}
+    -> type the command on the master as root, while salt-master runs: systemctl status salt-master
+setup-failed/busy | another setup or removal is running on this master
+    -> wait for its end
+setup-failed/restored | the master did not work with the change, and runs with its previous files again: {error}
+    -> journalctl -u salt-master
+setup-failed/down | the master is DOWN, and the rollback did not bring it back: {error}
+    -> journalctl -u salt-master; until it runs, no watch protects a cluster
+run-under-way/setup | a run is working on cluster {cluster}, and a restart of the master could end it
+    -> wait for its end: salt-run corosync.journal
+
+# the nodes and their pillar
+setup-target | no minion that matches {target!r} answers
+    -> check the pattern and the keys: salt-key -L
+setup-target/others | {target!r} also matches {minions:and}, which {minions:has|have} no Corosync
+    -> name only the nodes, such as '{target} and not {minions[0]}'
+setup-skipped | {minions:and} did not answer, and {minions:is|are} skipped
+    -> for a node, repeat the command when it is back
+setup-node | {minion}: {function} failed: {error}
+    -> salt {minion} test.ping; then repeat the command
+setup-node/code | {minions:and} did not get this release's code
+    -> their saltenv or your top file must include `base`; see what arrives: {sync:{minions}}
+setup-node/pillar | the pillar of {minions:and} does not compile, or lacks the key `corosync`
+    -> salt-run pillar.show_pillar {minions[0]}
+setup-edit | setup does not edit {path}
+    -> merge these lines into it; no key may appear twice:
+setup-edit/some | {minions:and} {minions:lacks|lack} the pillar `corosync`, which the other nodes have
+    -> add {minions:it|them} to the pillar's top file. For another cluster, run setup with only its nodes
+setup-edit/pillar | your pillar is not in a folder of `base`, so setup does not write to it
+    -> save these lines there as {path}:
+setup-edit/protect | setup does not edit the existing pillar of {cluster}
+    -> for the protection, merge these lines below `corosync:`; no key may appear twice:
+
+# the removal
+setup-in-use | your top file assigns {states:and}, so every highstate would fail after the removal
+    -> delete {states:this line|these lines} there, but leave the pillar as it is; then repeat the command
+setup-in-use/absent | {nodes:and} of cluster {cluster} did not answer, and would keep watch and firewall rules
+    -> repeat the command with all nodes
+setup-in-use/layout | cluster {cluster} lacks quorum, or does not run the pillar's layout
+    -> first do what status says: {salt-run:corosync.status}
+setup-in-use/timers | {minion} has the timers of leave_lossy_links, and removing them needs its pillar
+    -> put `corosync` back into the pillar's top file, then: salt {minion} saltutil.refresh_pillar
+setup-in-use/others | this master also manages {clusters:and}
+    -> name the nodes of all clusters
+setup-kept | the pillar stays, because {path} is yours
+    -> delete its entry there first, and only then its file
+"""  # noqa: E501
