@@ -52,6 +52,8 @@ class Lab:
         only the master has the package, there is no pillar yet, and the minions have Salt's default settings
     checkout
         the folder whose modules and states Salt runs; the stand-ins are always those of this repository
+    bare_user
+        with a wheel: the master runs as this user, has no roots and no reactor, and nothing is installed yet
 
     All methods take and return node names.
     """
@@ -67,6 +69,7 @@ class Lab:
         short_names=False,
         wheel=None,
         checkout=host.REPO,
+        bare_user=None,
     ):
         if networks not in range(2, len(ALL_NETWORKS) + 1):
             raise LabError(f"networks={networks!r}: a lab has 2 to {len(ALL_NETWORKS)}")
@@ -78,6 +81,7 @@ class Lab:
         self.root = known.get("pve", root)
         self.packages = packages
         self.wheel = known.get("wheel", wheel and str(wheel))
+        self.bare_user = known.get("bare_user", bare_user)
         self.checkout = Path(known.get("checkout", checkout))
         self.networks = known.get("networks") or list(ALL_NETWORKS[:networks])
         self.naming = SHORT if known.get("short_names", short_names) else ORDINARY
@@ -112,7 +116,7 @@ class Lab:
         with self.record.change() as record:
             record.update(suite=self.suite, base=str(root), nodes=self.nodes, procs={}, cut=[], lost=[])
             record.update(layer=added, networks=self.networks, short_names=self.naming == SHORT)
-            record.update(wheel=self.wheel, checkout=str(self.checkout))
+            record.update(wheel=self.wheel, checkout=str(self.checkout), bare_user=self.bare_user)
         try:
             if self.root:
                 self.root = str(pve.provide(self.record, self.root))
@@ -127,7 +131,7 @@ class Lab:
             note("the nodes become a cluster, with keys, certificates and a guest that is replicated")
             self._all(lambda machine: self._wait_healthy(machine.name), self.nodes)
             self._join()
-            if self.wheel:
+            if self.wheel and not self.bare_user:
                 note("the Salt master and its minions get the code of this repository")
                 package.install(self)
             else:

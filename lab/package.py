@@ -29,26 +29,35 @@ class Machines(Protocol):
     def wait_first_answer(self) -> None: ...
 
 
-def build_wheel(folder: Path) -> Path:
-    """Build the wheel in a folder, from a copy: a build leaves files beside its sources."""
-    source = folder / "source"
+def copy_source(folder: Path, checkout: Path = host.REPO) -> Path:
+    """Copy what a build needs into a folder: a build leaves files beside its sources."""
     ignored = shutil.ignore_patterns(".*", "__pycache__", "tests", "lab", "artifacts", "build", "*.egg-info")
-    shutil.copytree(host.REPO, source, symlinks=True, ignore=ignored)
+    return shutil.copytree(checkout, folder / "source", symlinks=True, ignore=ignored)
+
+
+def build_wheel(folder: Path, checkout: Path = host.REPO) -> Path:
+    """Build the wheel of a checkout in a folder."""
+    source = copy_source(folder, checkout)
     run([sys.executable, "-m", "pip", "wheel", "-q", "--no-deps", "-w", folder, source], timeout=300)
     (wheel,) = folder.glob("*.whl")
     return wheel
 
 
-def install(lab: Machines) -> None:
-    """Type the first four steps of the page, after which the master and the nodes have the code."""
+def build_pip_variables() -> dict[str, str]:
+    """Return the environment for pip on a machine that reaches no index."""
     variables = {"PIP_NO_INDEX": "1"}
     if not requirements.is_pinned():
         variables["PIP_NO_DEPS"] = "1"  # the newest Salt may have older packages than it asks for
+    return variables
+
+
+def install(lab: Machines) -> None:
+    """Type the first four steps by hand, after which the master and the nodes have the code."""
 
     def type_line(line: str) -> None:
-        lab.exec(MASTER, ["sh", "-c", line], timeout=300, check=True, env=variables)
+        lab.exec(MASTER, ["sh", "-c", line], timeout=300, check=True, env=build_pip_variables())
 
-    pip, restart, sync, *_ = runbook.commands("Ten steps", "install.md")
+    pip, restart, sync, *_ = runbook.commands("By hand", "install.md")
     type_line(pip.replace(ARCHIVE, f"{FOLDER}/*.whl"))
     command = ["salt-run", "--out=json", "corosync.about"]
     about = json.loads(lab.exec(MASTER, command, timeout=180, check=True).stdout)

@@ -8,6 +8,7 @@ from pathlib import Path
 from lab import host, package, pve
 from lab.naming import DOMAIN, SHORT
 from lab.network import CARD, MASTER_ADDRESS, NETWORKS, VRACK, address, list_networks
+from lab.patience import patient
 from lab.shell import run
 from lab.state import MASTER
 
@@ -45,6 +46,13 @@ Z /var/cache/salt/master - {user} {user}
 d /var/log/salt 0755
 f /var/log/salt/key 0640 {user} {user}
 f /var/log/salt/master 0640 {user} {user}
+"""
+# The manual types `salt` without a timeout, and a busy minion answers late.
+BARE_MASTER = """user: {user}
+auto_accept: True
+worker_threads: 3
+timeout: {seconds}
+gather_job_timeout: {seconds}
 """
 # The settings of the state corosync.minion without its keepalive, and some that shorten a boot.
 TUNED_MINION = """mine_enabled: False
@@ -210,6 +218,7 @@ def seed(record, nodes, naming, root=None):
     keys = _ssh_keys(record, nodes)
     authkey = os.urandom(256)
     wheel = record.read().get("wheel")
+    bare_user = record.read().get("bare_user")
     checkout = Path(record.read().get("checkout", host.REPO))
     for machine in [*nodes, MASTER]:
         disk = Disk(record.disk(machine))
@@ -217,7 +226,8 @@ def seed(record, nodes, naming, root=None):
         disk.write("/etc/machine-id", f"{uuid.uuid4().hex}\n")
         disk.write("/etc/hosts", installer_hosts(machine) if wheel else hosts(nodes))
         if machine == MASTER:
-            _seed_master(disk, "salt" if wheel else master_user(record.read()["suite"]))
+            user = bare_user or ("salt" if wheel else master_user(record.read()["suite"]))
+            _seed_master(disk, user, is_bare=bool(bare_user))
             if wheel:
                 disk.copy(wheel, f"{package.FOLDER}/{Path(wheel).name}", 0o644)
                 disk.link("/usr/local/bin/salt-pip", "/opt/salt/bin/pip")
@@ -239,13 +249,16 @@ def master_user(suite):
     return USERS[suite] if readable else "root"
 
 
-def _seed_master(disk, user):
+def _seed_master(disk, user, is_bare):
     if user != "root":
         disk.write("/etc/sysusers.d/salt.conf", f"u {user} -\n")
         disk.write("/etc/tmpfiles.d/salt.conf", OF_USER.format(user=user))
     for unit in ("corosync", "ssh"):
         disk.link(f"/etc/systemd/system/{unit}.service", "/dev/null")
     disk.unit("salt-master")
+    if is_bare:
+        disk.write("/etc/salt/master", BARE_MASTER.format(user=user, seconds=round(patient(10))))
+        return
     disk.write(
         "/etc/salt/master",
         f"""# The lab's master: file_roots as docs/install.md has it, with the repository as it stands.

@@ -36,7 +36,9 @@ def loader_dirs():
     folders = {kind: str(base / f"_{kind}") for kind in KINDS}
     if not any(isinstance(finder, Core) for finder in sys.meta_path):
         sys.meta_path.append(Core(folders["utils"]))
-    return {kind: [_set_apart_from_salt(folder)] for kind, folder in folders.items()}
+    dirs = {kind: [_set_apart_from_salt(folder)] for kind, folder in folders.items()}
+    dirs["modules"].append(str(here / "modules"))
+    return dirs
 
 
 def _set_apart_from_salt(folder: str) -> str:

@@ -26,6 +26,7 @@ REPO = HERE.parents[1]
 RUNNERS = sorted(path.stem for path in REPO.glob("_runners/corosync*.py") if path.stem != "corosync_heard")
 KINDS = {
     "_modules": "execution",
+    "saltext/pve_corosync/modules": "execution",
     "_runners": "runner",
     "_states": "state",
     "_beacons": "beacon",

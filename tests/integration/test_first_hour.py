@@ -67,7 +67,7 @@ def test_the_page_leads_from_nothing_to_a_failover(site):
     begun = time.monotonic()
     type_line(site, commands("Other ways to install", "install.md")[-1])
     print(f"the first sync of the master and two minions took {time.monotonic() - begun:.1f} s")
-    describe, status, _highstate, probe = commands("Ten steps", "install.md")[3:]
+    describe, status, _highstate, probe = commands("By hand", "install.md")[3:]
     type_line(site, describe)
     top = salt.utils.yaml.safe_load((site.pillar / "top.sls").read_text())
     top["base"]["pve*"].append("corosync")

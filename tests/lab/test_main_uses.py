@@ -12,8 +12,9 @@ import pytest
 import yaml
 from conftest import SUITES
 from highstates import all_unmet, changes, layout_state
-from phases import PUBLIC, VRACK, flat, heal, members
-from reinstalled import DATA, DISK, GUESTS, add_replicated_guest, reinstall
+from installed import reinstall_with_minion, type_line
+from phases import PUBLIC, VRACK, heal, members
+from reinstalled import DATA, DISK, GUESTS, add_replicated_guest
 
 from lab import package, seed
 from lab.cluster import MASTER, Lab, wait_for
@@ -44,11 +45,6 @@ def run():
         time.sleep(40)
     return {}
 """
-WIPE_MINION = """
-systemctl stop salt-minion
-rm -rf /etc/salt/pki/minion /etc/salt/minion.d /var/cache/salt/minion /etc/motd
-nft flush ruleset
-"""
 
 
 @pytest.fixture
@@ -61,14 +57,6 @@ def booted_lab(lab_prefix, tmp_path):
         keys = "/etc/salt/pki/master/minions"
         lab.exec(MASTER, ["cp", "-p", f"{keys}/{lab.minion('pve1')}", f"{keys}/{RETIRED}"], check=True)
         yield lab
-
-
-def type_line(lab, line):
-    """Type a line on the master, insist that it succeeds, and return its screen."""
-    done = lab.exec(MASTER, ["sh", "-c", line], timeout=400)
-    print(f"master# {line}", done.stderr, done.stdout, sep="\n")
-    assert done.returncode == 0
-    return flat(f"{done.stdout} {done.stderr}")
 
 
 def type_highstate(lab, line):
@@ -89,7 +77,7 @@ def read_yaml(section):
 
 
 def install(lab):
-    describe, status, highstate, probe = commands("Ten steps", "install.md")[3:]
+    describe, status, highstate, probe = commands("By hand", "install.md")[3:]
     type_line(lab, describe)
     for block in read_yaml("The top files"):
         path = block.split()[1]
@@ -97,7 +85,7 @@ def install(lab):
         top["base"]["pve*"] += yaml.safe_load(block)["base"]["pve*"]
         lab.write(MASTER, path, yaml.safe_dump(top))
     assert type_line(lab, status).startswith("prod is healthy on nominal")
-    type_restarting_highstate(lab, highstate)
+    type_highstate(lab, highstate)
     type_line(lab, probe)
 
 
@@ -123,11 +111,7 @@ def fail_over(lab):
 
 def rebuild(lab, node):
     """Reinstall a node, type its highstate, and return the comment of the state that has joined it."""
-    lab.exec(node, ["sh", "-e"], stdin=WIPE_MINION, check=True)
-    reinstall(lab, node)
-    type_line(lab, f"salt-key -y -d {lab.minion(node)}")
-    lab.exec(node, ["systemctl", "start", "salt-minion"], check=True)
-    lab.wait_minions()
+    reinstall_with_minion(lab, node)
     assert "corosync.facts" not in lab.call(node, "sys.list_functions")[node]
     *_preview, highstate = commands("Rebuild a node", "uses.md")  # without it, the highstate brings the code
     (rows,) = type_restarting_highstate(lab, highstate).values()

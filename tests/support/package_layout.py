@@ -10,5 +10,6 @@ OPTIONAL: dict[str, set[str]] = {
     "highstate": {"masterless"},
     "masterless": set(),
     "members": set(),
+    "setup": set(),
     "watch": set(),
 }

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from pve_corosync.adapters.job_publisher import JobPublisher
+from pve_corosync.adapters.minion_restart import await_restarts
 from pve_corosync.api.settings import compute_facts_timeout
 from pve_corosync.cluster.response_schemas import LAST_PILLAR, checked
 from pve_corosync.findings import Finding
@@ -43,6 +44,13 @@ class Master(JobPublisher):
     #: ``([minion]) -> [those whose grains the master does not know]``
     without_grains: Callable[[list[str]], list[str]] = lambda minions: []
     served: Callable[[], list[Finding]] = list  #: findings on files that stand in place of this project's
+    read_mines: Callable[[Collection[str]], dict[str, dict]] = lambda minions: {}  #: from the master's cache
+
+    def publish(self, ids: Collection[str], *args: Any, **options: Any) -> dict[str, dict]:
+        """Call a function on minions. The first call to a minion waits for its announced restart."""
+        if uncalled := {*ids} - self.called - {*options.get("optional", ())}:
+            await_restarts(self, self.read_mines(uncalled))
+        return super().publish(ids, *args, **options)
 
     def state_dir(self) -> str:
         """Return the directory of locks and journals on the master."""

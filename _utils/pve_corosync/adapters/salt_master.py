@@ -94,6 +94,7 @@ def of(runner: dict) -> master.Master:
         without_grains=lambda minions: [minion for minion in minions if not inputs.get_grains(minion)],
         served=Served(opts).findings,
         reached=lambda minions: _reached(opts, minions),
+        read_mines=functools.partial(salt_pillar.read_mines, opts),
     )
     read_grains = functools.partial(salt_pillar.read_grains, opts)
     read_request_time = functools.partial(salt_pillar.read_request_time, opts)
@@ -224,7 +225,9 @@ class Served:
 
     def findings(self) -> list[Finding]:
         """Return what an operator has to know of it."""
-        findings = []
+        from pve_corosync.adapters import salt_config  # a failover does not load it
+
+        findings = salt_config.check_drop_in(self.opts)
         if self.others:
             command = f"salt-run state.orchestrate corosync.orch.{self.others[0]}"
             words = {"names": [f"orch.{name}" for name in self.others], "command": command}

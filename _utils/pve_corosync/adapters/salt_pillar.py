@@ -8,9 +8,11 @@ and 0.6 s of CPU for 400 lines. A line that is a plain glob, as most are, is mat
 
 from __future__ import annotations
 
+import contextlib
 import fnmatch
 import logging
 import re
+from collections.abc import Iterable
 from typing import Any
 
 import salt.cache
@@ -22,10 +24,12 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.node import last_pillar as last
 from pve_corosync.pillar import last_good
-from salt.exceptions import SaltCacheError
+from salt.exceptions import SaltCacheError, SaltException
 
 log = logging.getLogger(__name__)
 
+#: whether the master's cache has a bank for each kind of data, in place of one for each minion.
+IS_BANKED = salt.version.__saltstack_version__.major >= 3008
 #: what tells whether a line of the top file is for a minion.
 MATCHER = "confirm_top.confirm_top"
 #: one word that is no operator and has no engine (``G@…``): what compound_match gives to glob_match.
@@ -86,12 +90,22 @@ def read_request_time(opts: dict, minion: str) -> float | None:
 
     The master stores the grains at each request (``_pillar`` in salt/master.py). The time has whole seconds.
     """
-    is_banked = salt.version.__saltstack_version__.major >= 3008
-    bank, key = ("grains", minion) if is_banked else (f"minions/{minion}", "data")
+    bank, key = ("grains", minion) if IS_BANKED else (f"minions/{minion}", "data")
     try:
         return salt.cache.factory(opts).updated(bank, key)
     except (KeyError, SaltCacheError):  # not every cache driver keeps times
         return None
+
+
+def read_mines(opts: dict, minions: Iterable[str]) -> dict[str, dict]:
+    """Return ``{minion: its mine}`` from the master's cache, without those that cannot be read."""
+    cache = salt.cache.factory(opts)
+    mines = {}
+    for minion in minions:
+        bank, key = ("mine", minion) if IS_BANKED else (f"minions/{minion}", "mine")
+        with contextlib.suppress(SaltException):
+            mines[minion] = cache.fetch(bank, key)
+    return {minion: mine for minion, mine in mines.items() if isinstance(mine, dict)}
 
 
 def of_node(opts: dict, grains: dict, own: dict, compiled: Any) -> tuple[Any, list[Finding]]:

@@ -58,6 +58,7 @@ master-failed | the Salt master failed: {error}
 master-failed/file | the Salt master failed: {path}: {error}
 master-failed/watch | the watch stopped its check: {error}
     -> {salt-run:corosync.watch_look}
+minion-restarting | waiting for {minions:and}: the highstate has restarted the minion
 orch-other | {names:and} on this master {names:is|are} not this project's; use the full names
     -> type the full name: {command}
 highstate-none | no top.sls assigns the state `corosync` to the nodes: highstate does not enforce the layout

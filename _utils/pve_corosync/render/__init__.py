@@ -9,7 +9,14 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from pve_corosync.render import about_screen, cluster_screens, fleet_screens, history_screens, member_screens
+from pve_corosync.render import (
+    about_screen,
+    cluster_screens,
+    fleet_screens,
+    history_screens,
+    member_screens,
+    setup_screen,
+)
 from pve_corosync.render.progress import format_interruption
 from pve_corosync.render.screen_blocks import Block, format_choice
 from pve_corosync.render.wrapping import WIDTH, limit_width
@@ -19,6 +26,8 @@ from pve_corosync.texts import clean
 #: runner function -> (the report key that its screen requires, the screen)
 SCREENS: dict[str, tuple[str, Callable[[Report], list[Block]]]] = {
     "about": ("version", about_screen.format_about),
+    "master_setup": ("done", setup_screen.format_setup),
+    "master_remove": ("done", setup_screen.format_setup),
     "status": ("state", cluster_screens.format_status),
     "plan": ("steps", cluster_screens.format_plan),
     "apply": ("steps", cluster_screens.format_apply),

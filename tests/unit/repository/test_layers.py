@@ -133,7 +133,7 @@ def test_no_module_is_loaded_past_the_layers():
 @pytest.mark.parametrize("path", FILES, ids=format_path)
 def test_only_node_and_adapters_do_io(path):
     roots = {name.split(".")[0] for name in list_imports(path)}
-    may_do_io = get_layer(path) in ("node", "adapters") or format_path(path) in FILES_WITH_IO
+    may_do_io = get_layer(path) in ("node", "adapters", "setup") or format_path(path) in FILES_WITH_IO
     assert may_do_io or not roots & IO
     assert get_layer(path) == "adapters" or "salt" not in roots
 

@@ -1,0 +1,51 @@
+"""Waiting for a minion that the state ``corosync.minion`` restarts after a highstate.
+
+The state announces the restart in Salt's mine, which the master can read while the minion is away, and which
+needs no reactor. A file on the node lasts until the old minion has ended.
+"""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Mapping
+from typing import Any
+
+from pve_corosync.adapters.job_publisher import SLOW_S, JobPublisher
+from pve_corosync.messages import format_message
+
+log = logging.getLogger(__name__)
+
+#: in the mine: the node's time at the end of the highstate.
+MINE_KEY = "pve_corosync_restart"
+MARK = "/run/pve-corosync-restart"
+ASK_S = 2.0
+
+
+def await_restarts(publisher: JobPublisher, mines: Mapping[str, Mapping[str, Any]]) -> None:
+    """Wait until each minion that has just announced a restart is back, but no longer than for a slow one.
+
+    :param mines: ``{minion: its mine}``.
+    """
+    patience = max(SLOW_S, float(publisher.opts.get("timeout") or 0))
+    now = time.time()
+    deadlines = {}
+    for minion, mine in mines.items():
+        announced = str(mine.get(MINE_KEY))
+        if announced.isdecimal() and abs(now - float(announced)) < patience:
+            deadlines[minion] = min(now, float(announced)) + patience
+    if not deadlines:
+        return
+    log.warning(format_message("minion-restarting", minions=sorted(deadlines)))
+    with publisher.bus() as bus:
+        asked: list[str | None] = []
+        ask_at = now
+        while pending := sorted(minion for minion, end in deadlines.items() if time.time() < end):
+            if time.time() >= ask_at:
+                asked.append(publisher.call(pending, "file.file_exists", [MARK]))
+                ask_at = time.time() + ASK_S
+            event = bus.get_event(wait=ASK_S / 4, tag="salt/job/", match_type="startswith", full=True)
+            answer = event["data"] if event else {}
+            if answer.get("jid") in asked and answer.get("return") is False and answer["id"] in pending:
+                del deadlines[answer["id"]]
+                publisher.call([answer["id"]], "mine.delete", [MINE_KEY])

@@ -1,0 +1,1 @@
+"""Setting up a Salt master for this project, and removing that again."""

@@ -1,0 +1,142 @@
+"""This project's own files on a master: the served copy, the code that the master runs, and the drop-in.
+
+An installation, an upgrade, their rollback and the removal each write one :class:`Deployment`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import tempfile
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from pve_corosync.adapters import salt_config
+from pve_corosync.adapters.installation import get_served_folder
+from pve_corosync.node import files
+
+#: ``{relative path: content}``
+Tree = dict[str, bytes]
+#: the kinds of Salt modules that a master loads.
+MASTER_KINDS = ("utils", "modules", "output", "runners", "states")
+#: what marks a Salt module of any release as this project's.
+SIGNATURE = b"from pve_corosync.node.upgrade import renew\n"
+
+
+@dataclass(frozen=True)
+class Deployment:
+    """The content of these files; the empty one is a master without this project."""
+
+    served: Tree = field(default_factory=dict)  #: ``states/…`` and ``docs/…``
+    code: Tree = field(default_factory=dict)  #: below ``extension_modules``
+    drop_in: bytes = b""
+
+
+def build_deployment(settings: Mapping[str, Any]) -> Deployment:
+    """Return the deployment of the running release, with these settings in the drop-in."""
+    base = Path(__file__).resolve().parents[3]
+    states = base / "states" if (base / "states").is_dir() else base  # a checkout, or the package
+    served = _read_tree(states, "states") | _read_tree(states.parent / "docs", "docs")
+    code = {
+        name.removeprefix("states/_"): data
+        for kind in MASTER_KINDS
+        for name, data in served.items()
+        if name.startswith(f"states/_{kind}/") and name != f"states/_{kind}/__init__.py"
+    }
+    drop_in = salt_config.HEADER + salt_config.format_yaml(settings) if settings else ""
+    return Deployment(served, code, drop_in.encode())
+
+
+class MasterDisk:
+    """The places of a deployment."""
+
+    def __init__(self, opts: Mapping[str, Any]):
+        self.link = get_served_folder(opts)
+        self.modules = Path(opts["extension_modules"])
+        self.drop_in = Path(opts["conf_file"]).parent / salt_config.DROP_IN
+        self.pidfile = opts["pidfile"]
+        self.code_names = build_deployment({}).code.keys()
+
+    def read(self) -> Deployment:
+        """Return what is deployed now."""
+        with _acting_as_owner(self.modules):
+            code = {
+                name: data
+                for kind in MASTER_KINDS
+                for name, data in _read_tree(self.modules / kind, kind).items()
+                if name in self.code_names or name.startswith("utils/pve_corosync/") or SIGNATURE in data
+            }
+        return Deployment(_read_tree(self.link), code, files.read(str(self.drop_in)) or b"")
+
+    def is_loaded(self) -> bool:
+        """Return whether the master has started since the copy and the drop-in were written."""
+        written = max(files.changed(str(path)) for path in (self.link, self.drop_in))
+        return files.changed(self.pidfile) >= written
+
+    def write(self, wanted: Deployment) -> None:
+        """Write what differs from a deployment."""
+        present = self.read()
+        if present.served != wanted.served:
+            self._switch_copy(wanted.served)
+        # saltutil.sync_all would also delete the administrator's modules that `base` does not serve
+        with _acting_as_owner(self.modules):
+            _update_tree(self.modules, present.code, wanted.code)
+            if not wanted.code:
+                shutil.rmtree(self.modules / "utils/pve_corosync", ignore_errors=True)
+        if not wanted.drop_in:
+            self.drop_in.unlink(missing_ok=True)
+        elif present.drop_in != wanted.drop_in:
+            self.drop_in.parent.mkdir(exist_ok=True)
+            files.replace(str(self.drop_in), wanted.drop_in)
+
+    def _switch_copy(self, served: Tree) -> None:
+        """Replace the served copy in one step: a sync deletes from a node whatever is not served."""
+        home = self.link.parent
+        outdated = list(home.glob("copy-*"))
+        if served:
+            home.mkdir(parents=True, exist_ok=True)
+            copy = Path(tempfile.mkdtemp(prefix="copy-", dir=home))
+            copy.chmod(0o755)
+            _update_tree(copy, {}, served)
+            (copy / "link").symlink_to(copy.name)
+            (copy / "link").replace(self.link)
+        else:
+            self.link.unlink()
+        for folder in outdated:
+            shutil.rmtree(folder)
+        if not any(home.iterdir()):
+            home.rmdir()
+
+
+def _read_tree(root: Path, prefix: str = "") -> Tree:
+    return {
+        str(prefix / Path(folder, name).relative_to(root)): Path(folder, name).read_bytes()
+        for folder, _subfolders, names in os.walk(root, followlinks=True)
+        for name in names
+        if not folder.endswith("__pycache__")
+    }
+
+
+def _update_tree(root: Path, present: Tree, wanted: Tree) -> None:
+    for name, data in wanted.items():
+        if present.get(name) != data:
+            (root / name).parent.mkdir(parents=True, exist_ok=True)
+            files.replace(str(root / name), data, durable=False)
+    for name in present.keys() - wanted.keys():
+        (root / name).unlink()
+
+
+@contextlib.contextmanager
+def _acting_as_owner(folder: Path) -> Iterator[None]:
+    """Act as the owner of a folder, or of the nearest one above it: Salt's own sync must write there too."""
+    owner = next(path for path in (folder, *folder.parents) if path.exists()).stat()
+    with contextlib.ExitStack() as stack:
+        if os.geteuid() == 0:
+            stack.callback(os.setegid, os.getegid())
+            stack.callback(os.seteuid, 0)
+            os.setegid(owner.st_gid)
+            os.seteuid(owner.st_uid)
+        yield

@@ -1,0 +1,64 @@
+"""From the arguments of ``corosync_master`` to its report."""
+
+import contextlib
+import fcntl
+import os
+from collections.abc import Iterator
+from typing import Any
+
+from pve_corosync.adapters.base import ignore_hangup
+from pve_corosync.api import exit_codes
+from pve_corosync.api.arguments import Flag, Line
+from pve_corosync.api.errors import RunError
+from pve_corosync.api.public_function import PublicFunction
+from pve_corosync.findings import found
+from pve_corosync.messages import format_message
+from pve_corosync.node import files
+from pve_corosync.pillar.reader import LayoutError
+from pve_corosync.report import Report
+from pve_corosync.results import Result
+from pve_corosync.setup.install import Setup
+from pve_corosync.setup.master_change import MasterChange
+from pve_corosync.setup.removal import Removal
+from pve_corosync.setup.salt_cli import SaltCli
+
+
+def run_command(name: str, folder: str, arguments: dict[str, Any]) -> Report:
+    """Run ``setup`` or ``remove`` for the master whose configuration is in a folder."""
+
+    def prepare(tgt: Line, test: Flag = False, protect: Flag = False) -> MasterChange:
+        cli = SaltCli(folder)
+        return Setup(cli, tgt, test, protect) if name == "setup" else Removal(cli, tgt, test)
+
+    report: Report = {"do": f"master_{name}", "done": [], "findings": [], "retcode": exit_codes.OK}
+    result: Result
+    is_preview = False
+    try:
+        with _working_in(folder):
+            change = prepare(**PublicFunction(prepare).parse_arguments((), arguments).arguments)
+            is_preview = change.test
+            report |= {"done": change.done, "findings": change.findings}
+            report["next"] = change.run()
+        result = "test" if is_preview else "done"
+        result = result if change.done else "already"
+    except (RunError, LayoutError) as exc:
+        report["findings"] += exc.findings
+        report["retcode"] = exit_codes.FAILED
+        result = "failed" if report["done"] and not is_preview else "refused"
+    return report | {"result": result, "summary": format_message(f"setup-result/{result}", name=name)}
+
+
+@contextlib.contextmanager
+def _working_in(folder: str) -> Iterator[None]:
+    """Exclude other calls, let the master's user read new files, and turn system errors into findings."""
+    with contextlib.ExitStack() as stack, ignore_hangup():
+        stack.callback(os.umask, os.umask(0o022))
+        try:
+            handle = os.open(folder, os.O_RDONLY)
+            stack.callback(os.close, handle)
+            fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            yield
+        except BlockingIOError as exc:
+            raise RunError(found("setup-failed", "busy")) from exc
+        except (OSError, files.Failed) as exc:
+            raise RunError(found("setup-failed", words={"error": files.why(exc)})) from exc

@@ -1,0 +1,126 @@
+"""What the setup and the removal share: the nodes, the progress, and a deployment with its rollback."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from pve_corosync.adapters import cluster_store, salt_config
+from pve_corosync.adapters.base import BaseBackend
+from pve_corosync.api.errors import RunError
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.responses import decode_cluster, shorten_error
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.node import files
+from pve_corosync.pillar import reader
+from pve_corosync.pillar.config import ClusterConfig, load_config
+from pve_corosync.report import DoneRow
+from pve_corosync.setup.deployment import Deployment, MasterDisk
+from pve_corosync.setup.salt_cli import SaltCli
+from pve_corosync.setup.site_files import SiteFiles
+
+
+class MasterChange(BaseBackend):
+    """One call of ``corosync_master``, for the nodes that match a compound target."""
+
+    def __init__(self, cli: SaltCli, target: str, test: bool):
+        super().__init__(progress=not test)
+        self.cli = cli
+        self.target = target
+        self.test = test
+        self.opts = salt_config.load_options(cli.folder)
+        self.disk = MasterDisk(self.opts)
+        self.site = SiteFiles(self.opts)
+        self.minions: list[str] = []  #: of the nodes that answer
+        self.done: list[DoneRow] = []  #: the changes, or in a preview those that are due
+        self.findings: list[Finding] = []
+
+    def run(self) -> list[str]:
+        """Make the change, and return the operator's next steps."""
+        raise NotImplementedError
+
+    def announce(self, text: str) -> bool:
+        """Report a change, and return whether to make it: not in a preview."""
+        self.done.append({"text": text})
+        self.report_progress(text)
+        return not self.test
+
+    def format_salt(self, call: str) -> str:
+        """Return the command line that calls a function on the target."""
+        option = "-C " if {" ", "@"} & {*self.target} else ""
+        return f"salt {option}{shlex.quote(self.target)} {call}"
+
+    def find_nodes(self) -> None:
+        """Set :attr:`minions`; refuse a target that matches no node, or another machine."""
+        answers = self.cli.ask(self.target, "cmd.has_exec", "corosync-cfgtool")
+        self.minions = sorted(minion for minion, answer in answers.items() if answer is True)
+        if others := sorted(minion for minion, answer in answers.items() if answer is False):
+            raise RunError(found("setup-target", "others", target=self.target, minions=others))
+        if not self.minions:
+            raise RunError(found("setup-target", target=self.target))
+        if offline := sorted(answers.keys() - self.minions):
+            self.findings.append(found("setup-skipped", minions=offline))
+
+    def call_nodes(self, kind: type, function: str, *arguments: str) -> dict[str, Any]:
+        """Call a function on all nodes, and require an answer of this type from each."""
+        answers = self.cli.call(self.minions, function, *arguments)
+        for minion, answer in answers.items():
+            if not isinstance(answer, kind):
+                words = {"error": shorten_error(str(answer))}
+                raise RunError(found("setup-node", minion=minion, function=function, words=words))
+        return answers
+
+    def read_tops(self) -> list[set[str]]:
+        """Return the states that the top files assign to each node."""
+        tops = self.call_nodes(dict, "state.show_top").values()
+        return [{name for names in top.values() for name in names} for top in tops]
+
+    def require_idle(self) -> None:
+        """Refuse while a run holds a cluster's lock: new code or a restart could end it."""
+        for lock in Path(self.opts["cachedir"]).glob(f"pve-corosync/*/{cluster_store.LOCK}"):
+            if not cluster_store.is_idle(str(lock.parent)):
+                raise RunError(found("run-under-way", "setup", cluster=lock.parent.name))
+
+    def deploy(self, wanted: Deployment) -> None:
+        """Write a deployment and restart the master; restore the previous one if that fails."""
+        self.require_idle()
+        previous = self.disk.read()
+        try:
+            self._activate(wanted)
+        except (OSError, files.Failed) as exc:
+            self.report_progress(format_message("setup/rollback"))
+            words = {"error": files.why(exc)}
+            try:
+                self._activate(previous)
+            except (OSError, files.Failed):
+                raise RunError(found("setup-failed", "down", is_restored=False, words=words)) from exc
+            raise RunError(found("setup-failed", "restored", is_restored=True, words=words)) from exc
+        self.site = SiteFiles(salt_config.load_options(self.cli.folder))
+
+    def _activate(self, deployment: Deployment) -> None:
+        self.disk.write(deployment)
+        self.cli.restart_master()
+        self.cli.run("fileserver.clear_file_list_cache", "backend=roots")
+        self.report_progress(format_message("setup/reconnect", minions=self.minions))
+        if not self.cli.poll(self.minions, "test.ping", lambda answer: answer is True):
+            raise files.Failed(format_message("setup/no-reconnect"))
+
+
+def list_clusters(answers: Mapping[str, dict]) -> list[tuple[ClusterConfig, Cluster]]:
+    """Return each cluster that has a pillar, from ``{minion: answer to corosync.fleet_facts}``."""
+    pillars = [answer["pillar"] for answer in answers.values() if answer["pillar"]]
+    clusters = {}
+    for pillar in pillars:
+        config = load_config(pillar)
+        minions = reader.map_minions(pillar)
+        events = {
+            node: {"id": minion, "return": answers[minion]["facts"], "success": True}
+            for node, minion in minions.items()
+            if minion in answers
+        }
+        cluster = decode_cluster(minions, events)[0].toward(config.get_layout())
+        clusters[cluster.layout.cluster_name] = config, cluster
+    return list(clusters.values())

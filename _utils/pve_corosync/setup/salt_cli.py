@@ -1,0 +1,75 @@
+"""Salt's commands and the master's service, as child processes.
+
+The commands become the master's user by themselves, so root leaves no file in the master's cache.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+import time
+from collections.abc import Callable, Collection
+from typing import Any
+
+from pve_corosync.node import files, subprocesses
+
+#: seconds for a minion's answer to a quick question, and for a sync or a state.
+ANSWER_S = 10
+JOB_S = 300
+#: seconds in which minions reconnect to a restarted master, or load new code.
+SETTLE_S = 180
+PAUSE_S = 1
+
+
+class SaltCli:
+    """The commands of the master whose configuration is in a folder. Failures raise ``files.Failed``."""
+
+    def __init__(self, folder: str):
+        self.folder = folder
+
+    def run(self, *call: str) -> Any:
+        """Return what a runner returns."""
+        return self._run_program("salt-run", *call)
+
+    def ask(self, target: str, *call: str, wait: int = ANSWER_S) -> dict[str, Any]:
+        """Return ``{minion: its answer, or the text of an error}`` for a compound target."""
+        answers = self._run_program("salt", "--static", f"--timeout={wait}", "-C", "--", target, *call)
+        return answers if isinstance(answers, dict) else {}
+
+    def call(self, minions: Collection[str], *call: str, wait: int = JOB_S) -> dict[str, Any]:
+        """Return what :meth:`ask` does, with an entry for each of these minions."""
+        answers = self.ask(f"L@{','.join(minions)}", *call, wait=wait)
+        return {minion: answers.get(minion, "no answer") for minion in minions}
+
+    def poll(
+        self, minions: Collection[str], function: str, is_wanted: Callable[[Any], bool]
+    ) -> dict[str, Any]:
+        """Repeat a call for up to :data:`SETTLE_S`, and return the wanted answers."""
+        deadline = time.monotonic() + SETTLE_S
+        wanted: dict[str, Any] = {}
+        while (pending := sorted({*minions} - {*wanted})) and time.monotonic() < deadline:
+            time.sleep(PAUSE_S)
+            try:
+                answers = self.call(pending, function, wait=ANSWER_S)
+            except files.Failed:  # a master that is starting takes no job yet
+                subprocesses.output(["systemctl", "is-active", "salt-master"])
+                continue
+            wanted |= {minion: answer for minion, answer in answers.items() if is_wanted(answer)}
+        return wanted
+
+    def restart_master(self) -> None:
+        """Restart the service, also after failed starts have exhausted systemd's limit."""
+        subprocesses.run(["systemctl", "reset-failed", "salt-master"])
+        subprocesses.output(["systemctl", "restart", "salt-master"], JOB_S)
+
+    def _run_program(self, name: str, *arguments: str) -> Any:
+        beside = os.path.join(os.path.dirname(sys.argv[0]), name)
+        program = beside if os.path.isfile(beside) else name
+        done = subprocesses.run([program, f"--config-dir={self.folder}", "--out=json", *arguments], 2 * JOB_S)
+        if done.out.startswith("No minions matched"):
+            return {}
+        try:
+            return json.loads(done.out.encode("latin-1"))
+        except ValueError:
+            raise files.Failed(f"{name}: {done.complaint}") from None

@@ -1,0 +1,90 @@
+"""
+Set up a Salt master for pve-corosync, upgrade it, or remove the setup. Type these on the master, as root.
+
+They are no runners, because ``salt-run`` becomes the master's user, who may not restart the master. This file
+is not served with the others: a synced copy would hide that of a newer package.
+
+.. versionadded:: 0.10.0
+"""
+
+import os
+import sys
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from pve_corosync.adapters.salt_globals import __context__, __opts__
+    from pve_corosync.report import Report
+
+__outputter__ = dict.fromkeys(("setup", "remove"), "corosync_table")
+
+
+def __virtual__() -> bool | tuple[bool, str]:
+    if __opts__.get("__cli") != "salt-call":
+        return False, "type it on the master, with salt-call --local"
+    return True
+
+
+def setup(tgt: str | None = None, protect: bool = False, test: bool = False) -> "Report":
+    """
+    Prepare this master for a cluster. After ``salt-pip install``, it is also the upgrade.
+
+    It serves the states, adds the reactors, restarts salt-master if necessary, and sends the code to the
+    nodes. It writes the pillar and the top files only if there are none, and otherwise prints the lines to
+    add. The cluster is not changed. It is safe to repeat.
+
+    tgt
+        The minions of the cluster's nodes, as in a top file: ``'pve*'`` or ``L@pve1,pve2``.
+
+    protect
+        Add a second link, ``leave_lossy_links`` and an armed watch to the pillar.
+
+    test
+        Show what would be done, and change nothing.
+
+    Exit code: 0 if the master is set up, 1 if not.
+
+    CLI Example:
+
+    .. code-block:: bash
+
+        salt-call --local corosync_master.setup 'pve*' protect=True
+    """
+    return _run("setup", tgt=tgt, protect=protect, test=test)
+
+
+def remove(tgt: str | None = None, test: bool = False) -> "Report":
+    """
+    Undo the setup, and remove the watch, the timers of ``leave_lossy_links``, the firewall rules and the
+    metrics from the nodes. The links stay, and so does each file that you have edited.
+
+    It is refused while a node is offline, a cluster is failed over, or your own top file names the states.
+
+    tgt
+        The minions of all nodes that this master manages, as for ``setup``.
+
+    test
+        Show what would be done, and change nothing.
+
+    Exit code: 0 if the setup is removed, 1 if not.
+
+    CLI Example:
+
+    .. code-block:: bash
+
+        salt-call --local corosync_master.remove 'pve*'
+    """
+    return _run("remove", tgt=tgt, test=test)
+
+
+def _run(name: str, **arguments: Any) -> "Report":
+    from saltext.pve_corosync import CORE, loader_dirs
+
+    # a master that is also a minion has imported the code of its last sync
+    for module in [module for module in sys.modules if module.partition(".")[0] == CORE]:
+        del sys.modules[module]
+    sys.path[:0] = loader_dirs()["utils"]
+    from pve_corosync.setup.entry import run_command
+
+    report = run_command(name, os.path.dirname(__opts__["conf_file"]), arguments)
+    __context__["retcode"] = report["retcode"]
+    return report
