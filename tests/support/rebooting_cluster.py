@@ -47,6 +47,8 @@ class RebootingCluster(SimulatedCluster):
         self.disarmed = False
         self.next_round = ROUND_S
         self.storage_delay = 0.0  # seconds after a boot until the storage "tank" is active
+        self.shuts_down_for = 0.0  # seconds for which minion and Corosync outlast the command to reboot
+        self.shutdowns = {}  # node -> when it goes down
         self.reboots = []
         self.unmanaged = {name: {} for name in nodes}  # as ``pve_guests.list`` has them
         self.cards = {name: {"vmbr1": ["enp2s0"], "bond0": ["eno1", "eno2"]} for name in nodes}
@@ -61,6 +63,9 @@ class RebootingCluster(SimulatedCluster):
         return reboot.reboot(request, self, *nodes, patience=300, maintenance=maintenance)
 
     def wake(self):
+        for name in [name for name, then in self.shutdowns.items() if then <= self.clock]:
+            del self.shutdowns[name]
+            self.go_down(name, self.sim.daemons[name].boot)
         super().wake()
         while self.next_round <= self.clock:
             self.next_round += ROUND_S
@@ -180,6 +185,12 @@ class RebootingCluster(SimulatedCluster):
         }
 
     def corosync_reboot_node(self, name, boot):
+        if not self.shuts_down_for:
+            return self.go_down(name, boot)
+        self.shutdowns[name] = self.clock + self.shuts_down_for
+        return {"reboots": True}
+
+    def go_down(self, name, boot):
         answer = super().corosync_reboot_node(name, boot)
         if name in self.away:
             assert len(self.nodes) > 2 or self.disarmed, "HA resets the other node"

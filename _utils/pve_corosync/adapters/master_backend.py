@@ -19,14 +19,12 @@ from pve_corosync.adapters import base, cluster_store, lookup
 from pve_corosync.adapters.master import Master
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError
-from pve_corosync.history.journal import DISPLACED, OUTAGE, RESUME_WINDOW_S, read_result
+from pve_corosync.history.journal import DISPLACED, RESUME_WINDOW_S, read_result
+from pve_corosync.history.leftovers import Leftovers, find_leftovers
 from pve_corosync.node import files
 from pve_corosync.results import is_preview, is_success
 from pve_corosync.run.apply import AGAIN, BACK, LAST, NEXT
 from pve_corosync.run.run import LOOK_EVERY_S, Displaced, journal_command
-
-#: seconds for which a job that a run has abandoned may go on: a renewal waits for its lock, and for quorum.
-ABANDONED_S = 600
 
 
 class MasterRunBackend(base.BaseBackend):
@@ -164,14 +162,9 @@ class MasterRunBackend(base.BaseBackend):
                 return [] if is_success(read_result(rows)) else planned[0]
         return []
 
-    def has_abandoned_jobs(self) -> bool:
-        since = time.time() - ABANDONED_S
-        for rows in map(cluster_store.read_journal, cluster_store.list_journals(self.folder)):
-            if rows and rows[-1]["time"] < since:
-                break
-            if any(row["event"] in (OUTAGE, DISPLACED) for row in rows):
-                return True
-        return False
+    def read_leftovers(self) -> Leftovers:
+        journals = map(cluster_store.read_journal, cluster_store.list_journals(self.folder))
+        return find_leftovers(journals, self.jid, time.time())
 
     def list_active_runs(self) -> list[str]:
         """Return the run that holds the lock of this cluster, if it is another one."""

@@ -154,6 +154,8 @@ def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> Command | None:
     if not _is_to_layout(run):
         if run["does"] == "reboot" and (diagnosis.unreachable or diagnosis.down_networks):
             return None
+        if run["does"] in ("reboot", "rebuild") and not diagnosis.active_layouts:
+            return None  # they end with the checklist of the active layout
         subject = {"restart": run["layout"], "device": ""}.get(run["does"], run.get("node") or "")
         return Command(typed or commands.command(run["does"], subject))
     if (until := run.get("until")) and until <= diagnosis.now:

@@ -38,6 +38,7 @@ from pve_corosync.diagnosis.diagnosis import (
     summarize_findings,
 )
 from pve_corosync.findings import Finding, alarms, errors
+from pve_corosync.history.journal import is_preview
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan import planner
@@ -47,6 +48,7 @@ from pve_corosync.results import UNDER_WAY
 from pve_corosync.tools import pve
 from pve_corosync.verification import checklist, repairs
 from pve_corosync.verification.acceptance import check_layout
+from pve_corosync.verification.ha_release import find_pending_undo
 
 #: kinds with which the operator need not act.
 WELL = ("away", "healthy", "no-failover", "unverified", network_failure.COUNTING)
@@ -399,9 +401,12 @@ def qdevice(case: Diagnosis) -> Conclusion | None:
 def ha_released(case: Diagnosis) -> Conclusion | None:
     """HA was released and is not in service again."""
     off = [name for name, node in case.nodes.items() if node.disarmed]
-    last = case.past_runs[0] if case.past_runs else {}
+    last = next((run for run in case.past_runs if not is_preview(run)), PastRun())
     if off:
-        return case.conclude("ha-released", "ha", case.node_command(off[:1], "ha_manager.arm"))
+        arm = case.node_command(off[:1], "ha_manager.arm")
+        owners = find_pending_undo(case.observed)[1].values()
+        is_for_reboot = any(run["jid"] in owners and run.get("does") == "reboot" for run in case.past_runs)
+        return case.conclude("ha-released", "ha/reboot" if is_for_reboot else "ha", arm)
     if "ha-not-in-service" not in (last.get("codes") or ()):
         return None
     look = case.node_command(list(case.nodes)[:1], "ha_manager.status")

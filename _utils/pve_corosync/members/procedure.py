@@ -20,6 +20,7 @@ from pve_corosync.report import ChecklistItem, DoneRow, Report, normalize_report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.checks import add_exit_facts
+from pve_corosync.run.leftovers import await_leftovers
 from pve_corosync.run.pillar_refresh import find_conflict, predict_conflict
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.run import Displaced, Run, texts_by_node
@@ -80,12 +81,14 @@ class Procedure(Run):
         return cluster
 
     def take_over_dead_runs(self, test: bool, applies_pillar: bool = True) -> Cluster:
-        """Return the observed cluster, after taking over the locks that killed runs left on the nodes.
+        """Return the observed cluster, after waiting for the work of stopped runs and taking their locks.
 
-        :param test: do not take them over; the real run does that.
+        :param test: do neither; the real run does that.
         :param applies_pillar: stop if a node has another pillar, by which highstate would undo the work.
         :raises Stopped: a node did not release its lock.
         """
+        if not test:
+            await_leftovers(self.backend, self.request.nodes, self.backend.read_leftovers())
         observed, findings = (
             self.backend.gather_unlocked()
         )  # it already omits dead runs if nobody holds the lock

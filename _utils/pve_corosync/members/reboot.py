@@ -15,6 +15,7 @@ from pve_corosync.cluster.ha import list_armed_nodes
 from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, check_force, found
+from pve_corosync.history.leftovers import REBOOT_BEGINS, REBOOTED
 from pve_corosync.members import ceph_reboot, ha_reboot, ready, replicas
 from pve_corosync.members.baseline_guard import INFRASTRUCTURE, BaselineGuard
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
@@ -27,6 +28,7 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import ChecklistItem, Report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.leftovers import BEGINS_S, BOOT_ID_CALL
 from pve_corosync.run.outage_monitor import find_outage
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
@@ -39,14 +41,10 @@ ASK_S = 45
 #: seconds for one poll of whether a node is back, and between two polls.
 POLL_S = 5.0
 PAUSE_S = 3.0
-#: the function that is polled, with its arguments.
-BOOT_ID_CALL = ("corosync.ready_facts", {"brief": True})
 #: seconds by which the clocks of master and node may differ.
 CLOCK_SKEW_S = 60
 #: verdict kinds that mean an outage.
 NO_QUORUM = ("no-quorum", "cut-off")
-#: seconds after which a node that never stopped responding counts as not rebooting.
-BEGINS_S = 60
 #: seconds that an outage lasts before the run stops for it: links come up some seconds after Corosync starts.
 OUTAGE_S = 15
 #: seconds until a booted node is a member with all links, and until its full checklist passes.
@@ -341,11 +339,11 @@ def _find_rebooted_earlier(
     new_boots: dict[str, str] = {}
     finished: Sequence[str] = ()
     for row in journal:
-        if row["event"] == "reboot begins":
+        if row["event"] == REBOOT_BEGINS:
             begun[row["node"]] = row
             new_boots.pop(row["node"], None)
             finished = nodes[: nodes.index(row["node"])]
-        elif row["event"] == "rebooted":
+        elif row["event"] == REBOOTED:
             new_boots[row["node"]] = row["boot"]
     current_boots = run.ask(list(begun), *BOOT_ID_CALL, POLL_S)[0] if begun else {}
 
@@ -400,7 +398,7 @@ def _start_reboot(
         "storages": storages,
         "noout": osds,
     }
-    run.backend.write_journal("reboot begins", node=node, boot=boot, **details)
+    run.backend.write_journal(REBOOT_BEGINS, node=node, boot=boot, **details)
     changes.rebooting.add(node)
     failures = run.do(text, [node], "corosync.reboot_node", {"boot": boot}, WAIT, progress=text)[1]
     run.backend.report_progress(format_message("reboot/wait", node=node, minutes=patience / 60))
@@ -431,7 +429,7 @@ def _wait_for_boot(run: Procedure, node: str, prior: PriorState, patience: float
         if now - started > patience:
             raise Stopped(format_message("reboot/away", node=node, minutes=patience / 60))
         run.backend.sleep(PAUSE_S)
-    run.backend.write_journal("rebooted", node=node, boot=answer["boot"])
+    run.backend.write_journal(REBOOTED, node=node, boot=answer["boot"])
     run.note_act(run.add_row(format_message("reboot/started", node=node), [node], {}, started))
 
 

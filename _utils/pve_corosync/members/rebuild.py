@@ -56,6 +56,10 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     if (
         joining.version and joining.quorate and joining.writable
     ):  # an earlier rebuild was interrupted after the join
+        if not find_active_layouts(cluster, request.config.layouts):  # its names and checks need one
+            allowed = sorted(request.config.layouts)
+            if run.refused([found("layout-not-in-force", "member", allowed=allowed, words={"node": node})]):
+                return "refused"
         run.request = select_active_layout(request, cluster)
         run.add_findings(*join_harm.check_addresses(request.layout, joining))
         if test:

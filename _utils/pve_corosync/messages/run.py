@@ -63,6 +63,8 @@ confirmed/not | not every node received the confirmation; if one node rolls back
 # any run
 layout-not-in-force | a restart keeps the active layout, but no layout of the pillar is active on all running nodes; there are: {allowed}
     -> name one: {restart}; or without a restart: {apply}
+layout-not-in-force/member | {node} is a member, but the cluster's links match no layout, as after a failover without it
+    -> first run the command that {salt-run:corosync.status} names
 device-failed | {error}
     -> correct it, then repeat: {go-on:{again}}
 rebuild-failed | {error}
@@ -77,7 +79,10 @@ resume-displaced | when that has ended, resume: {go-on:{again}}
 stopped-after | stopped after {count} {count:step|steps}
 no-answer | unexpected answer: {value!r}
 abandoned | not waited for: the run has stopped
-abandoned-jobs | waiting for {nodes:and} to finish the work from before the outage
+leftover/wait | waiting for the end of {work:and}
+leftover/unfinished | no longer waiting for {work:and}
+leftover/job | {function} on {node}
+leftover/reboot | the reboot of {node}
 not-waited-for | not waited for, as {writer} did not write the cluster file
 act | {text}: {nodes}
 act/under-way | {text} on {nodes}
@@ -181,6 +186,8 @@ ha-guard/release | {text}: {node}: {error}
 ha-not-in-service | HA is still disarmed: {text}: {node}: {error}
 ha-not-in-service/error | HA may still be disarmed: {error!r}
 ha-not-in-service/away | HA stays disarmed, because it would fence nodes that are not back ({away:;})
+ha-not-in-service/leftover | HA stays disarmed, because {work:and} {work:has|have} not ended
+ha-after-leftover | once that has ended: {command}
 ha-inherited | an aborted run left HA disarmed
 ha-inherited/then | an aborted run left HA disarmed; it is armed again at the end
 ha-in-the-way | HA prevents this run; nothing was changed

@@ -152,6 +152,7 @@ arbiter | {cluster} has quorum ({votes}), but the arbiter{host} gives no vote. C
 arbiter/idle | {cluster} has quorum ({votes}), but corosync-qdevice does not run on {nodes:and}. Start it:
 arbiter/unset | {cluster} has quorum ({votes}), but the QDevice is not set up on {nodes:and}.
 ha | {cluster} has quorum, but HA is DISARMED: no service is restarted if a node fails. Arm it:
+ha/reboot | {cluster} has quorum, but HA is DISARMED for a reboot whose run has stopped. Make sure that no node is still shutting down, then arm it:
 ha/reset | HA is armed: without quorum, {nodes:and} {nodes:resets|reset} {nodes:itself|themselves} in about {seconds:.0f} s.
 ha/reset/stalls | HA is armed: {nodes:and} {nodes:resets|reset} {nodes:itself|themselves} if no write gets through for {seconds} s.
 ha/reset/untimed | HA is armed: {nodes:and} {nodes:resets|reset} {nodes:itself|themselves} about {seconds} s after the loss of quorum.

@@ -218,9 +218,12 @@ def _carry_out(
         done = not failed
     finally:
         try:
-            run.still_disarmed += ha.after()
+            if not ha.is_inherited:
+                run.still_disarmed += ha.after()
         finally:
             without_rollback = _finish(run, rollback, done)
+    if ha.is_inherited:  # this may wait for a reboot, during which no node must roll back
+        run.still_disarmed += ha.after()
     return failed, without_rollback
 
 

@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
+from pve_corosync.history.leftovers import Leftovers
 
 Observation = tuple[Cluster, list[Finding]]
 ResponseCallback = Callable[[str, dict], None]
@@ -124,8 +125,8 @@ class MasterBackend(RunBackend, Protocol):
         It may call nodes itself, and end the wait with an exception.
         """
 
-    def has_abandoned_jobs(self) -> bool:
-        """Return whether an outage has just ended the wait of a run, whose jobs may still be at work."""
+    def read_leftovers(self) -> Leftovers:
+        """Return what recent runs, this one included, may have left at work on the nodes."""
 
 
 class NodeBackend(RunBackend, Protocol):

@@ -6,13 +6,16 @@ What has to happen is decided by ``cluster.ha.guard``; this carries it out.
 from __future__ import annotations
 
 import contextlib
-from typing import Any
+from typing import Any, cast
 
 from pve_corosync.cluster import ha
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan.request import Request
+from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.leftovers import await_leftovers
+from pve_corosync.run.outage_monitor import OutageMonitor
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Outage, Run
 from pve_corosync.verification.ha_release import find_pending_undo
@@ -34,6 +37,8 @@ class HaGuard:
         self.run = run
         #: what puts HA in service again, in order: ``{"function", "nodes", "kwargs", "text"}`` each.
         self.undo: list[dict] = []
+        #: whether that is all of another run, which may have left work on the nodes.
+        self.is_inherited = False
 
     @property
     def request(self) -> Request:
@@ -53,7 +58,8 @@ class HaGuard:
             self.run.report["ha"] = {"action": "inherited", "text": format_message("ha-inherited")}
             self.run.backend.write_journal("HA inherited", undo=self.undo)
             self.run.backend.report_progress(format_message("ha-inherited/then"))
-        return bool(self.undo)
+        self.is_inherited = bool(self.undo)
+        return self.is_inherited
 
     def before(self, expected_loss_s: float, observed: Cluster) -> list[Finding]:
         """Release HA if the plan needs it; return the findings that stop the run."""
@@ -92,6 +98,7 @@ class HaGuard:
                 for name, error in bad.items()
             ]
         self.undo = undo
+        self.is_inherited = False
         for entry in release:
             if bad := self._carry_out(entry):
                 return [self._not_released(entry, name, error) for name, error in sorted(bad.items())]
@@ -125,7 +132,17 @@ class HaGuard:
             )
         return findings
 
+    def _await_leftovers(self) -> list[str]:
+        """Wait for the other run's work: a late job would disarm HA again, and a reboot would cost quorum."""
+        backend = cast(MasterBackend, self.run.backend)
+        with OutageMonitor(self.request, backend).watching():
+            return await_leftovers(backend, self.request.nodes, backend.read_leftovers())
+
     def _bring_back(self, commands: list[str]) -> list[Finding]:
+        if self.is_inherited and (work := self._await_leftovers()):
+            self.note("HA not in service", away=work)
+            commands = [format_message("ha-after-leftover", command=commands[0]), *commands[1:]]
+            return [_not_in_service("leftover", commands, {"work": work})]
         away = self.run.until(MEMBERS_S, self._away, lambda away: not away)
         if away:
             self.note("HA not in service", away=away)

@@ -17,22 +17,17 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
 from pve_corosync.findings import found
 from pve_corosync.history.journal import OUTAGE
-from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.report import Report
 from pve_corosync.run import write_guards
 from pve_corosync.run.backend import MasterBackend, Observation
-from pve_corosync.run.run import LOOK_EVERY_S, Outage
+from pve_corosync.run.leftovers import await_leftovers
+from pve_corosync.run.run import Outage
 from pve_corosync.run.survey import WAIT_S, Purpose, complete_facts
 
 #: seconds between two test writes.
 CHECK_EVERY_S = 2.0
-#: the jobs that must not overlap with those of a later phase. A replication job may: it can start any time.
-EXCLUSIVE_JOBS = (
-    *("pve_node.names", "pve_node.restart_pve_cluster", "pve_node.data_network"),
-    *("pve_certs.update", "pvecm.updatecerts", "corosync.refresh_services"),
-)
 
 
 def run_single_phase(
@@ -104,22 +99,11 @@ class OutageMonitor:
             yield
 
     def await_abandoned_jobs(self) -> bool:
-        """Wait for the jobs that a recent outage has left on the nodes; return whether there may be any."""
-        backend = self.backend
-        if not backend.has_abandoned_jobs():
-            return False
-        end = backend.elapsed() + backend.settings["certs_timeout"]
-        nodes = self.request.nodes
+        """Wait for what a stopped run has left at work on the nodes; return whether there may be anything."""
+        leftovers = self.backend.read_leftovers()
         with contextlib.suppress(Outage):  # the phase's first wait raises it again
-            while (nodes := self._list_busy_nodes(nodes)) and backend.elapsed() < end:
-                backend.warn(format_message("abandoned-jobs", nodes=nodes))
-                backend.sleep(LOOK_EVERY_S)
-        return True
-
-    def _list_busy_nodes(self, nodes: list[str]) -> list[str]:
-        answers = self.backend.call_nodes(nodes, "saltutil.running", {}, WAIT_S)
-        running = phases.values(nodes, answers)[0]
-        return [name for name, jobs in running.items() if any(job["fun"] in EXCLUSIVE_JOBS for job in jobs)]
+            await_leftovers(self.backend, self.request.nodes, leftovers)
+        return bool(leftovers)
 
     def _check(self, awaited: Collection[str]) -> None:
         """Test for an outage if that is due.

@@ -222,7 +222,9 @@ class Master(master.Master):
         names = [world.node_of[minion] for minion in ids if world.is_connected(world.node_of[minion])]
         if not world.is_killed:
             world.nodes.await_job(names, fun, kwarg, lambda: self.on_wait(ids))
-        return world.publish(ids, fun, kwarg, on_response)
+        events = world.publish(ids, fun, kwarg, on_response)
+        world.nodes.await_job_end(names, fun, kwarg, lambda: self.on_wait(ids))
+        return events
 
 
 class World:

@@ -1,0 +1,47 @@
+"""What recent runs may have left at work on the nodes, according to their journals. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from pve_corosync.history.journal import DISPLACED, OUTAGE
+
+#: seconds for which such work may go on: a join waits for quorum, and a server takes minutes to reboot.
+LEFTOVER_S = 600
+#: the events before a node is told to reboot, and after it has answered with a new boot ID.
+REBOOT_BEGINS = "reboot begins"
+REBOOTED = "rebooted"
+
+
+@dataclass(frozen=True)
+class Leftovers:
+    """The reasons to ask the nodes what they are doing."""
+
+    has_jobs: bool = False  #: a run has stopped without waiting for its last call
+    reboots: dict[str, str] = field(default_factory=dict)  #: ``{node: its boot ID before the reboot}``
+
+    def __bool__(self) -> bool:
+        return self.has_jobs or bool(self.reboots)
+
+
+def find_leftovers(journals: Iterable[list[dict]], own_jid: str, now: float) -> Leftovers:
+    """Return what the runs of the last :data:`LEFTOVER_S` may have left.
+
+    :param journals: the lines of each run, the newest run first.
+    :param own_jid: the run that asks, whose journal has no end yet.
+    """
+    has_jobs = False
+    last_lines: dict[str, dict] = {}
+    for lines in filter(None, journals):
+        if lines[-1]["time"] < now - LEFTOVER_S:
+            break
+        events = [line["event"] for line in lines]
+        has_no_end = events.count("begun") > events.count("ended") and lines[0].get("jid") != own_jid
+        was_interrupted = any(line.get("result") == "interrupted" for line in lines)
+        has_jobs |= has_no_end or was_interrupted or OUTAGE in events or DISPLACED in events
+        for line in reversed(lines):
+            if line["event"] in (REBOOT_BEGINS, REBOOTED):
+                last_lines.setdefault(line["node"], line)
+    reboots = {node: line["boot"] for node, line in last_lines.items() if line["event"] == REBOOT_BEGINS}
+    return Leftovers(has_jobs, reboots)

@@ -1,0 +1,95 @@
+"""The wait for the jobs and reboots that a stopped run has left at work on the nodes.
+
+The journals say whether there may be any, and the nodes say which. The steps that restore quorum never wait.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from pve_corosync.history.leftovers import LEFTOVER_S, Leftovers
+from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
+from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.survey import WAIT_S
+
+#: every job whose function begins so is waited for: this project's modules, and the QDevice's installation.
+AWAITED_PREFIXES = ("corosync", "ha_manager.", "pmxcfs.", "pve", "pkg.install")
+#: the exceptions: replication can start at any moment, and the other two only wait for a run.
+HARMLESS_JOBS = ("pvesr.run", "pvesr.run_all", "corosync.primary_gate", "corosync.go_back")
+#: the call that returns a node's boot ID.
+BOOT_ID_CALL = ("corosync.ready_facts", {"brief": True})
+#: seconds after which nobody waits for the reboot of a node that has never stopped responding.
+BEGINS_S = 60
+PAUSE_S = 1.0
+
+
+class Job(NamedTuple):
+    """A Salt job that a node is working on."""
+
+    node: str
+    function: str
+    jid: str | None
+
+
+def await_leftovers(backend: MasterBackend, nodes: Sequence[str], leftovers: Leftovers) -> list[str]:
+    """Wait until these nodes have finished; return a description of each piece of work that has not ended."""
+    unfinished = _await_jobs(backend, nodes) if leftovers.has_jobs else []
+    for node, boot in leftovers.reboots.items():
+        if node in nodes:
+            unfinished += _await_reboot(backend, node, boot)
+    if unfinished:
+        backend.warn(format_message("leftover/unfinished", work=unfinished))
+    return unfinished
+
+
+def is_awaited(function: str) -> bool:
+    return function.startswith(AWAITED_PREFIXES) and function not in HARMLESS_JOBS
+
+
+def _await_jobs(backend: MasterBackend, nodes: Sequence[str]) -> list[str]:
+    """Wait for the jobs that run now. Later ones, such as the checks of the watch, do not prolong that."""
+    end = backend.elapsed() + LEFTOVER_S
+    jobs = _list_jobs(backend, nodes)
+    if jobs:
+        backend.warn(format_message("leftover/wait", work=_describe_jobs(jobs)))
+    while jobs and backend.elapsed() < end:
+        backend.sleep(PAUSE_S)
+        jobs &= _list_jobs(backend, sorted({job.node for job in jobs}))
+    return _describe_jobs(jobs)
+
+
+def _list_jobs(backend: MasterBackend, nodes: Sequence[str]) -> set[Job]:
+    running = _ask_nodes(backend, nodes, "saltutil.running", {})
+    # the function of a compound job is a list
+    jobs = {Job(node, str(row.get("fun")), row.get("jid")) for node, rows in running.items() for row in rows}
+    return {job for job in jobs if is_awaited(job.function)}
+
+
+def _describe_jobs(jobs: set[Job]) -> list[str]:
+    return sorted({format_message("leftover/job", node=job.node, function=job.function) for job in jobs})
+
+
+def _await_reboot(backend: MasterBackend, node: str, boot: str) -> list[str]:
+    """Wait until a node that is shutting down is back. One that is down already misleads no run."""
+
+    def is_over(answer: dict[str, Any]) -> bool:
+        return answer["boot"] != boot or bool(answer.get("refused"))
+
+    answer = _ask_nodes(backend, [node], *BOOT_ID_CALL).get(node)
+    if not answer or is_over(answer):
+        return []
+    work = [format_message("leftover/reboot", node=node)]
+    backend.warn(format_message("leftover/wait", work=work))
+    start = backend.elapsed()
+    while backend.elapsed() - start < (BEGINS_S if answer else LEFTOVER_S):
+        backend.sleep(PAUSE_S)
+        answer = _ask_nodes(backend, [node], *BOOT_ID_CALL).get(node)
+        if answer and is_over(answer):
+            return []
+    return work
+
+
+def _ask_nodes(backend: MasterBackend, nodes: Sequence[str], function: str, kwarg: dict) -> dict[str, Any]:
+    return phases.values(list(nodes), backend.call_nodes(nodes, function, kwarg, WAIT_S))[0]
