@@ -23,7 +23,7 @@ from pve_corosync.cluster import guest_inventory, ha, ha_services
 from pve_corosync.cluster.disk_survey import GuestSurvey
 from pve_corosync.node import files, storages
 from pve_corosync.tools import guests as guest_files
-from pve_corosync.tools import pve, storage
+from pve_corosync.tools import pve, storage, zfs
 from pve_corosync.tools.corosync import OutputError
 from salt.exceptions import CommandExecutionError
 
@@ -105,7 +105,7 @@ def replicas() -> dict:
     config = _read_storage_cfg()
     if all(row.type != "zfspool" for row in storage.parse_storages(config, files.host()).values()):
         return {}
-    times = storage.parse_sync_times(storages.read_snapshots(), storage.parse_pools(config))
+    times = zfs.parse_sync_times(storages.read_snapshots(), storage.parse_pools(config))
     return {volume: max(0, int(time.time()) - synced) for volume, synced in times.items()}
 
 
@@ -133,6 +133,8 @@ def describe(node: pve.NodeName | None = None, guest: Name | None = None) -> gue
 @public
 def volumes(pools: Data) -> dict:
     """Return ``{storage: {volume: {"synced", "is_written"}}}``, with None for a storage that cannot be read.
+
+    A volume also has ``is_receiving`` while ZFS has part of an increment for it.
 
     :param pools: As in the result of ``pve_guests.describe``. This node need not be in a cluster.
     """

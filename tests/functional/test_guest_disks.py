@@ -7,7 +7,7 @@ import pytest
 from _pve_world import World
 from pve_corosync.diagnosis import verdict
 from pve_corosync.messages import MESSAGES
-from pve_corosync.node import files
+from pve_corosync.node import files, storages
 from pve_corosync.run.checks import verify_layout
 from pve_corosync.run.guest_disks import add_missing_disks
 from pve_corosync.tools import storage
@@ -38,11 +38,27 @@ case "$1" in
             echo "200-0 Yes local/pve2 - pending - 0 OK" ;;
 esac
 """
+ZFS = """
+case "$*" in
+    "list -H -t snapshot -o name") awk '$1 ~ /@/ {print $1}' TABLE ;;
+    "list -H -p -o name,written,inconsistent,clones") awk '$1 !~ /@/' TABLE ;;
+    *) shift 5; printf '%s\\t\\n' "$@" | grep -Ff - TABLE ;;
+esac
+"""
+BASE = "vm-200-disk-0@__replicate_200-0_1700000000__"
+
+
+def format_row(name, written=0, inconsistent=0, clones="-"):
+    return f"rpool/data/{name}\t{written}\t{inconsistent}\t{clones}\n"
+
+
+def set_rows(world, *rows):
+    world.file("zfs-table", "".join(["rpool/data\t0\t0\t-\n", *rows]))
+    world.tool("zfs", ZFS.replace("TABLE", str(world.root / "zfs-table")))
 
 
 def set_datasets(world, *names):
-    rows = " ".join(["rpool/data", *(f"rpool/data/{name}" for name in names)])
-    world.tool("zfs", f"[ $3 = -t ] || printf '%s\\t0\\n' {rows}")
+    set_rows(world, *map(format_row, names))
 
 
 @pytest.fixture
@@ -110,9 +126,7 @@ def test_a_node_finds_its_volumes_without_the_clusters_storages(node):
     pools = node.salt["pve_guests.describe"](node=files.host())["pools"]
     node.file("etc/pve/storage.cfg", "")
     node.file("vz/images/202/c.raw", "")
-    datasets = r"rpool/data\t0\nrpool/data/vm-200-disk-0\t512\nrpool/data/deeper/vm-200-disk-1\t0\n"
-    snapshot = "rpool/data/vm-200-disk-0@__replicate_200-0_1700000000__"
-    node.tool("zfs", f"[ $3 = -t ] && echo {snapshot} || printf '{datasets}'")
+    set_rows(node, format_row("vm-200-disk-0", 512), format_row(BASE), format_row("deeper/vm-200-disk-1"))
     node.tool("lvs", "echo '  a'")
     plain = {"synced": None, "is_written": False}
     assert node.salt["pve_guests.volumes"](pools) == {
@@ -161,20 +175,50 @@ def test_the_volumes_of_other_types(node):
 
 @pytest.mark.parametrize("size", [0, 4096])
 def test_a_later_snapshot_does_not_hide_what_was_written_since_the_replication(node, size):
-    volume = "rpool/data/vm-200-disk-0"
-    node.tool(
-        "zfs",
-        f"""
-        case "$*" in
-            *snapshot*) printf '{volume}@%s\\n' early __replicate_200-0_1700000000__ hourly ;;
-            *"written {volume}@hourly") printf '{volume}@hourly\\t{size}\\n' ;;
-            *written) printf '%s\\t0\\n' rpool/data {volume} ;;
-            *) exit 1 ;;
-        esac
-        """,
-    )
-    volumes = node.salt["pve_guests.volumes"](storage.parse_pools(STORAGES))["tank"]
-    assert volumes == {FIRST: {"synced": 1700000000, "is_written": bool(size)}}
+    early = [format_row("vm-200-disk-0"), format_row("vm-200-disk-0@early", 512), format_row(BASE, 512)]
+    set_rows(node, *early, format_row("vm-200-disk-0@hourly", size))
+    assert read_tank(node) == {FIRST: {"synced": 1700000000, "is_written": bool(size)}}
+
+
+def read_tank(node):
+    return node.salt["pve_guests.volumes"](storage.parse_pools(STORAGES))["tank"]
+
+
+def test_more_snapshots_than_fit_on_a_command_line(node):
+    later = [format_row(f"vm-200-disk-0@{number:0220}", int(number == 9999)) for number in range(10000)]
+    set_rows(node, format_row("vm-200-disk-0"), format_row(BASE), *later)
+    assert read_tank(node)[FIRST]["is_written"]
+
+
+def test_a_snapshot_may_vanish_between_two_listings(node):
+    complaint = f"echo \"cannot open 'rpool/data/{BASE}': dataset does not exist\" >&2; exit 1"
+    set_datasets(node, "vm-200-disk-0", BASE)
+    node.tool("zfs", ZFS.replace("TABLE", str(node.root / "zfs-table")).replace("shift 5", complaint))
+    assert [*read_tank(node)] == [FIRST]
+
+
+@pytest.mark.parametrize(
+    ("clones", "is_receiving"),
+    [("", None), ("rpool/test", None), ("rpool/test,rpool/data/vm-200-disk-0/%recv", True)],
+)
+@pytest.mark.parametrize("base", [BASE, "vm-200-disk-0@before-upgrade"])
+def test_half_an_increment_is_seen_at_its_base_snapshot(node, base, clones, is_receiving):
+    set_rows(node, format_row("vm-200-disk-0"), format_row(base, clones=clones))
+    assert read_tank(node)[FIRST].get("is_receiving") == is_receiving
+
+
+def test_half_a_first_copy_is_no_disk(node):
+    set_rows(node, format_row("vm-200-disk-0", 4096, inconsistent=1), format_row("vm-200-disk-1"))
+    assert [*read_tank(node)] == [SECOND]
+
+
+def test_a_receive_endangers_only_a_guest_of_this_node(node, monkeypatch):
+    monkeypatch.setattr(files, "root", lambda: str(node.root))
+    ids = {"200": {"node": files.host()}, "201": {"node": files.host()}, "300": {"node": "other"}}
+    node.file("etc/pve/.vmlist", json.dumps({"ids": ids}))
+    kinds = {"200": "receive", "201": "send", "300": "receive", "999": "receive"}
+    transfers = [{"guest": vmid, "kind": kind} for vmid, kind in kinds.items()]
+    assert storages.list_receiving_guests(transfers, timeout=30) == ["200"]
 
 
 def test_pools_that_could_be_imported_are_only_listed(node):
@@ -198,6 +242,9 @@ def test_pools_that_could_be_imported_are_only_listed(node):
         ("dev0: gid=44,path=/dev/dri/card0", ["/dev/dri/card0"]),
         ("lxc.mount.entry: /dev/net/tun dev/net/tun none bind", ["/dev/net/tun"]),
         ("hookscript: local:snippets/hook.pl", ["local:snippets/hook.pl"]),
+        ("lxc.hook.mount: PASSWD=x /usr/local/bin/unlock --key y", ["lxc.hook.mount"]),
+        ("lxc.hook.pre-start = /usr/local/bin/unlock;PASSWD=x", ["lxc.hook.pre-start"]),
+        ("lxc.mount.entry: //admin:x@nas/app app cifs password=x", ["lxc.mount.entry"]),
         ("[old]\nmp0: /mnt/app,mp=/app", []),
     ],
 )

@@ -8,7 +8,7 @@ from tests.support.network_designs import DESIGNS, build_site
 pytestmark = pytest.mark.slow
 
 LOST_SNAPSHOT = "No common base snapshot on volume(s) tank:subvol-102-disk-0"
-REMEDY = "pvesm free tank:subvol-102-disk-0"
+REMEDY = "name,creation,written"
 
 
 @pytest.fixture

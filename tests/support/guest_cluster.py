@@ -57,6 +57,8 @@ class GuestCluster(Joining):
         self.absent = set()  # (node, storage) that does not exist
         self.provided = {name: set() for name in self.numbers}  # bridges and folders for guests
         self.versions = {}  # {(node, disk): how new its data is}
+        self.receives = {}  # {(node, disk): whether ZFS has part of the stream} of sends that were cut off
+        self.rolled_back = set()  # the disks that such a receive has reset under a running guest
         self.starts = []  # (VMID, node, {disk: its version}, {disk: the newest version anywhere})
         self.interrupted = set()  # the running containers that HA has stopped for a slow or futile move
         self.replication = {}  # {job: options}
@@ -112,6 +114,8 @@ class GuestCluster(Joining):
         bridges = {item: [item] for item in self.provided[name] if not item.startswith("/")}
         is_in_doubt = name == self.node and self.sim.daemons[name].runs
         more = {"cards": facts.get("cards", {}) | bridges, "disks_in_doubt": is_in_doubt}
+        owned = [vmid for vmid, config in self.configs.items() if config[0] == name]
+        more["receiving_guests"] = [vmid for vmid in owned if self.list_receives(vmid, name)]
         return facts | more | self.more_facts.get(name, {})
 
     # ---- what is true
@@ -140,6 +144,9 @@ class GuestCluster(Joining):
     def has_surroundings(self, vmid, node):
         needed = re.findall(r"(?m)(?:bridge=|^mp\d+: (?=/))([^,\n]+)", self.configs[vmid][2])
         return self.provided[node] >= set(needed)
+
+    def list_receives(self, vmid, node):
+        return [name for name in self.list_disks(vmid) if (node, name) in self.receives]
 
     def find_newest(self, volume):
         return max((version for (_, name), version in self.versions.items() if name == volume), default=0)
@@ -170,6 +177,12 @@ class GuestCluster(Joining):
             self.last_round += ROUND_S
             self.run_scheduler()
             self.run_manager()
+
+    def expire_receives(self):
+        """Let TCP's keepalive end the connections of the sends that were cut off."""
+        for vmid, node in self.running:
+            self.rolled_back.update(self.list_receives(vmid, node))
+        self.receives.clear()
 
     def is_member(self, name):
         return self.sim.daemons[name].runs and self.sim.has_quorum(name)
@@ -311,7 +324,7 @@ class GuestCluster(Joining):
         def list_volumes(storage):
             if self.can_read(name, storage):
                 return {
-                    key: dict(row)
+                    key: row | ({"is_receiving": True} if self.receives.get((name, key)) else {})
                     for key, row in (self.pools[name] or {}).items()
                     if get_storage(key) == storage
                 }
@@ -320,6 +333,13 @@ class GuestCluster(Joining):
             )  # Proxmox VE has made the folder
 
         return {storage: list_volumes(storage) for storage in pools}
+
+    def pvesr_end_receives(self, name, guests):
+        volumes = [volume for vmid in guests for volume in self.list_receives(vmid, name)]
+        for volume in volumes:
+            self.effect()
+            del self.receives[name, volume]
+        return {"ended": [{"kind": "receive", "volume": volume} for volume in volumes]}
 
     def pve_guests_importable_pools(self, name):
         return ["tank"] if (name, "tank") in self.dormant else []

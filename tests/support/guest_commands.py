@@ -9,7 +9,8 @@ from tests.support.guest_cluster import format_sections
 
 #: a program's name and what follows it, up to the end of its clause.
 _COMMAND = re.compile(
-    r"\b(?:salt-run|salt \S+ cmd\.run|ha-manager(?! on )|zpool|zfs|vgchange|mount|pvesm|pvesr|qm|pct) "
+    r"\b(?:salt-run|salt \S+ (?:cmd\.run|pvesr\.end_receives)|ha-manager(?! on )"
+    r"|zpool|zfs|vgchange|mount|pvesm|pvesr|qm|pct) "
     r"(?:[^;.,]|[.,](?=\S))*"
 )
 #: the command that makes each storage readable, if it has survived.
@@ -62,7 +63,10 @@ def _run_runner(cluster, words):
 
 
 def _run_on_minion(cluster, words):
-    node, _function, line = words
+    node, function, line = words
+    if function == "pvesr.end_receives":
+        cluster.pvesr_end_receives(node.partition(".")[0], line.split(","))
+        return ""
     program, verb, vmid, *options = shlex.split(line)
     if program == "ha-manager":
         return _run_ha_manager(cluster, [verb, vmid, *options])

@@ -28,6 +28,12 @@ def supersedes(copies: Copies, others: Copies) -> bool:
     return all(has_data_of(copies.get(disk), volume) for disk, volume in others.items())
 
 
+def compute_age(copies: Copies, now: float) -> int | None:
+    """Return the seconds since the oldest replication of some copies, if any was replicated."""
+    times = [row["synced"] for row in copies.values() if row["synced"]]
+    return max(0, int(now - min(times))) if times else None
+
+
 @dataclass(frozen=True)
 class DiskLoss:
     """The disks of a guest whose node lacks some of them."""
@@ -44,6 +50,7 @@ class DiskLoss:
     holder: str | None  #: the other node to recover from
     pools: dict[str, Pool]
     now: float = field(compare=False)
+    receiving: list[str] = field(compare=False)  #: the holder's disks of which ZFS has part of an increment
 
     @property
     def held(self) -> Copies:
@@ -53,6 +60,11 @@ class DiskLoss:
     def lacking(self) -> list[str]:
         """The disks that the holder does not have."""
         return [disk for disk in self.disks if disk not in self.held]
+
+    @property
+    def unfinished(self) -> list[str]:
+        """The holder's disks whose first copy has only got as far as one of the guest's own snapshots."""
+        return [disk for disk in self.receiving if not self.held[disk]["synced"]]
 
     @property
     def surviving(self) -> list[str]:
@@ -70,7 +82,12 @@ class DiskLoss:
         """Return whether any node has reported any of some disks."""
         return any(disk in row for row in self.copies.values() for disk in disks)
 
-    def get_age(self, node: str | None) -> int | None:
-        """Return the seconds since the oldest replication of a node's copies, if any was replicated."""
-        times = [row["synced"] for row in self.copies.get(node or "", {}).values() if row["synced"]]
-        return max(0, int(self.now - min(times))) if times else None
+
+@dataclass(frozen=True)
+class DivergedCopies:
+    """The disks that have no common snapshot on a guest's node and on the target of its job."""
+
+    own: Copies
+    on_target: Copies
+    datasets: list[str]  #: their names in ZFS
+    now: float

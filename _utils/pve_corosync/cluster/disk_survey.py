@@ -9,14 +9,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from pve_corosync.cluster.disk_loss import Copies, DiskLoss, supersedes
+from pve_corosync.cluster.disk_loss import Copies, DiskLoss, DivergedCopies, supersedes
 from pve_corosync.cluster.guest_inventory import Inventory, get_storage
 from pve_corosync.cluster.response_schemas import flag, maybe, number, text
 from pve_corosync.tools.storage import INSTALLED_FOLDER, Pool, Volume, get_zpool, is_allowed, is_disabled
 
 #: ``{storage: its volumes, None if the node cannot read it}``, as ``pve_guests.volumes`` returns it.
 NodeVolumes = dict[str, dict[str, Volume] | None]
-VOLUMES_SCHEMA = {text: maybe({text: {"synced!": maybe(number), "is_written!": flag}})}
+VOLUMES_SCHEMA = {text: maybe({text: {"synced!": maybe(number), "is_written! is_receiving": flag}})}
 
 
 @dataclass(frozen=True)
@@ -33,13 +33,31 @@ class GuestSurvey:
     #: the nodes with 0.8.0 that lack a pool or have an empty folder: they see neither imports nor mounts.
     outdated: list[str] = field(default_factory=list)
 
-    def find_copies(self, vmid: str, node: str) -> Copies:
+    def _find_volumes(self, disks: list[str], node: str) -> dict[str, Volume]:
         storages = self.volumes.get(node, {})
         return {
-            disk: volume
-            for disk in self.inventory["guests"][vmid]["disks"]
-            if (volume := (storages.get(get_storage(disk)) or {}).get(disk))
+            disk: volume for disk in disks if (volume := (storages.get(get_storage(disk)) or {}).get(disk))
         }
+
+    def find_copies(self, vmid: str, node: str) -> Copies:
+        """Return a guest's disks on a node as they are at rest: a receive changes nothing until it ends."""
+        rows = self._find_volumes(self.inventory["guests"][vmid]["disks"], node).items()
+        return {disk: Volume(synced=row["synced"], is_written=row["is_written"]) for disk, row in rows}
+
+    def list_receiving(self, vmid: str, node: str) -> list[str]:
+        """Return a guest's disks on a node of which ZFS has part of an increment."""
+        rows = self._find_volumes(self.inventory["guests"][vmid]["disks"], node).items()
+        return [disk for disk, row in rows if row.get("is_receiving")]
+
+    def find_diverged(self, disks: list[str], node: str, target: str) -> DivergedCopies | None:
+        """Return the copies of some disks on two nodes; None unless both have reported all."""
+        own = self._find_volumes(disks, node)
+        on_target = self._find_volumes(disks, target)
+        if not own.keys() == on_target.keys() == {*disks} or self.errors.keys() & {node, target}:
+            return None
+        pools = self.inventory["pools"]
+        datasets = [f"{pools[get_storage(disk)]['place']}/{disk.partition(':')[2]}" for disk in disks]
+        return DivergedCopies(own, on_target, datasets, self.now)
 
     def find_loss(self, vmid: str, holder: str | None = None) -> DiskLoss | None:
         """Return what a guest has lost; None if its node can use all its disks.
@@ -60,6 +78,7 @@ class GuestSurvey:
             name: [key for key in pools if self._may_hide_copy(vmid, name, key, key in unseen)]
             for name in others
         }
+        holder = holder or _choose_holder(copies)
         unsure = {*self.errors, *self.outdated}
         unreadable = {get_storage(d) for d in missing if d in own or self._may_hide_own(node, get_storage(d))}
         return DiskLoss(
@@ -71,9 +90,10 @@ class GuestSurvey:
             copies=copies | ({node: own} if own else {}),
             unreadable=sorted(unreadable),
             unasked={name: [] if name in unsure else keys for name, keys in hidden.items() if keys},
-            holder=holder or _choose_holder(copies),
+            holder=holder,
             pools=pools,
             now=self.now,
+            receiving=self.list_receiving(vmid, holder or ""),
         )
 
     def list_losses(self, node: str) -> list[DiskLoss]:

@@ -307,6 +307,7 @@ _FACTS = {
     "rolls_back disks_in_doubt lacks_qdevice guards_moves manages_firewall": flag,
     "write_refused open_subnet disks_error": text,
     "missing_disks": MISSING_DISKS,
+    "receiving_guests": [VMID],
     "transfers": [TRANSFER],
     "hosts_changed": number,
     "problems portless no_carrier noout stopped_services": TEXTS,

@@ -23,6 +23,7 @@ from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.moved_names import check_open_subnets
 from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
 from pve_corosync.diagnosis.pillar_fit import check_pillar_fit
+from pve_corosync.diagnosis.receives import put_receives_first
 from pve_corosync.diagnosis.recommendations import list_recommendations
 from pve_corosync.findings import Finding, alarms, errors, ordered
 from pve_corosync.pillar.config import ParsedPillar
@@ -33,6 +34,7 @@ from pve_corosync.report import PastRun, Report, Verdict
 from pve_corosync.rules import all_rules
 from pve_corosync.verification.guest_disks import check_guest_disks
 from pve_corosync.verification.ha_release import check_ha_released
+from pve_corosync.verification.receives import check_receives
 from pve_corosync.verification.services import check_services
 from pve_corosync.verification.storages import check_storages
 
@@ -97,6 +99,9 @@ def build_status(
         findings = config.add_warnings(findings)
     else:
         diagnosed = verdict.of_pillar(name, report["state"], render_errors + pillar_errors)
+    receives = check_receives(observed)
+    diagnosed = put_receives_first(diagnosed, receives)
+    findings += receives
     return (
         report | {"summary": diagnosed["text"]} | conclude_status(diagnosed, findings, report["state"], skip)
     )

@@ -10,6 +10,7 @@ from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis import verdict
+from pve_corosync.diagnosis.receives import put_receives_first
 from pve_corosync.diagnosis.status import compare_layouts, conclude_status
 from pve_corosync.findings import Finding
 from pve_corosync.masterless import backend, local_step
@@ -18,6 +19,7 @@ from pve_corosync.pillar import reader
 from pve_corosync.report import Report, add_failure_finding
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.survey import Purpose, complete_facts
+from pve_corosync.verification.receives import check_receives
 
 
 def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
@@ -48,7 +50,9 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
         conclusion = local_step.diagnose_pending_nodes(request, observed) or verdict.of_request(
             request, observed, findings, on_node=request.console
         )
-        findings = request.config.add_warnings(findings)
+        receives = check_receives(observed, request.console)
+        conclusion = put_receives_first(conclusion, receives, request.console)
+        findings = request.config.add_warnings(findings + receives)
     except (RunError, reader.LayoutError) as exc:
         findings = minion.explain_refusal(exc.findings)
         conclusion = verdict.of_pillar(facts["node"], state_rows.list_node_states(observed), findings)

@@ -14,7 +14,7 @@ from pve_corosync.cluster import ha_services
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.disk_loss import DiskLoss
 from pve_corosync.cluster.disk_survey import GuestSurvey
-from pve_corosync.cluster.guest_inventory import GuestRecord, ServiceRecord, get_storage
+from pve_corosync.cluster.guest_inventory import GuestRecord, Inventory, ServiceRecord, get_storage
 from pve_corosync.cluster.ha_placement import (
     format_request,
     list_start_commands,
@@ -28,7 +28,7 @@ from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.messages import format_message
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy
-from pve_corosync.run.guest_disks import survey_guests
+from pve_corosync.run.guest_disks import end_receives, survey_guests
 from pve_corosync.tools.guests import PROGRAMS
 from pve_corosync.tools.storage import is_allowed
 from pve_corosync.verification.guest_disks import format_step, list_words
@@ -38,6 +38,8 @@ from pve_corosync.verification.guest_disks import format_step, list_words
 STOP_S = 660
 #: seconds for HA to start it, in some rounds of 10 s.
 START_S = 180
+#: seconds for ZFS to destroy what it has received of an increment.
+DISCARD_S = 60
 POLL_S = 1.5
 #: the requested states in which HA leaves a guest alone.
 PAUSED = ("disabled", "ignored")
@@ -74,7 +76,13 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
             return "refused"
     run.report["node"] = node
     words = (list_words(loss) if loss else {}) | {"guest": vmid, "holder": node, "state": service.earlier}
+    is_exposed = not loss and vmid in cluster.node(node).receiving_guests
+    if is_exposed and not test:
+        _end_receives(run, cluster, node, vmid)
     if not loss and not service.is_unfinished:
+        if is_exposed:
+            result: Result = "test" if test else "done"
+            return run.ends(result, format_message(f"recover/{result}-receives", **words))
         return run.ends("test" if test else "already", format_message("recover/already", **words))
     if test:
         key = "recover/test-ha" if service.is_managed else "recover/test"
@@ -124,6 +132,7 @@ def _check_recovery(loss: DiskLoss, survey: GuestSurvey, cluster: Cluster) -> li
             "recover-unasked": loss.unasked,
             "recover-storage": loss.unreadable,
             "recover-older": loss.rivals,
+            "recover-unfinished": loss.unfinished,
             "recover-partial": loss.lacking,
         }
         return [found(code, guest=loss.guest, words=words) for code, doubt in doubts.items() if doubt]
@@ -173,11 +182,46 @@ def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, writ
         _wait_for_tasks(run, loss.node, loss.guest)
     # the waits take minutes, in which a pool may have been imported
     inventory = read_inventory(run, *writers, guest=loss.guest)
-    survey = survey_guests(run.backend, run.observe_cluster(), inventory)
+    cluster = run.observe_cluster()
+    survey = survey_guests(run.backend, cluster, inventory)
     if loss.guest not in inventory["guests"] or survey.find_loss(loss.guest, holder) != loss:
         raise Stopped(format_message("recover/changed", guest=loss.guest))
+    if any(pool["type"] == "zfspool" for pool in loss.pools.values()):
+        _end_receives(run, cluster, holder, loss.guest)
+    if survey.list_receiving(loss.guest, holder):
+        _wait_for_zfs(run, cluster, inventory, holder, loss.guest)
     text = format_message("recover/move", **list_words(loss))
     run.run_on_node(holder, text, "pve_guests.take", {"guest": loss.guest, "source": loss.node})
+
+
+def _end_receives(run: Procedure, cluster: Cluster, node: str, vmid: str) -> None:
+    """End the replications into a guest's disks: when they fail by themselves, they roll the disks back.
+
+    That includes one whose stream has not begun, of which ZFS shows nothing.
+    """
+    started = run.backend.elapsed()
+    has_ended, error = end_receives(run.backend, node, vmid)
+    if error:
+        raise Stopped(f"{node}: {error}")
+    if has_ended is None:
+        words = {"holder": node, "minion": cluster.get_minion(node)}
+        run.add_findings(found("recover-receive-unknown", guest=vmid, words=words))
+    elif has_ended:
+        text = format_message("recover/end-receives", guest=vmid)
+        run.backend.report_progress(text)
+        run.note_act(run.add_row(text, [node], {}, started))
+
+
+def _wait_for_zfs(run: Procedure, cluster: Cluster, inventory: Inventory, node: str, vmid: str) -> None:
+    """Wait until ZFS on a node receives nothing for a guest, whichever program has begun it."""
+    alone = cluster.without([name for name in cluster.answered if name != node])
+
+    def describe_pending() -> str:
+        survey = survey_guests(run.backend, alone, inventory)
+        disks = survey.list_receiving(vmid, node)
+        return format_message("recover/receiving", disks=disks) if disks else survey.errors.get(node, "")
+
+    _wait(run, node, format_message("recover/wait-receives", node=node), DISCARD_S, describe_pending)
 
 
 def _wait_for_tasks(run: Procedure, node: str, vmid: str) -> None:

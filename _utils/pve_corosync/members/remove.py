@@ -196,6 +196,7 @@ def in_use(node: str, guests: dict, jobs: dict, lost: bool = False) -> list[Find
     findings = []
     if own:
         words = {"node": node, "guest": own[0].split("/", 1)[1]}
+        words["vmid"] = own[0].rpartition("/")[2].removesuffix(".conf")
         findings.append(found("remove-guests", severity=severity, paths=own, words=words))
     if to_it:
         words = {"node": node, "commands": [format_message("delete-job", job=name) for name in to_it]}

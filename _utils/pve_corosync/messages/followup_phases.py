@@ -27,9 +27,9 @@ certificate-kept/pillar | {node} keeps its certificate, as the pillar says, thou
 replication-failed | job {job} on {node}: {error}
     -> its log on {node}: /var/log/pve/replicate/{job}; after the repair: salt {minion} pvesr.run {job}
 replication-failed/base |
-    -> if the guest has all its data on {node}, remove the old copy; the next run sends everything again. On {target}: {commands:;}
+    -> {advice}
 replication-failed/exists |
-    -> {target} has an old copy that this job cannot continue. If it is not needed, on {target}: zfs destroy -r {volumes[0]}
+    -> {target} has a copy that this job cannot continue. {advice}
 replication-failed/feature |
     -> move this disk to ZFS storage, or leave it out of the replication: `replicate=0` in the settings of the disk
 replication-failed/storage |
@@ -38,7 +38,6 @@ replication-failed/network |
     -> datacenter.cfg sends it over {network}. To use the primary network, take that one out in Datacenter > Options
 replication-failed/space |
     -> make room on {target} or {node}: zfs list -o space; then: salt {minion} pvesr.run {job}
-free-volume | pvesm free {volume}
 replication-running | job {job} on {node}: {error}
     -> salt {minion} pvesr.status; when it has ended: {verify}
 replication-held | the replication jobs are left to their schedule: HA is armed, and they share Corosync's last link

@@ -19,7 +19,9 @@ guest-disks-missing | the disks of guest {guest} are not on {node}. {keep}. To m
 guest-disks-missing/newer | the disks of guest {guest} are not on {node}. It could move to {copy}, but {unasked:or} may have newer data. {keep}
     -> {checks:;}; then: {recover}
 guest-disks-missing/rivals | the disks of guest {guest} are not on {node}, and no copy is known to have all the newest data: {copies:;}. {keep}
-    -> compare them, and name the node to move it to, such as: {choose}
+    -> compare them, and name the node whose copy you want: {choose}
+guest-disks-missing/unfinished | guest {guest} has lost {disks:and} on {node}. The first replication of {unfinished:and} to {holder} has only brought an earlier snapshot. {keep}
+    -> {restore}. To see whether that snapshot is newer, on {holder}: zfs list -t snapshot -o name,creation
 guest-disks-missing/partial | guest {guest} has lost {disks:and} on {node}. What is left is {copy}.{rest} {keep}
     -> {restore}. Or move it without {lacking:and}: {recover_part}
 guest-disks-missing/surviving | guest {guest} has lost {disks:and} on {node}.{rest} A move to {copy}, can overwrite that newer data. {keep}
@@ -34,6 +36,17 @@ guest-disks-missing/storage-replica | guest {guest} has disks on {unreadable:and
     -> {steps:;}. If the storage is gone, create it anew, then: {recover}
 guest-disks-unknown | it is not known whether the guests of {node} have their disks: {why}
     -> on {node}: pvesm status
+guest-disks-receiving | {node} has {guests:guest|guests} {guests:and}, and still waits for the rest of a replication into {guests:its|their} disks. When that connection ends, Proxmox VE rolls the disks back, even while they are in use
+checks/receiving | the cluster works, but a replication will roll back the disks of a guest
+receiving/first | {text}. End it only with this command:
+receiving/next | Also, {text}. End it next:
+receiving/consoles | On {nodes:and}:
+
+# a copy that a job cannot continue
+old-copy/unknown | {target} may have the only copy of newer data, so delete nothing there. Compare the two, on {node} and on {target}: zfs list -t all -o name,creation,written; or: {salt-run:corosync.status}
+old-copy/newer | {target} may have the only copy of newer data: the guest uses {own}, and there is also {copy}. {aside}
+old-copy/older | the copy on {target} is from an earlier replication than the disks on {node}. {aside}
+old-copy/aside | Set it aside, and the next run sends everything again; on {target}: {commands:;}
 
 # before a join
 rebuild-job-removal | replication job {job} is marked for removal, and {node} lacks the disks of guest {guest}. After the join, Proxmox VE would delete the replica, which may be the only copy
@@ -88,9 +101,13 @@ recover-unasked | {unasked:or} may have newer data of guest {guest} than {copy}.
 recover-storage | {unreadable:and} {unreadable:is|are} not available on {node}, so the disks of guest {guest} may still exist. After a move, replication would overwrite them
     -> {steps:;}. If the storage is gone, create it anew, then: {recover}
 recover-older | {holder} is not known to have all the newest data of guest {guest}, and replication can overwrite the other copies. There are {copies:;}
-    -> compare them, and name the node to move it to, such as: {choose}
+    -> compare them, and name the node whose copy you want: {choose}
 recover-partial | {holder} lacks {lacking:and} of guest {guest}
     -> {restore}
+recover-unfinished | the first replication of {unfinished:and} to {holder} has only brought an earlier snapshot of guest {guest}
+    -> {restore}. To see whether that snapshot is newer, on {holder}: zfs list -t snapshot -o name,creation
+recover-receive-unknown | {holder} has an older release, and cannot say whether a replication of guest {guest} was cut off. If so, Proxmox VE rolls its disks back within two hours
+    -> {sync:{minion}}; then: salt {minion} pvesr.end_receives {guest}
 recover-failback | HA would move guest {guest} on to {target} before it starts it, and it would stay stopped: {target} {obstacles}
     -> to start it on {holder}, type in turn (ha-manager on a node with quorum): {commands:;}. Once {target} is ready, undo that with {undo:and}
 recover-failback/slow | HA moves guest {guest} on to {target} before it starts it, which can take long: {target} {obstacles}
@@ -100,6 +117,11 @@ recover/already | guest {guest} has its disks on {holder}: nothing to do
 recover/test | guest {guest} would move from {node} to {copy}
 recover/test-ha | HA would let go of guest {guest}, which would move from {node} to {copy}. Its HA state is {state}
 recover/test-resume | guest {guest} has its disks on {holder}; its HA state would be {state} again
+recover/test-receives | guest {guest} has its disks on {holder}; the unfinished replication into them would be ended
+recover/done-receives | guest {guest} has its disks on {holder}; the unfinished replication into them was ended
+recover/end-receives | end the unfinished replication of guest {guest}
+recover/wait-receives | ZFS on {node} to drop the unfinished replication
+recover/receiving | it still receives into {disks:and}; see there: pgrep -af 'zfs rec'
 recover/request | request the state {state} for {service}
 recover/move | move guest {guest} from {node} to {holder}
 recover/waiting | waiting up to {seconds} s for {text}

@@ -96,6 +96,8 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         report["sent"] = sent
     if running := transfers.list_transfers():
         report["transfers"] = running
+    if node.mounted and (guests := storages.list_receiving_guests(running, timeout=1.0)):
+        report["receiving_guests"] = guests
     if storages.has_disks_in_doubt():
         report["disks_in_doubt"] = True
     if node.conf.qdevice and not os.path.isdir(files.path(qdevice.STORE)):

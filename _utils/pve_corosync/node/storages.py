@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import json
 import os
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
-from pve_corosync.node import files, subprocesses
-from pve_corosync.tools import storage
+from pve_corosync.node import etc_pve_client, files, subprocesses
+from pve_corosync.tools import storage, zfs
+from pve_corosync.tools.transfers import Transfer
 
 #: Seconds for ``pvesm status``. They suffice for one server that is down.
 TIMEOUT = 15.0
-LIST_WRITTEN = ["zfs", "list", "-H", "-p", "-o", "name,written"]
+#: A name has at most 255 bytes, and Linux allows at least 128 KiB of arguments.
+SNAPSHOTS_PER_CALL = 400
 #: exists from a node's join until all disks of its guests were seen on it.
 DOUBT_FILE = f"{files.STATE_DIR}/disks-in-doubt"
 
@@ -30,41 +33,59 @@ def read_states(timeout: float = TIMEOUT, config: str = "") -> dict[str, bool]:
 
 
 def read_snapshots() -> str:
-    return subprocesses.output(["zfs", "list", "-H", "-t", "snapshot", "-o", "name"], TIMEOUT)
+    return subprocesses.output(zfs.LIST_SNAPSHOTS, TIMEOUT)
 
 
 def find_volumes(pools: Mapping[str, storage.Pool]) -> dict[str, dict[str, storage.Volume] | None]:
     """Return ``{storage: its volumes}``; None for one that is absent, or not imported or mounted.
 
     It asks ZFS, LVM and the folders themselves: before its join, a node's ``pvesm`` does not know the
-    cluster's storages.
+    cluster's storages. What ZFS has received of a first copy is no volume.
 
     :raises files.Failed: one of them fails, or does not answer in time.
     """
-    datasets = ""
-    times = {}
-    if places := {pool["place"] for pool in pools.values() if pool["type"] == "zfspool"}:
-        datasets = subprocesses.output(LIST_WRITTEN, TIMEOUT)
-        snapshots = read_snapshots()
-        times = storage.parse_sync_times(snapshots, pools)
-        later = [
-            name for name in storage.list_later_snapshots(snapshots) if name.rpartition("/")[0] in places
-        ]
-        if later:
-            datasets += subprocesses.output([*LIST_WRITTEN, *later], TIMEOUT)
     result: dict[str, dict[str, storage.Volume] | None] = dict.fromkeys(pools)
+    if on_zfs := {name: pool for name, pool in pools.items() if pool["type"] == "zfspool"}:
+        result.update(_find_zfs_volumes(on_zfs))
     for name, pool in pools.items():
-        if pool["type"] == "zfspool":
-            written = storage.parse_datasets(datasets, pool["place"])
-        else:
-            names = _list_volume_names(name, pool)
-            written = None if names is None else dict.fromkeys(names, False)
-        if written is not None:
-            volumes = {f"{name}:{volume}": is_written for volume, is_written in written.items()}
-            result[name] = {
-                key: storage.Volume(synced=times.get(key), is_written=value) for key, value in volumes.items()
-            }
+        if name not in on_zfs and (volumes := _list_volume_names(name, pool)) is not None:
+            result[name] = {f"{name}:{key}": storage.Volume(synced=None, is_written=False) for key in volumes}
     return result
+
+
+def _find_zfs_volumes(pools: Mapping[str, storage.Pool]) -> dict[str, dict[str, storage.Volume]]:
+    properties = subprocesses.output(zfs.LIST_PROPERTIES, TIMEOUT)
+    snapshots = read_snapshots()
+    places = {pool["place"] for pool in pools.values()}
+    recent = sorted({*zfs.list_base_snapshots(snapshots), *zfs.list_later_snapshots(snapshots)})
+    properties += _read_properties([name for name in recent if name.rpartition("/")[0] in places])
+    times = zfs.parse_sync_times(snapshots, pools)
+    result: dict[str, dict[str, storage.Volume]] = {}
+    for name, pool in pools.items():
+        datasets = zfs.parse_datasets(properties, snapshots, pool["place"])
+        if datasets is None:
+            continue
+        volumes = result[name] = {}
+        for child, dataset in datasets.items():
+            if dataset.is_inconsistent:
+                continue
+            key = f"{name}:{child}"
+            volumes[key] = storage.Volume(synced=times.get(key), is_written=dataset.is_written)
+            if dataset.is_receiving:
+                volumes[key]["is_receiving"] = True
+    return result
+
+
+def _read_properties(snapshots: list[str]) -> str:
+    """Return the rows of those snapshots that still exist: each replication deletes one."""
+    rows = ""
+    for start in range(0, len(snapshots), SNAPSHOTS_PER_CALL):
+        batch = snapshots[start : start + SNAPSHOTS_PER_CALL]
+        result = subprocesses.run([*zfs.LIST_PROPERTIES, *batch], timeout=TIMEOUT)
+        if result.late or (result.rc and not zfs.has_only_missed_names(result.err)):
+            raise files.Failed(f"zfs list: {result.complaint}")
+        rows += result.out
+    return rows
 
 
 def list_importable_pools() -> list[str]:
@@ -73,9 +94,9 @@ def list_importable_pools() -> list[str]:
     :raises files.Failed: it fails, or does not answer in time.
     """
     result = subprocesses.run(["zpool", "import"], timeout=TIMEOUT)
-    if result.rc not in (0, subprocesses.NOT_FOUND) and not storage.lists_no_pools(result.err):
+    if result.rc not in (0, subprocesses.NOT_FOUND) and not zfs.lists_no_pools(result.err):
         raise files.Failed(f"zpool import: {result.complaint}")
-    return storage.parse_importable_pools(result.out)
+    return zfs.parse_importable_pools(result.out)
 
 
 def _list_volume_names(name: str, pool: storage.Pool) -> list[str] | None:
@@ -120,6 +141,18 @@ def _list_folder(path: str) -> list[str]:
         return os.listdir(path)
     except (FileNotFoundError, NotADirectoryError):
         return []
+
+
+def list_receiving_guests(transfers: Iterable[Transfer], timeout: float) -> list[str]:
+    """Return this node's own guests into whose disks it receives; none if ``/etc/pve`` does not say."""
+    vmids = sorted({row["guest"] for row in transfers if row["kind"] == "receive"})
+    if not vmids:
+        return []
+    try:
+        guests = json.loads(etc_pve_client.read([".vmlist"], timeout)[".vmlist"] or "{}").get("ids", {})
+    except (etc_pve_client.NoAnswer, ValueError):
+        return []
+    return [vmid for vmid in vmids if guests.get(vmid, {}).get("node") == files.host()]
 
 
 def has_disks_in_doubt() -> bool:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
 from pve_corosync.cluster import guest_inventory, response_schemas
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.disk_loss import DiskLoss
+from pve_corosync.cluster.disk_loss import DiskLoss, DivergedCopies
 from pve_corosync.cluster.disk_survey import VOLUMES_SCHEMA, GuestSurvey, NodeVolumes
 from pve_corosync.cluster.guest_inventory import GuestRecord, Inventory, get_storage
 from pve_corosync.cluster.node import Node
@@ -17,7 +17,8 @@ from pve_corosync.cluster.responses import decode_error
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.run.backend import MasterBackend
-from pve_corosync.tools.storage import Pool, Volume, get_zpool
+from pve_corosync.tools.ssh import classify_job_error
+from pve_corosync.tools.storage import Pool, Volume, drop_base, get_zpool
 
 
 class _Query:
@@ -79,6 +80,45 @@ def _find_importable(
     query = _Query(backend, lacking, "pve_guests.importable_pools", response_schemas.TEXTS)
     unknown = {name: lacking[name] for name in query.errors if name not in query.outdated}
     return query.values | unknown, query.outdated
+
+
+def end_receives(backend: MasterBackend, node: str, vmid: str) -> tuple[bool | None, str]:
+    """Have a node end the replications into a guest's disks, without their rollback.
+
+    :returns: whether there were any, or None if the node's release cannot do that; and any other error.
+    """
+    query = _Query(backend, [node], "pvesr.end_receives", {"ended!": [response_schemas.plain]}, guests=[vmid])
+    if query.errors:
+        return None, "" if query.outdated else query.errors[node]
+    return bool(query.values[node]["ended"]), ""
+
+
+def add_diverged_copies(backend: MasterBackend, cluster: Cluster) -> Cluster:
+    """Return the cluster with the ``diverged_copies`` of the jobs that lack a common snapshot.
+
+    :param cluster: with the facts of the exit checklist. Without such a job, there is no call.
+    """
+    copies = dict(row for node in cluster.answered.values() for row in _find_diverged(backend, cluster, node))
+    return replace(cluster, diverged_copies=copies) if copies else cluster
+
+
+def _find_diverged(
+    backend: MasterBackend, cluster: Cluster, node: Node
+) -> Iterator[tuple[str, DivergedCopies]]:
+    survey = None
+    for name, job in (node.exit.get("jobs") or {}).items():
+        cause, volumes = classify_job_error(job["state"], None)
+        if cause != "base":
+            continue
+        if not survey:
+            query = _Query(
+                backend, [node.name], "pve_guests.describe", guest_inventory.SCHEMA, node=node.name
+            )
+            if query.errors:
+                return
+            survey = survey_guests(backend, cluster, query.values[node.name])
+        if copies := survey.find_diverged([*map(drop_base, volumes)], node.name, job["target"]):
+            yield name, copies
 
 
 def add_missing_disks(backend: MasterBackend, cluster: Cluster) -> Cluster:

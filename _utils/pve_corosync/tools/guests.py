@@ -27,8 +27,11 @@ _HOST_PATHS = [
     re.compile(pattern, re.MULTILINE)
     for pattern in (
         r"^(?:rootfs|(?:ide|sata|scsi|virtio|mp|dev)\d+):\s*(?:(?:.*,)?(?:file|volume|path)=|.*,)?(/[^,\n]*)",
-        r"^lxc\.mount\.entry\s*[:=]\s*(/\S+)",
-        r"^(?:hookscript|lxc\.hook\.[\w-]+)\s*[:=]\s*(\S+)",
+        r"^lxc\.mount\.entry\s*[:=]\s*(/[^/\s]\S*|/(?=\s))",
+        r"^hookscript:\s*(\S+)",
+        # A shell command and the address of a share may contain a password, so they go by their key.
+        r"^(lxc\.hook\.(?!version)[\w-]+)\s*[:=][ \t]*\S",
+        r"^(lxc\.mount\.entry)\s*[:=]\s*//",
     )
 ]
 

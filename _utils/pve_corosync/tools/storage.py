@@ -1,4 +1,4 @@
-"""Parsers for the servers in ``storage.cfg``, the networks in ``ceph.conf``, ``pvesm`` and ``zfs list``.
+"""Parsers for the servers in ``storage.cfg``, the networks in ``ceph.conf``, and ``pvesm``.
 
 Both files can contain passwords and keys. Only names of storages, hosts and networks are returned.
 
@@ -73,7 +73,11 @@ class Pool(_FolderOptions):
     nodes: list[str] | None  #: those that may use it; None for all, and none if it is disabled
 
 
-class Volume(TypedDict):
+class _Receive(TypedDict, total=False):
+    is_receiving: bool  #: ZFS has part of an increment for it
+
+
+class Volume(_Receive):
     """A volume on one node."""
 
     synced: int | None  #: the time of its last replication
@@ -168,62 +172,6 @@ def parse_volumes(text: str) -> set[str]:
     if not re.search(r"(?m)^Volid +Format ", text):
         raise OutputError("pvesm list", text[:80], "not its table")
     return set(map(drop_base, re.findall(r"(?m)^\S+:\S+", text)))
-
-
-def parse_sync_times(snapshots: str, pools: Mapping[str, Pool]) -> dict[str, int]:
-    """Return ``{volume: time of its last replication}``, which is in the name of a ZFS snapshot.
-
-    :param snapshots: the output of ``zfs list``.
-    """
-    times: dict[str, int] = {}
-    for place, dataset, stamp in re.findall(r"(?m)^(\S+)/(\S+)@__replicate_\d+-\d+_(\d+)__$", snapshots):
-        for volume in (f"{name}:{dataset}" for name, pool in pools.items() if pool["place"] == place):
-            times[volume] = max(int(stamp), times.get(volume, 0))
-    return times
-
-
-def list_later_snapshots(snapshots: str) -> list[str]:
-    """Return the snapshots that were taken after the last replication of their dataset.
-
-    :param snapshots: the output of ``zfs list``, which has those of a dataset in the order of their creation.
-    """
-    later: dict[str, list[str]] = {}
-    for name in split_lines(snapshots):
-        dataset, _, snapshot = name.partition("@")
-        if snapshot.startswith("__replicate_"):
-            later[dataset] = []
-        elif dataset in later:
-            later[dataset].append(name)
-    return [name for names in later.values() for name in names]
-
-
-def parse_importable_pools(text: str) -> list[str]:
-    """Return the pools that ``zpool import`` lists."""
-    return re.findall(r"(?m)^ *pool: (.+)$", text)
-
-
-def lists_no_pools(error: str) -> bool:
-    """Return whether ``zpool import`` has found nothing; some releases exit with 1 then."""
-    return "no pools available" in error
-
-
-def parse_datasets(text: str, parent: str) -> dict[str, bool] | None:
-    """Return ``{name: whether it was written to}`` of a ZFS dataset's children.
-
-    ``written`` counts from the previous snapshot, so the rows of a child's snapshots count for the child.
-
-    :param text: the output of ``zfs list -H -p -o name,written``.
-    :returns: None if the dataset does not exist.
-    """
-    rows = re.findall(r"(?m)^(.+?)(?:@.+)?\t(\S+)$", text)
-    if all(path != parent for path, _size in rows):
-        return None
-    children: dict[str, bool] = {}
-    for path, size in rows:
-        folder, _, name = path.rpartition("/")
-        if folder == parent:
-            children[name] = children.get(name) or size not in ("0", "-")
-    return children
 
 
 def parse_ceph_networks(text: str) -> list[str]:

@@ -11,6 +11,7 @@ from pve_corosync.rules import votes
 from pve_corosync.rules.packet_size import PacketSize, check_packet_size
 from pve_corosync.verification import checklist
 from pve_corosync.verification.guest_disks import check_guest_disks
+from pve_corosync.verification.receives import check_receives
 from pve_corosync.verification.services import check_services
 
 #: the code of the finding for a quorum device that gives no vote.
@@ -34,7 +35,7 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistIt
     if PacketSize(cluster, cluster.layout).is_excused():
         warnings += [item | {"severity": "warning"} for item in check_packet_size(cluster)]
     if full:
-        warnings += check_guest_disks(cluster) + check_services(cluster)
+        warnings += check_receives(cluster) + check_guest_disks(cluster) + check_services(cluster)
     else:
         items, unmounted = checklist.accept_without_etc_pve(cluster, items)
         warnings += unmounted

@@ -10,7 +10,7 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.disk_loss import DiskLoss
+from pve_corosync.cluster.disk_loss import Copies, DiskLoss, compute_age
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.texts import lasting
@@ -42,6 +42,8 @@ def describe_loss(loss: DiskLoss) -> Finding:
         variant = "newer"
     elif loss.rivals:
         variant = "rivals"
+    elif loss.unfinished:
+        variant = "unfinished"
     else:
         variant = "partial" if loss.lacking else ""
     words = list_words(loss)
@@ -50,7 +52,7 @@ def describe_loss(loss: DiskLoss) -> Finding:
         "node": loss.node,
         "disks": loss.missing,
         "replica": loss.holder,
-        "age_s": loss.get_age(loss.holder),
+        "age_s": compute_age(loss.held, loss.now),
     }
     return found(
         "guest-disks-missing", variant, command="" if variant else words["recover"], words=words, **data
@@ -68,19 +70,20 @@ def list_words(loss: DiskLoss) -> dict[str, Any]:
         "holder": loss.holder,
         "missing": loss.missing,
         "lacking": loss.lacking,
+        "unfinished": loss.unfinished,
         "surviving": loss.surviving,
         "unreadable": loss.unreadable,
         "unasked": [*loss.unasked],
         "rest": " " + format_message("disks/rest", disks=kept) if kept else "",
-        "copy": _describe_copies(loss, loss.holder) if loss.held else "",
-        "copies": [_describe_copies(loss, name) for name in others],
+        "copy": _describe_holding(loss, loss.holder) if loss.held else "",
+        "copies": [_describe_holding(loss, name) for name in others],
         "steps": [format_step(loss.node, name, loss.pools[name]) for name in loss.unreadable],
         "checks": _list_checks(loss),
         "keep": format_message("keep-job"),
         "restore": format_message("disks/restore"),
         "recover": commands.command("recover", loss.guest),
         "recover_part": commands.command("recover", loss.guest, force=["recover-partial"]),
-        "choose": f"{choice} to={commands.quote_name(loss.holder)}",
+        "choose": f"{choice} to=NODE",
     }
 
 
@@ -110,14 +113,19 @@ def _list_checks(loss: DiskLoss) -> list[str]:
     return checks
 
 
-def _describe_copies(loss: DiskLoss, node: str | None) -> str:
+def _describe_holding(loss: DiskLoss, node: str | None) -> str:
     copies = loss.copies[node or ""]
-    age = loss.get_age(node)
+    text = describe_copies(copies, node, loss.now)
+    return text if len(copies) == len(loss.disks) else format_message("copy/part", copy=text, disks=[*copies])
+
+
+def describe_copies(copies: Copies, node: str | None, now: float) -> str:
+    """Return what is known of the age of a guest's disks on a node."""
+    age = compute_age(copies, now)
     if age is None:
         key = "undated"
     elif any(row["is_written"] or not row["synced"] for row in copies.values()):
         key = "used"
     else:
         key = "replica"
-    text = format_message(f"copy/{key}", node=node, age=lasting(age or 0))
-    return text if len(copies) == len(loss.disks) else format_message("copy/part", copy=text, disks=[*copies])
+    return format_message(f"copy/{key}", node=node, age=lasting(age or 0))

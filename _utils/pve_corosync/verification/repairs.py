@@ -12,6 +12,7 @@ from collections.abc import Callable
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.disk_loss import DivergedCopies
 from pve_corosync.cluster.ha import find_missing_units
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
@@ -21,6 +22,7 @@ from pve_corosync.report import ChecklistItem
 from pve_corosync.rules import next_boot
 from pve_corosync.rules.conf_copies import in_file
 from pve_corosync.tools.ssh import classify_job_error, is_job_broken
+from pve_corosync.verification import old_copies
 from pve_corosync.verification.checklist import World, select_failed_jobs
 
 
@@ -59,23 +61,30 @@ def _advise_on_migration(_world: World, node: Node) -> list[str]:
     return [format_message("by-hand/migration")] if node.exit.get("migration") else []
 
 
-def describe_failed_job(layout: Layout, node: str, name: str, job: dict, error: str) -> Finding:
+def describe_failed_job(
+    layout: Layout, node: str, name: str, job: dict, error: str, copies: DivergedCopies | None = None
+) -> Finding:
     """Return the finding on a replication job, with the remedy for its error.
 
     :param job: has its ``target``, and after ``pvesr.run`` its ``path``.
+    :param copies: those without a common snapshot, if the nodes have reported them.
     """
     network = job.get("path", {}).get("network")
     case, volumes = classify_job_error(error, network)
     words = {"target": job["target"], "minion": layout.minion(node), "volumes": volumes, "network": network}
-    words["commands"] = [format_message("free-volume", volume=volume) for volume in volumes]
+    if case == "base":
+        words["advice"] = old_copies.compare_copies(copies, node, job["target"])
+    elif case == "exists":
+        words["advice"] = old_copies.format_setting_aside(job["target"], volumes)
     return found("replication-failed", case, job=name, node=node, error=error, words=words)
 
 
 def _advise_on_replication(world: World, node: Node) -> list[str]:
     """A job that failed in an outage stays failed until its next attempt, and a broken one for good."""
     command = commands.command("replicate", world.layout.name, world.cluster.skip)
+    diverged = world.cluster.diverged_copies
     return [
-        describe_failed_job(world.layout, node.name, name, job, job["state"])["remedy"]
+        describe_failed_job(world.layout, node.name, name, job, job["state"], diverged.get(name))["remedy"]
         if job["state"] not in ("OK", "SYNCING") and is_job_broken(job["state"])
         else format_message("by-hand/replication", command=command)
         for name, job in select_failed_jobs(world, node, node.exit.get("jobs") or {}).items()

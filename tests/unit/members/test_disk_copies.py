@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.guest_cluster import STORAGES, GuestCluster, disk
-from tests.support.guest_commands import list_commands, type_all
+from tests.support.guest_commands import list_commands, type_all, type_command
 
 ORIGINAL = {"synced": None, "is_written": True}
 THREE_MONTHS = 90 * 86400
@@ -35,8 +35,17 @@ def test_a_replica_whose_job_was_removed_does_not_replace_the_guests_own_disk():
     item = list_advice(cluster)["200"]
     assert item["data"]["replica"] == "pve5" and "command" not in item
     assert list_errors(cluster.type("recover", "200")) == ["recover-older"] and not cluster.running
-    type_all(cluster, item["remedy"])
+    type_all(cluster, item["remedy"].replace("to=NODE", "to=pve5"))
     assert cluster.running == {("200", "pve5")}
+
+
+@pytest.mark.parametrize("age", [THREE_MONTHS, None], ids=["left behind", "never replicated"])
+def test_no_printed_command_chooses_between_a_used_disk_and_a_fresh_replica(age):
+    cluster = strand_guest({"pve1": 60})
+    cluster.pools["pve5"][disk(200)]["synced"] = age and cluster.begun - age
+    for item in (list_advice(cluster)["200"], *cluster.type("recover", "200")["findings"]):
+        ((line, _node),) = list_commands(item["remedy"])
+        assert type_command(cluster, line) and not cluster.starts
 
 
 @pytest.mark.parametrize("more", ["", f"scsi1: {disk(200, 1, 'thin')}\n"])

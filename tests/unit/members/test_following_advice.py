@@ -55,6 +55,10 @@ def add_guest(cluster, rng, vmid):
         for node, age in replicas.items():
             cluster.pools[node][volume] = {"synced": cluster.begun - age, "is_written": False}
             cluster.versions[node, volume] = NEWEST - age
+            if age == 10**7 and rng.random() < 0.6:  # the guest ran there long ago
+                cluster.pools[node][volume]["is_written"] = True
+            elif last == REBUILT and rng.random() < 0.5:
+                cluster.receives[node, volume] = rng.random() < 0.7
     is_managed = rng.random() < 0.7
     bare = [name for name in others if name not in ages]  # on a replica, HA would have started it
     home = rng.choice(bare) if is_managed and bare and rng.random() < 0.4 else last
@@ -85,9 +89,9 @@ def add_rule(cluster, rng, service, second):
 
 
 def follow(cluster, report, seen):
-    """Type the commands for the first finding that has any without force; return whether there was one."""
+    """Type the commands for the first finding that has any; return whether there was one."""
     for item in report["findings"]:
-        commands = [row for row in list_commands(item["remedy"]) if "force=" not in row[0]]
+        commands = list_commands(item["remedy"])
         if item["code"] == "rebuild-failback":
             commands = commands[:1]  # the other one is for the time when the node is ready
         key = (item["code"], item["data"].get("guest"), *commands)
@@ -101,7 +105,8 @@ def follow(cluster, report, seen):
 
 def type_line(cluster, line, node, seen):
     if line.startswith("salt-run corosync.recover"):
-        recover(cluster, line.split()[2], seen)
+        vmid, *words = line.split()[2:]
+        recover(cluster, vmid, seen, **dict(word.split("=") for word in words))
     elif line in ATTACH:
         if type_command(cluster, line, node):  # it is gone, so it is created anew
             cluster.absent.discard((node, ATTACH[line]))
@@ -109,10 +114,19 @@ def type_line(cluster, line, node, seen):
         assert type_command(cluster, line, node) == "", line
 
 
-def recover(cluster, vmid, seen):
-    report = cluster.type("recover", vmid, test=True)
+def compare_copies(cluster, vmid):
+    """Return the node that an operator chooses after a look into the guest's disks."""
+    disks = cluster.list_disks(vmid)
+    return max(NODES, key=lambda node: sum(cluster.versions.get((node, name), 0) for name in disks))
+
+
+def recover(cluster, vmid, seen, force="", to=None):
+    options = {"force": force.split(",") if force else [], "to": to}
+    if to == "NODE":
+        options["to"] = compare_copies(cluster, vmid)
+    report = cluster.type("recover", vmid, test=True, **options)
     if not follow(cluster, report, seen) and not report["retcode"]:
-        for line, _node in list_commands(" ".join(cluster.type("recover", vmid).get("next", ()))):
+        for line, _node in list_commands(" ".join(cluster.type("recover", vmid, **options).get("next", ()))):
             type_command(cluster, line)
 
 
@@ -129,7 +143,9 @@ def play(seed):
     for vmid in cluster.configs:
         recover(cluster, vmid, seen)
     cluster.wait(60)
+    cluster.expire_receives()
 
+    assert not cluster.rolled_back
     assert {name: cluster.find_newest(name) for name in volumes} == newest, "the newest copy is gone"
     assert all(own == best for _vmid, _node, own, best in cluster.starts), "a start from an older copy"
     assert not cluster.interrupted and running <= {vmid for vmid, _node in cluster.running}
@@ -138,6 +154,7 @@ def play(seed):
 
 def test_following_the_screens_loses_no_data_and_stops_no_guest():
     reached = collections.Counter(code for seed in range(40) for code in play(seed))
+    assert "recover-older" in reached
     assert {"start", "guest-disks-missing", "rebuild-failback", "rebuild-job-removal"} <= set(reached)
 
 

@@ -377,9 +377,9 @@ def test_a_job_that_failed_is_named_with_its_error():
     [
         (
             "No common base snapshot on volume(s) tank:vm-1-disk-0,tank:vm-1-disk-1",
-            "pvesm free tank:vm",
+            "zfs list -t all",
         ),
-        ("volume 'tank/vm-100-disk-0' already exists", "destroy -r tank/vm-100-disk-0"),
+        ("volume 'tank/vm-100-disk-0' already exists", "zfs rename tank/vm-100-disk-0"),
         ("missing replicate feature on volume 'local-lvm:vm-100-disk-1'", "`replicate=0`"),
         ("storage 'tank' is not available on node 'pve2'", "pve2; "),
         ("cannot receive new filesystem stream: out of space", "list -o space"),

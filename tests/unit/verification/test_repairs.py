@@ -147,14 +147,8 @@ def test_status_names_no_run_for_a_check_that_no_run_repairs():
 
 
 @pytest.mark.parametrize("volume", ["tank:vm-100-disk-0", "tank:a;reboot", "$(reboot)", "tank:*", "a'b"])
-@pytest.mark.parametrize(
-    ("error", "program"),
-    [
-        ("No common base snapshot on volume(s) {}", "pvesm free"),
-        ("volume '{}' already exists", "zfs destroy -r"),
-    ],
-)
-def test_a_volume_from_an_error_is_one_word_of_the_printed_command(error, program, volume):
+def test_a_volume_from_an_error_is_one_word_of_the_printed_command(volume):
+    error = f"volume '{volume}' already exists"
     layout = cluster().request.layout
-    item = repairs.describe_failed_job(layout, "pve1", "100-0", {"target": "pve2"}, error.format(volume))
-    assert item["remedy"].endswith(f"{program} {shlex.quote(volume)}")
+    item = repairs.describe_failed_job(layout, "pve1", "100-0", {"target": "pve2"}, error)
+    assert item["remedy"].endswith(shlex.join(["zfs", "rename", volume, f"kept-{volume}"]))

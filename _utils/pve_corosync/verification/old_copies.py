@@ -1,0 +1,37 @@
+"""The advice on a copy that a replication job cannot continue. Pure.
+
+No advice deletes it. After a rollback of the guest's disk, it is the only copy of what the guest had written.
+Its date cannot rule that out, because the disk may have been replicated to a third node since.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable
+
+from pve_corosync.cluster.disk_loss import DivergedCopies, supersedes
+from pve_corosync.messages import format_message
+from pve_corosync.verification.guest_disks import describe_copies
+
+
+def compare_copies(copies: DivergedCopies | None, node: str, target: str) -> str:
+    """Return the remedy for disks that have no common snapshot on a guest's node and on a job's target."""
+    if not copies:
+        return format_message("old-copy/unknown", node=node, target=target)
+    return format_message(
+        "old-copy/older" if supersedes(copies.own, copies.on_target) else "old-copy/newer",
+        node=node,
+        target=target,
+        own=describe_copies(copies.own, node, copies.now),
+        copy=describe_copies(copies.on_target, target, copies.now),
+        aside=format_setting_aside(target, copies.datasets),
+    )
+
+
+def format_setting_aside(node: str, datasets: Iterable[str]) -> str:
+    """Return the advice to give datasets a name that Proxmox VE ignores (``zfs_parse_zvol_list``)."""
+    commands = []
+    for dataset in datasets:
+        parent, slash, name = dataset.rpartition("/")
+        commands.append(shlex.join(["zfs", "rename", dataset, f"{parent}{slash}kept-{name}"]))
+    return format_message("old-copy/aside", target=node, commands=commands)
