@@ -124,6 +124,15 @@ class WatchStatus(TypedDict, total=False):
     goal: dict[str, Any] | None
 
 
+class Protection(TypedDict):
+    """How well a cluster is protected against the failure of Corosync's network."""
+
+    level: str  #: ``manual``, ``watch``, ``second-link`` or ``lossy-links``
+    cut_s: int | None  #: the usual seconds without a write after a cut; None if somebody must act
+    missing: list[str]  #: with HA, of ``link``, ``leave_lossy_links`` and ``watch``
+    text: str
+
+
 class ClusterRow(BaseVerdict, total=False):
     """One cluster of the fleet, with its verdict."""
 
@@ -257,6 +266,7 @@ class Report(TypedDict, total=False):
 
     # the watch
     watch: WatchStatus
+    protection: Protection
     decision: dict[str, Any]
     times: dict[str, float]
 

@@ -27,10 +27,13 @@ def format_status(report: Report) -> list[Block]:
     overview = ["active layout: " + (", ".join(report.get("in_force", [])) or no_layout)]
     overview += _format_traffic(report)
     overview += _format_next_outage(verdict)
+    findings = report.get("findings", [])
+    if protection := report.get("protection"):
+        overview += wrap_text(f"protection: {protection['text']}", "    ")
+        findings = [item for item in findings if item["code"] != "link-alone"]
     watch = report.get("watch", {})
     if watch.get("policy") is not None:
         overview += wrap_text(f"watch: {watch.get('text', '')}", "    ") + _format_watch_history(watch)
-    findings = report.get("findings", [])
     tips = advice(findings)
     findings = [item for item in findings if item not in tips]
     if verdict.get("kind") == "healthy":  # a healthy cluster needs no info findings

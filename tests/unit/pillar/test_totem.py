@@ -4,6 +4,7 @@ import copy
 
 import pytest
 from pve_corosync import conf
+from pve_corosync.corosync_timers import find_slowest_setting
 from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import reader
@@ -84,6 +85,18 @@ def test_the_arithmetic_of_ha_follows():
         i for i in all_rules.check(as_cluster(seen, wanted(token=22500))) if i["code"] == "ha-slow-token"
     ]
     assert "50 s" in item["text"]
+
+
+@pytest.mark.parametrize(
+    ("totem", "nodes", "setting"),
+    [
+        ({"token": "20000"}, 3, "token"),
+        ({}, 30, "token_coefficient"),
+        ({"consensus": "50000"}, 3, "consensus"),
+    ],
+)
+def test_the_slowest_setting_is_the_one_that_gains_most(totem, nodes, setting):
+    assert find_slowest_setting(totem, nodes) == setting
 
 
 def test_a_bad_token_of_the_file_is_cured_by_the_pillar():

@@ -52,6 +52,11 @@ def find_detours(before: Node, after: Node) -> dict[str, list[int]]:
     return detours
 
 
+def withstands_loss(node: Node, number: int) -> bool:
+    """Return whether a node would do without a link that loses packets, provided that another one works."""
+    return _get_link_mode(node) == "active" or number in node.slow_links
+
+
 def can_bypass(node: Node, peer: str, number: int) -> bool:
     """Return whether a node's traffic does not depend on a link, provided that another one works.
 

@@ -1,0 +1,26 @@
+"""Messages about how well a cluster is protected."""
+
+TEXT = """
+protection/manual | one link; a cut stops writes until you type the failover
+protection/master | one link, whose network the master needs too; a cut stops writes until you fail over on the consoles
+protection/watch | one link and the watch; a cut stops writes for about {seconds} s
+protection/second-link | a second link; a cut stops writes for about {seconds} s, and packet loss stalls them until a failover
+protection/lossy-links | a second link, also against packet loss; a cut stops writes for about {seconds} s
+protection/spare | {network} could be a second link (docs/protection.md)
+protection/missing | HA also needs {parts:and}
+protection-part/link | a second link that works
+protection-part/leave_lossy_links | leave_lossy_links in effect
+protection-part/watch | a watch that can act
+protection-edit/link | a link on an independent network
+protection-edit/spare | the link `{link}: {{network: {network}}}` of layout {layout}
+protection-edit/leave_lossy_links | `leave_lossy_links: true`
+protection-edit/watch | `watch: {{failover: auto}}`
+ha-unprotected | HA may reset the nodes if Corosync's network fails
+    -> for HA, add {edits:and} to the pillar: docs/protection.md
+ha-slow-failover | a cut would stop writes for {usual_s} to {worst_s} s in spite of the watch, and HA resets a node after {fence_s} s
+    -> add a second link, or {advice}
+faster/hold | lower corosync:watch:hold from {value:g} s; the default is 5
+faster/token | lower `token` from {value} in the pillar; the default is 3000
+faster/token_coefficient | set `token_coefficient: 125` in the pillar, the default of new clusters
+faster/consensus | remove `consensus: {value}` from corosync.conf; the default is 1.2 times the token timeout
+"""  # noqa: E501

@@ -1,0 +1,127 @@
+"""How well a cluster is protected against the failure of Corosync's network: see protection.md. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+
+from pve_corosync.cluster import ha
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import reach, traffic
+from pve_corosync.corosync_timers import ping_timeout
+from pve_corosync.findings import Finding, found, ordered
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import ClusterConfig
+from pve_corosync.report import Protection, Report
+from pve_corosync.rules.votes import advise_faster_membership
+
+#: the usual seconds from the watch's decision to its reload, and from that to the first write.
+DECISION_S = 2
+RECONNECT_S = 2
+#: the levels with one working link, and those with more.
+MANUAL, WATCH = "manual", "watch"
+SECOND_LINK, LOSSY_LINKS = "second-link", "lossy-links"
+
+
+def add_protection(report: Report, config: ClusterConfig, observed: Cluster) -> Report:
+    """Return a status that has its ``watch`` with the protection. A cluster in trouble gets none."""
+    verdict = report["verdict"]
+    if not verdict["ok"] or not verdict.get("next"):
+        return report
+    assessment = _Assessment(report, config, observed.toward(config.get_layout(), config.skip))
+    findings = [*report["findings"], *assessment.check_time()]
+    if verdict["kind"] == "healthy":
+        findings += assessment.recommend()
+    return report | {"protection": assessment.describe(), "findings": ordered(findings)}
+
+
+class _Assessment:
+    """The protection that the running links and the watch give."""
+
+    def __init__(self, report: Report, config: ClusterConfig, cluster: Cluster) -> None:
+        self.config = config
+        self.cluster = cluster
+        self.findings = {item["code"]: item for item in report["findings"]}
+        self.has_ha = any(node.armed or node.ha.get("configured") for node in cluster.members.values())
+        self.hold = config.watch.hold if config.watch else 0
+        #: each node with the links that it sends on.
+        self.senders = [
+            (node, traffic.choose_links(node, [number for number, is_up in links.items() if is_up]))
+            for node in cluster.members.values()
+            for peer, links in node.links.items()
+            if peer in cluster.members
+        ]
+        view = reach.view_networks(cluster)
+        working = [name for name, pairs in view.linked.items() if all(pairs.values()) and pairs]
+        working = [name for name in working if name not in view.unstable]
+        self.is_redundant = len(working) > 1 and not report["verdict"]["next"]["lost"]
+        self.is_watched = report["watch"]["state"] == "armed"
+        self.cuts_master = not self.is_redundant and any(view.usage[name].master for name in working)
+
+    @property
+    def level(self) -> str:
+        if not self.is_redundant:
+            return WATCH if self.is_watched and not self.cuts_master else MANUAL
+        withstands_loss = all(traffic.withstands_loss(node, n) for node, links in self.senders for n in links)
+        return LOSSY_LINKS if withstands_loss else SECOND_LINK
+
+    @property
+    def membership_s(self) -> float:
+        """The time after a cut for which Corosync takes no reload, because it forms a new membership."""
+        return (self.cluster.token() + self.cluster.consensus()) / 1000
+
+    def estimate_cut(self) -> int | None:
+        """Return the usual seconds without a write after a cut; None if somebody must act."""
+        if self.level == MANUAL:
+            return None
+        if self.level == WATCH:
+            return round(max(self.membership_s, self.hold + DECISION_S) + RECONNECT_S)
+        options = [node.interfaces.get(number, {}) for node, links in self.senders for number in links]
+        return math.ceil(max(ping_timeout(row, self.cluster.token()) for row in options) / 1000)
+
+    def list_missing(self) -> list[str]:
+        """Return what the cluster lacks of the protection that is recommended for HA."""
+        has_key = self.level == LOSSY_LINKS if self.is_redundant else self.cluster.layout.leaves_lossy_links
+        parts = {"link": self.is_redundant, "leave_lossy_links": has_key, "watch": self.is_watched}
+        return [name for name, is_there in parts.items() if self.has_ha and not is_there]
+
+    def describe(self) -> Protection:
+        seconds = self.estimate_cut()
+        missing = self.list_missing()
+        key = "master" if self.is_watched and self.cuts_master else self.level
+        parts = [format_message(f"protection/{key}", seconds=seconds)]
+        if missing:
+            names = [format_message(f"protection-part/{name}") for name in missing]
+            parts.append(format_message("protection/missing", parts=names))
+        elif spare := self.findings.get("link-alone"):
+            parts.append(format_message("protection/spare", **spare["data"]))
+        return {"level": self.level, "cut_s": seconds, "missing": missing, "text": "; ".join(parts)}
+
+    def recommend(self) -> Iterator[Finding]:
+        """Yield one tip with all that the pillar lacks. What it has in vain has a finding of its own."""
+        policy = self.config.watch
+        is_configured = {
+            "link": len(self.cluster.links) > 1,
+            "leave_lossy_links": self.cluster.layout.leaves_lossy_links,
+            "watch": bool(policy and policy.failover),
+        }
+        if missing := [name for name in self.list_missing() if not is_configured[name]]:
+            edits = {name: format_message(f"protection-edit/{name}") for name in missing}
+            if "link" in edits and (spare := self.findings.get("link-alone")):
+                edits["link"] = format_message("protection-edit/spare", **spare["data"])
+            yield found("ha-unprotected", missing=missing, words={"edits": [*edits.values()]})
+
+    def check_time(self) -> Iterator[Finding]:
+        """The watch ends an outage in time for HA, even if the nodes lose the first token when they meet."""
+        usual_s = self.estimate_cut()
+        if not usual_s or self.level != WATCH or not self.has_ha or "ha-slow-token" in self.findings:
+            return
+        worst_s = round(usual_s + self.cluster.token() / 1000)
+        if worst_s <= ha.SAFE_LOSS:
+            return
+        if self.hold + DECISION_S > self.membership_s:
+            setting, advice = "hold", format_message("faster/hold", value=self.hold)
+        else:
+            setting, advice = advise_faster_membership(self.cluster)
+        words = {"advice": advice, "fence_s": ha.FENCE_AFTER}
+        yield found("ha-slow-failover", usual_s=usual_s, worst_s=worst_s, setting=setting, words=words)
