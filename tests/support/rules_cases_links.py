@@ -305,3 +305,14 @@ def a_packet_size_for_an_old_corosync(goal, world):
 @breaks("error mtu-too-large", data={"link": 0, "value": 9000, "largest": 1500})
 def a_packet_size_above_the_link(goal, world):
     goal["totem"] = {"knet_mtu": "9000"}
+
+
+@breaks("warning mtu-too-large", data={"link": 0, "value": 9000, "largest": 1500})
+def a_packet_size_above_the_link_of_a_failover(goal, world):
+    goal |= {"totem": {"knet_mtu": "9000"}, "home": "another"}
+
+
+@breaks("warning mtu-postponed", data={"link": 0, "value": 1280})
+def a_first_packet_size_while_the_link_is_down(goal, world):
+    goal["totem"] = {"knet_mtu": "1280"}
+    world["nodes"]["pve1"]["links"]["pve2"][0]["connected"] = False

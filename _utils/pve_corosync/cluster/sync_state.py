@@ -11,6 +11,8 @@ from collections.abc import Collection
 from typing import Any
 
 from pve_corosync import commands
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks.quality import list_disturbing_paths
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -52,7 +54,9 @@ def check_code(
 
 
 def _has_outage(nodes: dict[str, Node]) -> bool:
-    """Return whether quorum is lost, or a link is down between two nodes whose daemons run."""
+    """Return whether quorum is lost, or a link is down or stalls writes between two running daemons."""
+    if list_disturbing_paths(Cluster(nodes)):
+        return True
     running = [node for node in nodes.values() if node.runs]
     links = [up for node in running for peer in running for up in node.links.get(peer.name, {}).values()]
     return not all(links) or all(node.lost_quorum for node in nodes.values())

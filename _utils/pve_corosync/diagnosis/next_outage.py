@@ -22,6 +22,7 @@ from pve_corosync.history.journal import find_last_test
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.rules.networks import describe_instability
 from pve_corosync.texts import lasting
 
 
@@ -196,6 +197,9 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
     shared = [substitutes.find_shared_cards(diagnosis.topology.cluster, name, network) for name in networks]
     if outage.ok and shared and all(shared):
         return format_message("network-fails/cards", network=network, networks=networks, cards=shared[0])
+    if outage.ok and networks and diagnosis.networks.unstable.keys() >= {*networks}:
+        fault = describe_instability(diagnosis.networks, networks[0])
+        return format_message("network-fails/unstable", network=network, networks=networks, fault=fault)
     if outage.up and outage.ok:
         return format_message("network-fails/up", network=network, networks=networks)
     if not test:  # without a history, as at the end of a run, do not claim that it is untested

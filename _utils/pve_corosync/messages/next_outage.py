@@ -9,6 +9,7 @@ network-fails/up | if {network} fails, a failover to {networks:and} would work: 
 network-fails/tested | if {network} fails, a failover to {networks:and} would work: rehearsed {ago} ago
 network-fails/failed | if {network} fails, a failover to {networks:and} would not work: {why} ({ago} ago)
 network-fails/cards | if {network} fails, a failover to {networks:and} helps only while {cards:and} {cards:works|work}: both networks need {cards:it|them}
+network-fails/unstable | if {network} fails, a failover to {networks:and} may not work: {fault}
 network-fails/kept | if {network} fails, quorum stays
 network-fails/none | if {network} fails, no layout of the pillar helps
 network-fails/refused | if {network} fails, every failover is refused: {why}

@@ -109,7 +109,7 @@ def _has_failover_begun(request: Request, observed: Cluster) -> bool:
 def _is_outage(cluster: Cluster) -> bool:
     """Return whether quorum is lost, Corosync loses packets, or names, migration or replication are cut."""
     view = reach.view_networks(cluster)
-    if not cluster.with_quorum or not view.topology.joined or view.disturbing:
+    if not cluster.with_quorum or view.is_outage:
         return True
     return any(view.usage[name].has_movable_users for name in view.down)
 

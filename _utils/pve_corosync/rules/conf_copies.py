@@ -15,6 +15,7 @@ from pve_corosync import commands, conf
 from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.cluster import MAX_VERSION, Cluster
 from pve_corosync.cluster.conf_copies import Text
+from pve_corosync.cluster.networks import reach
 from pve_corosync.conf.links import UNUSED
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -92,6 +93,7 @@ def grammars(cluster: Cluster) -> Iterator[Finding]:
     """Both readers, corosync and PVE, read each copy, and read the same.
 
     An error is only what would remain in the goal's file: links, interface blocks, version are rewritten.
+    A line that only PVE misreads stops no run in an outage.
     """
     remaining = set()
     if cluster.base and cluster.wanted_file:
@@ -101,7 +103,10 @@ def grammars(cluster: Cluster) -> Iterator[Finding]:
         for item in conf.first_few(aimed):
             item = item | {"line": lines.get(_shape(item))}  # the line in the copy, not in the goal's file
             pve = item["reader"] == "PVE"  # corosync runs the file as it is
-            yield _grammar(cluster, cluster.base, "pve" if pve else "", item, forceable=pve)
+            severity = "warning" if pve and reach.view_networks(cluster).is_outage else "error"
+            yield _grammar(
+                cluster, cluster.base, "pve" if pve else "", item, forceable=pve, severity=severity
+            )
     for text in cluster.parsed:
         lint = [i for i in text.view.lint if text is not cluster.base or _shape(i) not in remaining]
         for item in conf.first_few(lint):

@@ -56,7 +56,7 @@ class PacketSize:
         size = self.running if self._must_stay() else self.wanted
         if not size or not self.is_rescue():
             return size
-        untested = quality.LOW_MTU if self._is_outage() else size
+        untested = quality.LOW_MTU if reach.view_networks(self.cluster).is_outage else size
         added = [link for link in self._list_needed() if self.is_added(link)]
         return min([size, *(self.measure_limit(link) or untested for link in added)])
 
@@ -77,7 +77,7 @@ class PacketSize:
         return self._must_stay()
 
     def is_rescue(self) -> bool:
-        return self.is_failover or self._is_outage()
+        return self.is_failover or reach.view_networks(self.cluster).is_outage
 
     def is_spare(self, link: Link) -> bool:
         """Return whether the layout works without a link."""
@@ -122,10 +122,6 @@ class PacketSize:
             if limit and limit < self.wanted:
                 return True
         return False
-
-    def _is_outage(self) -> bool:
-        view = reach.view_networks(self.cluster)
-        return not view.topology.joined or bool(view.disturbing)
 
     def _list_needed(self) -> list[Link]:
         return [link for link in self.layout.links.values() if not self.is_spare(link)]

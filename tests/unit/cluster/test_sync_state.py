@@ -63,6 +63,13 @@ def test_other_code_does_not_keep_a_failover_from_going_on_while_a_link_is_down(
     assert {item["severity"] for item in found} == {severity}
 
 
+def test_other_code_stops_no_failover_from_a_link_that_drops_large_packets():
+    sim = Sim({0: "vrack"}, ("pve1", "pve2", "pve3"))
+    sim.drop_large("vrack")
+    found = sync_state.check_code(MINIONS, as_cluster(sim).answered, HERE)
+    assert {item["severity"] for item in found} == {"warning"}
+
+
 def test_where_all_nodes_agree_the_master_is_behind():
     nodes = {name: {"code": {"core": "new", "modules": "bbb"}} for name in MINIONS}
     (item,) = sync_state.check_code(MINIONS, nodes_of(nodes), HERE)

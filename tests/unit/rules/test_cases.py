@@ -170,14 +170,15 @@ def test_a_device_in_every_section_has_no_vote():
         ("link_mode: passive", "link_mode: foo", ["conf-grammar"]),
     ],
 )
-def test_what_pve_alone_does_not_read_yields_to_a_force(old, new, codes):
+def test_what_pve_alone_does_not_read_stops_no_run_in_an_outage(old, new, codes):
     """Corosync runs such a file: at night it is no reason to leave the cluster without quorum."""
     text = reported.text("one-address-for-both").replace("10.66.0.2", "10.66.0.1", 1)
     seen = reported.cut(reported.world(text, ONE_CARDS))
     for row in seen["nodes"].values():
         row["local"]["text"] = row["cluster_file"]["text"] = text.replace(old, new)
     wanted = reported.goal(ONE, {0: "vrack"})
-    assert "conf-grammar" in {item["code"] for item in errors(all_rules.check(as_cluster(seen, wanted)))}
+    found = [item for item in all_rules.check(as_cluster(seen, wanted)) if item["code"] == "conf-grammar"]
+    assert found and [item["code"] for item in errors(found)] == codes
     forced = all_rules.check(as_cluster(seen, wanted), force=["conf-grammar", "no-network-alive"])
     assert [item["code"] for item in errors(forced) if item["code"] == "conf-grammar"] == codes
 

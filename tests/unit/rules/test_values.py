@@ -85,7 +85,7 @@ def test_a_remedy_can_be_done_with_quorum_and_without(code):
 
     def remedy():
         found = all_rules.check(as_cluster(world, layout("degraded")))
-        return next(item["remedy"] for item in found if item["code"] == code and item["severity"] == "error")
+        return next(item["remedy"] for item in found if item["code"] == code)
 
     assert "/etc/pve/corosync.conf" in remedy() and "/etc/corosync/" not in remedy()
     cut(world)

@@ -124,6 +124,11 @@ class NetworkView:
         }
         return {name: pairs for name, pairs in preferred.items() if pairs}
 
+    @property
+    def is_outage(self) -> bool:
+        """Whether a running node has lost quorum or a peer, or Corosync sends on an unstable network."""
+        return not self.topology.joined or bool(self.disturbing)
+
     @cached_property
     def bypassed(self) -> dict[str, list[Pair]]:
         """The part of :attr:`unstable` whose link Corosync does without; see ``traffic.can_bypass``."""
