@@ -118,6 +118,7 @@ def seed(disk, root):
     disk.copy(STANDINS / "ifquery", "/usr/sbin/ifquery", 0o755)
     if not needs_storage(root):
         disk.copy(STANDINS / "zfs", "/usr/sbin/zfs", 0o755)
+        disk.copy(STANDINS / "cstream", "/usr/bin/cstream", 0o755)
     for daemon in ("pve-firewall", "pveproxy", "idle-daemon"):
         disk.copy(STANDINS / daemon, f"/usr/lib/pve-standins/{daemon}", 0o755)
     if not (root and find(root, "usr/sbin/pve-firewall")):

@@ -317,7 +317,10 @@ class Node:
 
     def install(self):
         """Put the programs that are checked where ssh and each other find them."""
-        for name in PROGRAMS:
+        names = [*PROGRAMS]
+        if program("pvesr") == STANDINS / "pvesr":
+            names += ["pvesm", "zfs", "cstream"]
+        for name in names:
             if program(name) != Path(PVE or "/none", "usr/bin", name):
                 self.ok("rm", "-f", f"/usr/sbin/{name}")  # of the machine: it would be found first
                 self.ok("ln", "-sf", program(name), f"/usr/bin/{name}")

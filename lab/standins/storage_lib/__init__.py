@@ -1,0 +1,1 @@
+"""ZFS on plain files, and the transfer of volumes between nodes."""
