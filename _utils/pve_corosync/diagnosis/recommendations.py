@@ -4,19 +4,16 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from dataclasses import replace
 from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.networks import reach, substitutes
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.conf.startup_settings import list_enabled_options
 from pve_corosync.diagnosis.link_bonds import check_bonds
 from pve_corosync.findings import Finding, found
-from pve_corosync.pillar.layout import Layout, Link
-from pve_corosync.pillar.link_options import MAX_LINK
-from pve_corosync.rules import all_rules, links
+from pve_corosync.pillar.layout import Layout
+from pve_corosync.plan.protection import find_free_number, list_second_links
 from pve_corosync.rules.nodes import in_clear
 from pve_corosync.tools.package_versions import OLD_FILE_FIX, is_older
 
@@ -84,21 +81,10 @@ def _check_arbiter(cluster: Cluster) -> Iterator[Finding]:
 
 def _check_second_link(cluster: Cluster) -> Iterator[Finding]:
     """The layout has a second link, if a network of the pillar can carry one."""
-    layout = cluster.layout
-    if len(cluster.links) != 1:
-        return
-    ((number, link),) = cluster.links.items()
-    other = next(other for other in range(MAX_LINK + 1) if other != number)
-    for network in substitutes.list_substitutes(cluster, link.network):
-        addresses = layout.networks[network]
-        if links.separate(cluster, addresses) or reach.view_networks(cluster).is_down(network):
-            continue
-        both = {number: link, other: Link(network, addresses)}
-        goal = cluster.toward(replace(layout, links=both), cluster.skip)
-        if any(item["severity"] != "info" for item in all_rules.found_by(links.RULES, goal)):
-            continue  # one card for both, or an address that is not there
-        yield found("link-alone", layout=layout.name, network=network, link=other)
-        return
+    if spares := list_second_links(cluster):
+        yield found(
+            "link-alone", layout=cluster.layout.name, network=spares[0], link=find_free_number(cluster)
+        )
 
 
 def _check_link_quality(cluster: Cluster) -> Iterator[Finding]:
