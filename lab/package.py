@@ -45,7 +45,7 @@ def build_wheel(folder: Path, checkout: Path = host.REPO) -> Path:
 
 def build_pip_variables() -> dict[str, str]:
     """Return the environment for pip on a machine that reaches no index."""
-    variables = {"PIP_NO_INDEX": "1"}
+    variables = {"PIP_NO_INDEX": "1", "PIP_QUIET": "1"}
     if not requirements.is_pinned():
         variables["PIP_NO_DEPS"] = "1"  # the newest Salt may have older packages than it asks for
     return variables

@@ -58,7 +58,7 @@ def heading(text, line):
 def pages(kind):
     """Return ``{virtual name: [(file, its syntax tree)]}`` of a kind."""
     found = {}
-    for path in sorted((ROOT / f"_{kind}").glob("*.py")):
+    for path in sorted([*ROOT.glob(f"_{kind}/*.py"), *ROOT.glob(f"saltext/*/{kind}/*.py")]):
         if path.name != "__init__.py":
             tree = ast.parse(path.read_text(encoding="utf-8"))
             found.setdefault(constant(tree, "__virtualname__", path.stem), []).append((path, tree))
@@ -129,6 +129,7 @@ CALLS = {
     "wrapper": "salt-ssh NODE {}.…",
     "states": "{}.… in an SLS file",
 }
+LOCAL_CALLS = {"corosync_master": "salt-call --local {}.…"}
 SLS = {
     "orch": "salt-run state.orchestrate orch.…",
     "corosync": "salt NODE state.apply corosync[.…]",
@@ -147,7 +148,7 @@ def promise(page):
     for kind, call in CALLS.items():
         for name, files in pages(kind).items():
             known = [typed for _, tree in files for typed, node in functions(tree) if not warning(node)]
-            row(call.format(name), known)
+            row(LOCAL_CALLS.get(name, call).format(name), known)
     for folder, call in SLS.items():
         row(call, [path.stem for path in (ROOT / "states" / folder).glob("*.sls") if path.stem != "init"])
     return re.sub(r"(?m)(^\|.*\n)+", lambda _: "\n".join(rows) + "\n", page, count=1)

@@ -44,7 +44,9 @@ RUN_ELSEWHERE = {
     "salt pve1 ha_manager.disarm": ("tests/lab/test_ha.py", "disarmed(cluster)"),
     "salt pve1 ha_manager.arm": ("tests/lab/test_ha.py", "disarmed(cluster, False)"),
     "sudo lab/demo": ("tests/lab/test_story.py", "Story"),
-}
+} | dict.fromkeys(
+    read_commands("docs/install.md")["Four commands"][:3], ("tests/lab/test_setup.py", '"Four commands"')
+)
 #: ``{command: why no test runs it}``
 NOT_RUN = {
     "sudo tests/run": "it runs these tests",
@@ -118,6 +120,12 @@ class Operator:
 
 
 # ---- README ------------------------------------------------------------------------------------------------
+
+
+@situation(README, "Install, try, test")
+def play_installation(operator):
+    operator.start()
+    operator.type("salt-run corosync.probe", "done")
 
 
 @situation(README, "pve-corosync")

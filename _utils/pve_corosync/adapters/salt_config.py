@@ -76,7 +76,7 @@ class MasterFiles:
         with _reading(self.main):
             own = salt.config.load_config(str(self.main), "", str(self.main))
             self.included = salt.config.include_config(own.get("include"), str(self.main), False, True)
-        defaults = salt.config.DEFAULT_MASTER_OPTS
+        defaults = salt.config.DEFAULT_MASTER_OPTS.copy()
         self.pattern = str(self.main.parent / (defaults | own)["default_include"])
         others = sorted({*map(Path, glob.glob(self.pattern))} - {self.path})
         self.later = [path for path in others if path > self.path]

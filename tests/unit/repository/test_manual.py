@@ -10,6 +10,8 @@ import yaml
 from pve_corosync import findings
 from pve_corosync.pillar.config import load_config
 
+from lab.runbook import commands
+from tests.support.manual_commands import read_commands
 from tests.support.network_designs import DESIGNS, build_site
 
 REPO = Path(__file__).resolve().parents[3]
@@ -49,6 +51,10 @@ def test_every_link_leads_to_a_file_and_a_heading():
 def test_the_index_lists_every_page():
     listed = set(re.findall(r"\((\S+\.md)\)", (DOCS / "README.md").read_text()))
     assert listed | {"README.md"} == {page.name for page in DOCS.glob("*.md")}
+
+
+def test_the_readme_installs_with_the_four_commands_that_the_lab_types():
+    assert read_commands("README.md")["Install, try, test"][:4] == commands("Four commands", "install.md")
 
 
 def test_the_pillar_of_the_readme_loads():
