@@ -3,8 +3,11 @@
 Three nodes have two links, and the master is stopped. The files are those of the pillar's layouts, written
 and reloaded directly. The two networks take turns as the preferred one: knet is lenient with a link for 9 s
 after its failure, and that time passes during the next try.
+
+The case ``last-link`` has a master and an armed watch instead, and short faults a minute after the fallback's.
 """
 
+import json
 import os
 import time
 from typing import NamedTuple
@@ -26,6 +29,10 @@ FAULT_S, SHORT_FAULT_S = 10, 3
 BACKOFF_S = 10
 #: timers by which a repaired link is up at once, and from which a reload to any others drops no link.
 NEUTRAL = {"knet_ping_interval": "200", "knet_ping_timeout": "2000", "knet_pong_count": "2"}
+#: of ``last-link``, in seconds: from the fallback's failure to the first fault, the faults, and their period.
+DOWN_S, FAULTS_S, PERIOD_S = 60, (1, 2), 15
+#: with the key, they may cost this factor of their cost without it, and the interval of the writer.
+ALLOWED_RATIO, WRITER_S = 1.3, 1
 
 
 class Case(NamedTuple):
@@ -34,13 +41,14 @@ class Case(NamedTuple):
     is_only_link: bool = False  #: the other network is down, and the cluster has failed over
 
 
-CUT, ONLY_LINK = "cut", "only-link"
-CASES = {
+CUT, ONLY_LINK, LAST_LINK = "cut", "only-link", "last-link"
+UNATTENDED = {
     CUT: Case(100),
     **{f"{percent}-all": Case(percent) for percent in (10, 30, 60)},
     **{f"{percent}-one": Case(percent, "pve2") for percent in (10, 30, 60)},
     ONLY_LINK: Case(100, is_only_link=True),
 }
+CASES = [*UNATTENDED, LAST_LINK]
 
 
 def build_links(lab, preferred, is_on, avoided=None):
@@ -116,7 +124,58 @@ class Bench:
         return longest
 
 
+def try_last_link(lab, is_on, runs):
+    """Return ``{seconds of a fault: the longest time without a write}``, after the fallback has failed."""
+    preferred, fallback = NETWORKS
+    pillar = {
+        "layouts": {"nominal": {"links": {1: {"network": fallback}}}},
+        "leave_lossy_links": is_on,
+        "watch": {"failover": "nominal"},  # armed, but a failover from the flapping link would end the faults
+    }
+    lab.write(MASTER, seed.MORE_PILLAR, json.dumps({"corosync": pillar}))
+    lab.salt_run("corosync.apply", timeout=300, check=True)
+    lab.salt("-t", "200", "pve*", "state.apply", "corosync.watch", timeout=300, check=True)
+    assert ("knet_pong_count" in lab.read(lab.nodes[0], LOCAL_FILE)) == is_on
+    lab.cut(fallback)
+    time.sleep(DOWN_S)
+    longest = {}
+    with StabilityMonitor(lab) as monitor:
+        bench = Bench(lab, monitor)
+        bench.await_writes()
+        for seconds in FAULTS_S:
+            since = time.time()
+            for _ in range(runs):
+                lab.cut(preferred)
+                time.sleep(seconds)
+                lab.heal(preferred)
+                time.sleep(PERIOD_S - seconds)
+            bench.await_writes()
+            longest[seconds] = max(monitor.find_longest_gap(node, since) for node in lab.nodes)
+    return longest
+
+
+def print_last_link(suite, runs):
+    """Each half has a lab of its own: the first one's faults would count against the link in the second."""
+    times = {}
+    for is_on in (True, False):
+        with Lab(f"lossy{os.getpid()}", suite=suite, nodes=3, networks=3) as lab:
+            lab.wait_minions()
+            times[is_on] = try_last_link(lab, is_on, runs)
+    print(f"\n{suite}, three nodes, {LAST_LINK}; the longest time without a write in {runs} faults")
+    print(f"\n{'fault':<6} {'off':>8} {'on':>8} {'allowed':>8}")
+    for seconds in FAULTS_S:
+        off, on = times[False][seconds], times[True][seconds]
+        print(f"{seconds} s    {off:>6.1f} s {on:>6.1f} s {ALLOWED_RATIO * off + WRITER_S:>6.1f} s")
+
+
 def print_table(suite, names, runs, floors):
+    if unattended := [name for name in names if name in UNATTENDED]:
+        print_unattended(suite, unattended, runs, floors)
+    if LAST_LINK in names:
+        print_last_link(suite, runs)
+
+
+def print_unattended(suite, names, runs, floors):
     """Try each case ``runs`` times with the key, and ``floors`` times without it.
 
     The case that is compared with its own time without the key has ``runs`` tries of both.
@@ -130,7 +189,7 @@ def print_table(suite, names, runs, floors):
             for run in range(max(runs, floors)):
                 for (name, is_on), seconds in times.items():
                     if run < (runs if is_on or name == ONLY_LINK else floors):
-                        seconds.append(bench.try_case(CASES[name], is_on))
+                        seconds.append(bench.try_case(UNATTENDED[name], is_on))
                         print(f"{name}, {'on' if is_on else 'off'}: {seconds[-1]:.1f} s", flush=True)
     worst = {key: max(seconds, default=float("nan")) for key, seconds in times.items()}
     print(f"\n{suite}, three nodes; the longest time without a write in {runs} tries, {floors} if off")

@@ -260,6 +260,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             facts["guard"] = dict(self.guards[name].record)
         if name in self.sent:
             facts["sent"] = self.sent[name]
+        if (ready := self.ready.get(name)) and ready.get("due"):
+            facts["back"] = {"txn": ready.get("txn", ""), "layout": ready["layout"], "due": ready["due"]}
         if name == self.rolling_back:
             facts["rolls_back"] = True
         if name in self.busy:

@@ -13,7 +13,9 @@ from pve_corosync.results import is_failure
 #: decisions of the watch that need no operator, or that the next check replaces within seconds.
 QUIET_CODES = frozenset(
     f"watch-{name}"
-    for name in "back-off busy disagree healing healthy paused planned run-under-way second-look".split()
+    for name in (
+        "back-off busy disagree healing healthy paused planned run-under-way second-look timers-wait"
+    ).split()
 )
 #: phases whose success is no news if they run on their own.
 QUIET_PHASES = ("probe", "primary network", "certificates", "services", "replication")

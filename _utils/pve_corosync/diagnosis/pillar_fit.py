@@ -10,7 +10,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks import substitutes
 from pve_corosync.commands import FAILOVER
 from pve_corosync.findings import Finding, found
-from pve_corosync.pillar import lossy_links
+from pve_corosync.pillar import link_options, lossy_links
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.tools import datacenter
 
@@ -20,12 +20,22 @@ def check_pillar_fit(layouts: Mapping[str, Layout], cluster: Cluster) -> list[Fi
 
     :param cluster: seen from the pillar's layout, which is active.
     """
-    findings = [*_check_unlisted_networks(cluster)]
-    if cluster.layout.leaves_lossy_links and not lossy_links.list_yielding(cluster.layout):
-        findings.append(found("layout-no-fallback", layout=cluster.layout.name))
+    findings = [*_check_unlisted_networks(cluster), *_check_lossy_links(cluster.layout)]
     if FAILOVER in layouts and cluster.layout.name != FAILOVER:
         findings += _check_failover_layout(layouts[FAILOVER], cluster)
     return findings
+
+
+def _check_lossy_links(layout: Layout) -> Iterator[Finding]:
+    """``leave_lossy_links`` protects some link, and each that has a fallback."""
+    unprotected = lossy_links.list_unprotected(layout)
+    for number in unprotected:
+        link = layout.links[number]
+        own = link_options.from_conf(lossy_links.select_timers(link.options))
+        words = {"own": [f"{name}: {value}" for name, value in own.items()], "options": [*own]}
+        yield found("link-unprotected", words=words, layout=layout.name, link=number, network=link.network)
+    if layout.leaves_lossy_links and not unprotected and not lossy_links.list_yielding(layout):
+        yield found("layout-no-fallback", layout=layout.name)
 
 
 def _check_unlisted_networks(cluster: Cluster) -> Iterator[Finding]:

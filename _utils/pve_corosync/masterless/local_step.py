@@ -28,7 +28,7 @@ from pve_corosync.masterless.node_planning import (
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
-from pve_corosync.plan import planner, steps
+from pve_corosync.plan import link_timers, planner, steps
 from pve_corosync.plan.escape import Escape, find_escape
 from pve_corosync.plan.plan import Plan, Step, Wait
 from pve_corosync.report import Verdict
@@ -52,7 +52,7 @@ class LocalStep:
 
 
 def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
-    """Return this node's local step of a degraded change; it only adds links.
+    """Return this node's local step of a degraded change; it adds links, or lifts a pong count.
 
     Disconnected nodes must arrive at identical files independently. So the step is planned only from this
     node's files and daemon, which were the same on all nodes before the outage, and raises their version by
@@ -178,12 +178,15 @@ def plan_quorate_step(request: NodeRequest, observed: Cluster, plan: Plan) -> Lo
     partition = next((list(names) for names in plan.partitions if request.node_name in names), [])
     cut_off = [name for name in request.nodes if name not in partition]
     nodes = [observed.answered[name] for name in partition]
-    needs_all_nodes = step.act != "local" or step.nodes or step.remove or step.change
+    held_back = link_timers.list_held_back(Topology(request.view(observed)))
+    needs_all_nodes = step.act != "local" or step.nodes or step.remove or {*step.change} - held_back
     if not cut_off or needs_all_nodes or not all(node.quorate and node.writable for node in nodes):
         return None
     findings = [item for item in plan.findings if item["code"] != "alone-needs-all"]
     partition_view = observed.as_seen_by(*partition)
-    if _nodes_run_step(step, partition_view, request):
+    lifted = held_back - link_timers.list_slow_links(step.conf)
+    must_lift = any(lifted & node.slow_links.keys() for node in nodes)
+    if not must_lift and _nodes_run_step(step, partition_view, request):
         return _build_local_step("quorate-part", None, findings, cut_off, partition_view)
     connected = step.wait.connected.items()
     pairs = {n: [pair for pair in rows if set(pair) <= set(partition)] for n, rows in connected}

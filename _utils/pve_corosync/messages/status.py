@@ -20,6 +20,8 @@ network-unlisted | no failover can move {users} off {subnet}, because the pillar
     -> add it to each node's `addresses`: {which}
 layout-no-fallback | leave_lossy_links has no effect: no link of layout {layout} has another one to yield to
     -> add a second link that is not optional: docs/links.md
+link-unprotected | leave_lossy_links cannot protect link {link} ({network}), because it has its own {own:and}
+    -> remove {options:and} from corosync:layouts:{layout}:links:{link}
 layout-stale | layout {layout} does not help if {network} fails: it has no link on a network that can take over
     -> correct or remove corosync:layouts:{layout}; without it, a failover derives a layout
 layout-stale/names | layout {layout} does not help if {network} fails: it puts the node names on {network}

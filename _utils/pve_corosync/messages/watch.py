@@ -36,6 +36,15 @@ watch-failover | {cause}; failing over to {layout}
 watch-go-on | {cause}; moving to layout {layout}
 watch-home | {cause}; failing back to {layout}
 
+# it changes the timers of leave_lossy_links
+watch-lift-timers | {cause}; lifting the timers of leave_lossy_links from link {links}, so that a short fault there stays short
+watch-lift-timers/again | finishing the change of the timers of link {links}
+watch-timers-wait | {networks:and} {networks:is|are} up again; the timers of leave_lossy_links return to link {links} in {time} if that lasts
+watch-restore-timers | {networks:and} {networks:has|have} been stable; restoring the timers of leave_lossy_links on link {links}
+watch-restore-timers/again | finishing the change of the timers of link {links}
+watch-refused/timers | the timers of leave_lossy_links could not be changed: {why}
+timers/changed | the timers of leave_lossy_links are changed (config_version {version})
+
 # it leaves that to the operator
 watch-only-tells | {cause}; report only, as corosync:watch:failover is not set
     -> {salt-run:corosync.status}

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
+from pve_corosync.corosync_timers import DEFAULT_TOKEN, compute_return_s, is_slow_to_return, ping_timeout
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import OPTIONS, rank_links, to_conf
 
@@ -17,6 +18,8 @@ PONG_COUNT = OPTIONS["pong_count"].conf
 #: A timeout of 300 would give up a link for one lost ping, and 400 lies on the edge. knet is lenient for 9 s
 #: after each failure, so the count must take well longer than that (``libknet/threads_heartbeat.c``).
 TIMERS = to_conf({"ping_interval": 200, "ping_timeout": 500, "pong_count": 100})
+#: the longest ping timeout in ms with which loss still takes a link down: five lost pings in a row.
+MAX_TIMEOUT = 1100
 
 
 def list_fallbacks(layout: Layout, number: int) -> list[int]:
@@ -38,9 +41,38 @@ def list_yielding(layout: Layout, failed: Collection[int] = ()) -> list[int]:
 
     :param failed: links that do not work, and so are no fallback.
     """
+    return [n for n in _list_with_fallback(layout, failed) if _can_take_timers(layout.links[n].options)]
+
+
+def list_unprotected(layout: Layout) -> list[int]:
+    """Return the links that have a fallback, and whose own timers keep Corosync from leaving them."""
+    unprotected = []
+    for number in _list_with_fallback(layout):
+        own = layout.links[number].options
+        merged = add_timers(own) if _can_take_timers(own) else own
+        if not is_slow_to_return(merged) or ping_timeout(merged, DEFAULT_TOKEN) > MAX_TIMEOUT:
+            unprotected.append(number)
+    return unprotected
+
+
+def _list_with_fallback(layout: Layout, failed: Collection[int] = ()) -> list[int]:
     if not layout.leaves_lossy_links:
         return []
     return [n for n in layout.links if any(other not in failed for other in list_fallbacks(layout, n))]
+
+
+def _can_take_timers(own: Mapping[str, str]) -> bool:
+    """Return whether a link's own pings suit the count. With slower ones, it would only delay the return."""
+    if PONG_COUNT in own:
+        return True
+    merged = add_timers(own)
+    is_left_soon = ping_timeout(merged, DEFAULT_TOKEN) <= MAX_TIMEOUT
+    return is_left_soon and compute_return_s(merged) <= compute_return_s(TIMERS)
+
+
+def select_timers(options: Mapping[str, str]) -> dict[str, str]:
+    """Return those of a link's options that the key sets, whatever their values."""
+    return {key: value for key, value in options.items() if key in TIMERS}
 
 
 def add_timers(options: Mapping[str, str]) -> dict[str, str]:
@@ -55,6 +87,11 @@ def has_timers(options: Mapping[str, str], own: Collection[str] = ()) -> bool:
     """
     added = {key: value for key, value in TIMERS.items() if key not in own}
     return bool(added) and added.items() <= options.items()
+
+
+def has_count(options: Mapping[str, str], own: Collection[str] = ()) -> bool:
+    """Return whether a running link has its pong count from the key, so that a run may remove it."""
+    return has_timers(options, own) and PONG_COUNT not in own
 
 
 def remove_timers(options: Mapping[str, str], own: Collection[str] = ()) -> dict[str, str]:

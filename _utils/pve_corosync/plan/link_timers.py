@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from pve_corosync import conf
+from pve_corosync.cluster.networks.quality import is_held_back
 from pve_corosync.cluster.topology import Links, Topology
 from pve_corosync.corosync_timers import PingTimers, compute_ping_timers, is_slow_to_return
 from pve_corosync.pillar import lossy_links
@@ -65,7 +66,7 @@ def limit_pong_counts(
     is_known = bool(view.pairs or view.watched)
     for number in slow:
         own = lossy_links.get_own_options(view.layout, links[number].addresses.of)
-        is_ours = lossy_links.has_timers(options[number], own) and PONG_COUNT not in own
+        is_ours = lossy_links.has_count(options[number], own)
         is_slow_already = is_slow_to_return(running.get(number, {}))
         if number not in running or (restores_quorum and not is_slow_already):
             must_wait = True
@@ -74,6 +75,9 @@ def limit_pong_counts(
             must_wait = is_ours and not any(
                 n in running and n in sound and links[n] == view.goal[n] for n in fallbacks
             )
+        elif not is_known and is_ours and restores_quorum and number in list_held_back(view):
+            limited[number] = lossy_links.remove_timers(options[number], own)
+            continue
         elif not is_known or any(n not in slow and (n in running or restores_quorum) for n in sound):
             must_wait = False
         elif is_ours:
@@ -84,6 +88,19 @@ def limit_pong_counts(
         if must_wait:
             limited[number] = {key: value for key, value in options[number].items() if key != PONG_COUNT}
     return limited
+
+
+def list_held_back(view: Topology) -> set[int]:
+    """Return the links on which only the count of ``leave_lossy_links`` keeps a node from a peer."""
+    held = set()
+    for name in view.running:
+        node = view.members[name]
+        for number, link in view.current[name].items():
+            own = lossy_links.get_own_options(view.layout, link.addresses.of)
+            is_ours = lossy_links.has_count(node.interfaces.get(number, {}), own)
+            if is_ours and any(is_held_back(node, peer, number) for peer in node.links):
+                held.add(number)
+    return held
 
 
 def _is_connected(view: Topology, number: int) -> bool:

@@ -40,7 +40,8 @@ def check_slow_links(cluster: Cluster) -> Iterator[Finding]:
         link = cluster.links.get(number)
         if code == "link-no-fallback" and link and lossy_links.PONG_COUNT not in link.options:
             named = "" if cluster.layout.name == cluster.layout.home else cluster.layout.name
-            yield found(code, "key", command=commands.command("apply", named, cluster.skip), **data)
+            skip = sorted({*cluster.skip, *cluster.silent})
+            yield found(code, "key", command=commands.command("apply", named, skip), **data)
         else:
             yield found(code, **data)
 

@@ -62,11 +62,12 @@ FOR_OPERATOR = (
 class Decision:
     """What to do now, and why."""
 
-    do: str  #: ``nothing``, ``wait``, ``failover``, ``go-on`` or ``home``
+    do: str  #: ``nothing``, ``wait``, ``failover``, ``go-on``, ``home`` or ``timers``
     why: Finding
     layout: str | None = None  #: to which an act leads
     again_in: float | None = None  #: with ``wait``: seconds until the next check
     rules_out_failover: bool = False  #: it says that none would help, so its remedy must name none
+    timers: Layout | None = None  #: with ``timers``: what runs, with the timers that it is to have
 
     def to_dict(self) -> dict[str, Any]:
         """Return it as events and reports have it."""
@@ -114,7 +115,8 @@ def decide(
     # if writes hang on a second network that loses no packet, the cause is in the nodes, as with slow disks
     blamed = case.state.blamed
     is_futile = blamed and {*seen.presumed_networks} - {*blamed} and not seen.diagnosis.separated_pairs
-    if fault.kind in ("quorum", "primary") and not case.failed_over and not is_futile:
+    can_act = not case.failed_over or case.must_repeat(fault)
+    if fault.kind in ("quorum", "primary") and can_act and not is_futile:
         return case.down(fault)
     case = case.keep(suspect=None)
     if (is_futile or not is_outage) and (decided := case.report_node_fault()):
@@ -235,6 +237,22 @@ class Situation:
         goal = self.state.goal
         return goal is not None and goal.kind == "failover" and self.layout in (None, goal.layout)
 
+    def must_repeat(self, fault: Fault) -> bool:
+        """Return whether a run to the active layout ends a fault, and applies no edit of the pillar.
+
+        While writes work, it does not follow on the watch's own run to that layout.
+        """
+        if not self.layout or self.seen.chosen_layout != self.layout:
+            return False
+        if self.layout == self.home and Layouts(self.layouts, self.home).is_edited:
+            return False
+        if fault.kind == "quorum":
+            return True
+        if goal := self.state.goal:
+            return goal.kind == "repeat"
+        last = self.state.last or {}
+        return last.get("layout") != self.layout or (last["ok"] and self.now - last["time"] > BACK_OFF_S[1])
+
     def stay(self) -> Decided:
         """Decide while a planned failover lasts."""
         case = self.keep(suspect=None, goal=None, healthy=None, told=None)
@@ -325,7 +343,7 @@ class Situation:
             return case.rule_out_failover(cause)
         if failover is None:
             return case._do_nothing("watch-only-tells", cause=cause)
-        if self.layout == failover:
+        if self.layout == failover and not self.must_repeat(fault):
             return case._do_nothing("watch-nothing-left", cause=cause, layout=failover)
         goal = self.layouts[failover]
         other = {row.network for row in goal.links.values()}
@@ -375,6 +393,8 @@ class Situation:
         failover = str(self.failover_layout)
         if goal and goal.layout == failover:
             return self._go_on(goal, cause)
+        if failover == self.layout:
+            return self._act("go-on", "watch-go-on", failover, cause, kind="repeat")
         # what it brought before is half undone, as by its own way home on which the network dies again
         again = self.layout is None and state.away
         used = len(state.failovers)
@@ -449,12 +469,7 @@ class Situation:
         if down := [name for name in names if not (view.is_up(name) and all(view.linked[name].values()))]:
             case = self.keep(healthy=None, told=None)
             return case._do_nothing("watch-healing", "dead", networks=down, layout=self.layout)
-        links = seen.list_links({name: view.linked[name] for name in names})
-        marks = [[*link[0], str(link[1]), seen.read_ends(link, "downs")] for link in links]
-        ends = (zip(seen.read_ends(link, "pings"), seen.read_ends(link, "pongs")) for link in links)
-        pings = [[0, 0] if None in end else [end[0], end[0] - end[1]] for pair in ends for end in pair]
-        fresh = stability.StablePeriod(since=self.now, marks=marks, pings=pings)
-        kept = stability.extend_period(self.state.healthy, fresh)
+        kept = seen.extend_stable_period(self.state.healthy, names, self.now)
         told = self.state.told if kept["since"] < self.now else None
         # a daemon that is younger has forgotten what was before it
         youngest = self.now - min(row.get("age") or 0 for row in seen.daemons.values())
@@ -549,6 +564,12 @@ def ha_refuses(expected_loss_s: float, seen: WatchedCluster, state: State, now: 
     return found("watch-ha", "late" if state.lost else "", words=words)
 
 
+def compute_back_off(tries: int) -> float:
+    """Return the seconds between a try that has failed and the next one."""
+    least, most = BACK_OFF_S
+    return min(most, least * 2 ** (tries - 1))
+
+
 def after(state: State, decision: Decision, ok: bool, links_ok: bool, now: float) -> State:
     """Return the state after an act.
 
@@ -562,8 +583,7 @@ def after(state: State, decision: Decision, ok: bool, links_ok: bool, now: float
         return state
     if not ok:  # what follows the links has tries of its own
         tries = 1 + (goal.tries if goal.links or not links_ok else 0)
-        least, most = BACK_OFF_S
-        wait = min(most, least * 2 ** (tries - 1))
+        wait = compute_back_off(tries)
         if not links_ok or tries < REST_TRIES:
             state = replace(state, goal=replace(goal, tries=tries, next=now + wait, links=links_ok))
     if links_ok and goal.kind == "failover":

@@ -35,7 +35,7 @@ class Goal:
     """A pending failover or failback."""
 
     layout: str
-    kind: str  #: ``failover`` or ``home``
+    kind: str  #: ``failover``, ``home``, or ``repeat`` for a run to the active layout
     next: float  #: when the next try is due
     skip: list[str] = field(default_factory=list)
     tries: int = 0
@@ -43,6 +43,23 @@ class Goal:
     unstable: bool | None = None  #: whether it leaves an unstable network
     #: the faults that its last try was to end, as far as they last: only they wait for the next one.
     faults: list[str] | None = None
+
+
+@dataclass(frozen=True)
+class TimerState:
+    """What the watch knows of the timers of ``leave_lossy_links``; see ``watch.timers``."""
+
+    #: ``{network: its link's timers without the key}`` of the links on which it has seen those of the key.
+    own: dict[str, dict[str, str]] = field(default_factory=dict)
+    suspect: Suspicion | None = None  #: of a fallback that has failed
+    stable: StablePeriod | None = None  #: of a fallback that is back
+    restored: list[float] = field(default_factory=list)  #: when it has restored them, within a day
+    due: float | None = None  #: when they need another check
+    #: of a change that has not succeeded yet: its code, whether writes had stopped, its tries, the next one.
+    tried: str = ""
+    in_outage: bool = False
+    tries: int = 0
+    next: float = 0.0
 
 
 @dataclass(frozen=True)
@@ -63,14 +80,12 @@ class State:
     checked: dict[str, Any] | None = None  #: the same of the last check, which may have sent no event
     times: dict[str, float] = field(default_factory=dict)  #: the timeline of the last action
     blamed: list[str] = field(default_factory=list)  #: the networks that were left only for hanging writes
+    timers: TimerState = field(default_factory=TimerState)
 
     @classmethod
     def from_dict(cls, row: dict) -> State:
         """Build the state from the output of :meth:`to_dict`, also from that of another release."""
-        parts = {"suspect": Suspicion, "goal": Goal}
-        return _build_record(
-            cls, row | {key: _build_record(kind, row[key]) for key, kind in parts.items() if row.get(key)}
-        )
+        return _build_record(cls, row)
 
     def to_dict(self) -> dict[str, Any]:
         row = dataclasses.asdict(self)
@@ -95,6 +110,8 @@ class State:
 
 
 def _build_record(kind: type[T], row: dict) -> T:
-    """Build a dataclass from a dict, ignoring unknown keys."""
+    """Build a dataclass and its parts from a dict, ignoring unknown keys."""
+    parts = {"suspect": Suspicion, "goal": Goal, "timers": TimerState}
+    row = row | {key: _build_record(part, row[key]) for key, part in parts.items() if row.get(key)}
     names = [part.name for part in dataclasses.fields(kind)]  # type: ignore[arg-type]
     return kind(**{name: row[name] for name in names if name in row})

@@ -31,12 +31,21 @@ REPEAT_AFTER_S = 300
 IDLE_S = 600
 
 _PAUSE_SHAPE = {"until!": response_schemas.number}
+_SUSPICION_SHAPE = {
+    "kind!": response_schemas.text,
+    "first! seen! since! due!": response_schemas.number,
+    "links! networks": [response_schemas.plain],
+    "is_unstable": response_schemas.flag,
+}
 _STATE_SHAPE = {
-    "suspect": {
-        "kind!": response_schemas.text,
-        "first! seen! since! due!": response_schemas.number,
-        "links! networks": [response_schemas.plain],
-        "is_unstable": response_schemas.flag,
+    "suspect": _SUSPICION_SHAPE,
+    "timers": {
+        "own!": {response_schemas.text: {response_schemas.text: response_schemas.text}},
+        "suspect": _SUSPICION_SHAPE,
+        "stable": response_schemas.PERIOD,
+        "restored!": [response_schemas.number],
+        "tried!": response_schemas.text,
+        "due tries! next!": response_schemas.number,
     },
     "goal": {
         "layout! kind!": response_schemas.text,

@@ -40,7 +40,9 @@ def judge_fault(
     view = seen.view
     unstable = fault.networks.keys() & view.unstable.keys()
     links = seen.list_links({name: pairs for name, pairs in fault.networks.items() if name not in unstable})
-    links = links or [link for link in seen.list_links() if link[0] in seen.diagnosis.separated_pairs]
+    if fault.kind == "quorum":  # the outage began with the link that failed last, which may answer again
+        apart = [link for link in seen.list_links() if link[0] in seen.diagnosis.separated_pairs]
+        links = sorted({*links, *(link for link in apart if not links or _is_counting(seen, link))})
     # no beacon reports the changes of what the master has measured
     is_measured = bool(unstable) or not all(view.linked.get(name, True) for name in fault.networks)
     marks = [_mark_link(seen, link) for link in links]
@@ -93,4 +95,10 @@ def _measure_disturbance(seen: WatchedCluster) -> float:
 
 def _mark_link(seen: WatchedCluster, link: Link) -> list:
     """Return what changes if a link is up in between. knet notices that late, so one answered ping counts."""
-    return [*link[0], str(link[1]), seen.read_ends(link, "downs"), seen.read_ends(link, "pongs")]
+    pongs = None if _is_counting(seen, link) else seen.read_ends(link, "pongs")
+    return [*link[0], str(link[1]), seen.read_ends(link, "downs"), pongs]
+
+
+def _is_counting(seen: WatchedCluster, link: Link) -> bool:
+    pair, number = link
+    return number in seen.view.topology.counting[pair]

@@ -12,7 +12,7 @@ from pve_corosync.cluster import ha, response_schemas
 from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.layouts.active_layout import list_regained_networks
 from pve_corosync.cluster.layouts.layout_record import LayoutRecord
-from pve_corosync.cluster.networks import quality
+from pve_corosync.cluster.networks import quality, stability
 from pve_corosync.cluster.networks.network_usage import Usage
 from pve_corosync.cluster.networks.reach import NetworkView
 from pve_corosync.cluster.responses import extract_error
@@ -137,6 +137,16 @@ class WatchedCluster:
         ages = (self.looks.get(name, {}).get("ago") or 0 for name in link[0])
         times = zip(self.read_ends(link, "dead_for"), ages)
         return [None if seconds is None else seconds + ago for seconds, ago in times]
+
+    def extend_stable_period(
+        self, kept: stability.StablePeriod | None, networks: Collection[str], now: float
+    ) -> stability.StablePeriod:
+        """Return since when networks that are up now have been stable, by the counters of their links."""
+        links = self.list_links({name: self.view.linked.get(name, ()) for name in networks})
+        marks = [[*link[0], str(link[1]), self.read_ends(link, "downs")] for link in links]
+        ends = (zip(self.read_ends(link, "pings"), self.read_ends(link, "pongs")) for link in links)
+        pings = [[0, 0] if None in end else [end[0], end[0] - end[1]] for pair in ends for end in pair]
+        return stability.extend_period(kept, stability.StablePeriod(since=now, marks=marks, pings=pings))
 
 
 def parse_responses(answers: dict) -> tuple[dict, dict]:

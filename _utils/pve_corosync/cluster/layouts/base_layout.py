@@ -17,6 +17,7 @@ from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.conf_copies import View
 from pve_corosync.cluster.layouts.layout_record import StoredBase, StoredLink, StoredNetwork
+from pve_corosync.cluster.networks import quality
 from pve_corosync.conf.links import PRECISION, has_options
 from pve_corosync.pillar import link_options, lossy_links
 from pve_corosync.pillar.derived_layouts import Layouts
@@ -57,25 +58,42 @@ def read_running_base(cluster: Cluster, layouts: Layouts) -> StoredBase | None:
     recorded = layouts[record.layout] if record and is_failover else layouts.home
     candidates = [recorded, layouts.home, *layouts.values()]
     defined = next((layout for layout in candidates if _has_links(layout, running)), recorded)
+    failed = _list_failed(cluster, running) if defined.leaves_lossy_links else ()
     return {
         "layout": defined.name,
         "links": [_describe_link(number, running[number], view, defined, layouts) for number in running],
         "primary": _read_primary(cluster, defined),
         "totem": {key: view.totem.get(key) for key in defined.totem},
         "abandoned": defined.abandoned_addresses if defined is recorded else [],
-        "leaves_lossy_links": is_leaving_lossy_links(view, running, defined),
+        "leaves_lossy_links": is_leaving_lossy_links(view, running, defined, failed),
     }
 
 
-def is_leaving_lossy_links(view: View, running: dict[int, Addresses], defined: Layout) -> bool:
-    """Return whether ``leave_lossy_links`` is in force; by the pillar, if its layout would not show that."""
+def _list_failed(cluster: Cluster, running: dict[int, Addresses]) -> set[int]:
+    """Return the links that are down or lose packets between two nodes that answer."""
+    failed = set()
+    for number, addresses in running.items():
+        for pair in itertools.combinations(addresses.keys() & cluster.answered.keys(), 2):
+            measured = quality.measure_path(cluster, {name: addresses[name] for name in pair})
+            if cluster.between(*pair).get(number) is False or (measured and measured.is_unstable):
+                failed.add(number)
+    return failed
+
+
+def is_leaving_lossy_links(
+    view: View, running: dict[int, Addresses], defined: Layout, failed: Collection[int] = ()
+) -> bool:
+    """Return whether ``leave_lossy_links`` is in force; by the pillar, if its layout would not show that.
+
+    :param failed: links that are no fallback now.
+    """
     has_timers = any(
         lossy_links.has_timers(
             read_link_options(view, number), lossy_links.get_own_options(defined, addresses)
         )
         for number, addresses in running.items()
     )
-    return has_timers or (defined.leaves_lossy_links and not lossy_links.list_yielding(defined))
+    return has_timers or (defined.leaves_lossy_links and not lossy_links.list_yielding(defined, failed))
 
 
 def read_link_options(view: View, number: int) -> dict[str, str]:

@@ -100,6 +100,18 @@ def rate_bursts(bursts: list[Burst]) -> Quality | None:
     return Quality(estimate_loss(bursts), _find_limit(bursts)) if bursts else None
 
 
+def is_held_back(node: Node, peer: str, number: int) -> bool:
+    """Return whether a node has no link to a peer, and a lower pong count would connect this one.
+
+    On a network that loses packets, a long count is never reached.
+    """
+    if number not in node.slow_links or any(node.links.get(peer, {}).values()):
+        return False
+    burst = node.bursts.get(node.running.get(number, {}).get(peer, ""))
+    is_lossy = burst is not None and 0 < burst["lost"] < burst["sent"]
+    return is_lossy or bool(node.is_counting(peer, number))
+
+
 def blame_down_link(cluster: Cluster, ends: Mapping[str, str]) -> Culprit:
     """Return the cause if a link on a path is down. Only a pause of its own ends excuses it."""
     measured = rate_bursts(list_bursts(cluster, ends))

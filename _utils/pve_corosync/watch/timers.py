@@ -1,0 +1,211 @@
+"""When the watch lifts the timers of ``leave_lossy_links``, and when it restores them. Pure.
+
+On the last working link they turn a short fault into a long one, so they go within seconds of its fallback.
+They return by the rule of a failback (``cluster.networks.stability``), and only to a link on which the watch
+has seen them. A failover or a failback that is due comes first: it sets the timers itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Any
+
+from pve_corosync.cluster.networks import stability
+from pve_corosync.cluster.networks.samples import FRESH_S
+from pve_corosync.cluster.pauses import list_just_paused
+from pve_corosync.findings import Finding, found
+from pve_corosync.pillar import lossy_links
+from pve_corosync.pillar.config import WatchPolicy
+from pve_corosync.pillar.layout import Layout
+from pve_corosync.plan import link_timers, timer_change
+from pve_corosync.plan.timer_change import Timers
+from pve_corosync.texts import lasting
+from pve_corosync.watch import suspicion
+from pve_corosync.watch.decisions import BLIND, LATER_S, Decided, Decision, compute_back_off
+from pve_corosync.watch.state import DAY_S, State, TimerState
+from pve_corosync.watch.watched_cluster import Fault, WatchedCluster
+
+#: the longest ``hold`` for a fallback that has failed. Lifting the timers in vain costs only reloads.
+MAX_HOLD_S = 5
+#: the answers of a check that saw too little for any change.
+UNCLEAR = (*BLIND, "watch-paused", "watch-busy")
+LIFT, RESTORE = "watch-lift-timers", "watch-restore-timers"
+
+
+def decide_timers(
+    decided: Decided, seen: WatchedCluster, policy: WatchPolicy, before: State, now: float
+) -> Decided:
+    """Return the result of ``decisions.decide``, or a change of the timers that goes before it.
+
+    :param before: the state that this decision was made from.
+    """
+    decision, state = decided
+    running = timer_change.read_running_layout(seen.view.topology)
+    if not policy.failover or not running or decision.why["code"] in UNCLEAR:
+        return decision, replace(state, timers=replace(state.timers, due=None))
+    own, timers = _TimerCheck(seen, running, policy, state.timers, now).decide()
+    if own and _goes_first(own, decision, seen):
+        if own.timers:  # if the process dies, the next check finds a try that has failed
+            tries = timers.tries + 1
+            timers = replace(timers, tries=tries, next=now + compute_back_off(tries), tried=own.why["code"])
+        if decision.layout:
+            state = replace(state, goal=before.goal, blamed=before.blamed)
+        decision = own
+    return decision, replace(state, timers=timers)
+
+
+def note_success(timers: TimerState, decision: Decision, now: float) -> TimerState:
+    """Return the state after a change of the timers has succeeded."""
+    restored = [at for at in timers.restored if abs(now - at) < DAY_S]
+    if decision.why["code"] == RESTORE:
+        restored.append(now)
+    return TimerState(own=timers.own, restored=restored)
+
+
+def _goes_first(own: Decision, other: Decision, seen: WatchedCluster) -> bool:
+    """Return whether a decision on the timers replaces that on the layout."""
+    if other.layout:  # no failover is needed for a sound link that only counts its pongs
+        apart = seen.diagnosis.separated_pairs
+        is_enough = bool(apart) and all(seen.view.topology.counting[pair] for pair in apart)
+        return bool(own.timers) and (other.layout == seen.layout or (is_enough and not seen.view.disturbing))
+    if own.timers:  # a reload over a lossy link would hold up the failover that is about to leave it
+        return not (seen.view.disturbing and other.why["code"] == "watch-second-look")
+    if own.why["code"] == "watch-timers-wait":
+        return other.why["code"] == "watch-healthy"
+    return other.again_in is None or (own.again_in or 0) < other.again_in
+
+
+@dataclass(frozen=True)
+class _TimerCheck:
+    """The running links at one check."""
+
+    seen: WatchedCluster
+    running: Layout
+    policy: WatchPolicy
+    kept: TimerState
+    now: float
+
+    @cached_property
+    def own(self) -> dict[int, Timers]:
+        """The links that have or had the timers, each with those that it has without them."""
+        view = self.seen.view.topology
+        remembered = self.kept.own if view.layout.leaves_lossy_links or self.kept.tries else {}
+        timers = {
+            number: timer_change.find_own_timers(view, link, remembered.get(link.network))
+            for number, link in self.running.links.items()
+        }
+        return {number: row for number, row in timers.items() if row is not None}
+
+    @cached_property
+    def sound(self) -> set[int]:
+        view = self.seen.view.topology
+        return set(link_timers.list_sound(view, view.current[view.running[0]]))
+
+    def _list_networks(self, numbers: Collection[int]) -> list[str]:
+        """Return the networks of links as the diagnosis names them, also if the pillar lacks one."""
+        return sorted({name for name, _pair, number in self.seen.view.list_links() if number in numbers})
+
+    def decide(self) -> tuple[Decision | None, TimerState]:
+        """Return the decision on the timers, if there is one, and their state."""
+        if not self.own:
+            return None, TimerState(restored=self.kept.restored)
+        own = {self.running.links[number].network: timers for number, timers in self.own.items()}
+        state = replace(self.kept, own=own, suspect=None, stable=None, due=None)
+        if self._is_unsettled():
+            return None, replace(state, due=self.now + FRESH_S)
+        timers = {n: lossy_links.select_timers(self.running.links[n].options) for n in self.own}
+        slow = [number for number in self.own if lossy_links.PONG_COUNT in timers[number]]
+        if exposed := [number for number in slow if not self._list_fallbacks(number)]:
+            return self._lift(exposed, state)
+        if self.seen.diagnosis.separated_pairs or self.seen.view.disturbing:
+            return None, state
+        goals = {n: lossy_links.add_timers(row) if n in slow else row for n, row in self.own.items()}
+        if state.tries and (goals != timers or not self._has_one_file()):
+            return self._change(self._describe(state.tried, [*goals], "again"), goals, state)
+        if lifted := [number for number in self.own if number not in slow and self._list_fallbacks(number)]:
+            return self._restore(lifted, state)
+        return None, replace(state, tries=0)
+
+    def _is_unsettled(self) -> bool:
+        """Return whether the links say little yet, or a run would disturb what somebody else has begun."""
+        cluster = self.seen.view.cluster
+        ages = [look.get("age") or 0 for look in self.seen.daemons.values()]
+        nodes = cluster.members.values()
+        if min(ages, default=0) < FRESH_S or list_just_paused(cluster) or any(n.rolls_back for n in nodes):
+            return True
+        if self.seen.diagnosis.separated_pairs:
+            return False
+        # any run cancels a pending rollback, spreads the newest file, and leaves a skipped node behind
+        is_edited = not self.kept.tries and not self._has_one_file()
+        return is_edited or bool(self.seen.skipped) or any(node.back for node in nodes)
+
+    def _has_one_file(self) -> bool:
+        cluster = self.seen.view.cluster
+        nodes = cluster.members.values()
+        texts = {file.text for node in nodes for file in node.files if file.text}
+        return len(texts) == 1 and all(node.version == cluster.highest for node in nodes)
+
+    def _list_fallbacks(self, number: int) -> list[int]:
+        """Return a link's fallbacks that work."""
+        return [other for other in lossy_links.list_fallbacks(self.running, number) if other in self.sound]
+
+    def _lift(self, exposed: list[int], state: TimerState) -> tuple[Decision | None, TimerState]:
+        """Decide on links that have the timers, and no fallback."""
+        view = self.seen.view
+        numbers = [number for number in exposed if self._is_worth_lifting(number)]
+        others = self._list_networks(self.running.links.keys() - self.sound - {*numbers})
+        failed = {name: pairs for name, pairs in (view.unstable | view.cut).items() if name in others}
+        if not numbers or not failed:  # no event says when a link begins to count its pongs
+            return None, replace(state, due=self.now if self.seen.diagnosis.separated_pairs else None)
+        hold = min(self.policy.hold, MAX_HOLD_S)
+        fault = Fault("backup", failed)
+        suspect, left = suspicion.judge_fault(self.kept.suspect, self.seen, fault, hold, self.now)
+        state = replace(state, suspect=suspect, due=self.now + left)
+        cause = self.seen.describe(failed)
+        if left:
+            why = found("watch-second-look", words={"cause": cause})
+            return Decision("wait", why, again_in=round(left, 2)), state
+        goals = {number: self.own[number] for number in numbers}
+        return self._change(self._describe(LIFT, numbers, cause=cause), goals, state)
+
+    def _is_worth_lifting(self, number: int) -> bool:
+        """Return whether a link carries, or would join the nodes. A lossy one is taken back only for that."""
+        view = self.seen.view.topology
+        addresses = view.current[view.running[0]][number].addresses
+        if apart := self.seen.diagnosis.separated_pairs:
+            return all(addresses in view.carries[pair] for pair in apart)
+        is_lossy = not self.seen.view.unstable.keys().isdisjoint(self._list_networks([number]))
+        return not is_lossy and any(addresses in view.carries[pair] for pair in view.pairs)
+
+    def _restore(self, numbers: list[int], state: TimerState) -> tuple[Decision | None, TimerState]:
+        """Decide on links that are without their timers, and have a fallback again."""
+        seen = self.seen
+        names = self._list_networks([other for n in numbers for other in self._list_fallbacks(n)])
+        stable = seen.extend_stable_period(self.kept.stable, names, self.now)
+        relapses = sum(abs(self.now - at) < DAY_S for at in state.restored)
+        left = stability.compute_wait(self.policy.healthy_for, relapses, self.now - stable["since"])
+        state = replace(state, stable=stable, due=self.now + (left or LATER_S))
+        if left:
+            why = self._describe("watch-timers-wait", numbers, networks=names, time=lasting(left))
+            return Decision("wait", why, again_in=round(left, 2)), replace(state, tries=0)
+        if not self.sound.issuperset(numbers) or not seen.view.topology.whole:
+            return None, state
+        goals = {number: lossy_links.add_timers(self.own[number]) for number in numbers}
+        return self._change(self._describe(RESTORE, numbers, networks=names), goals, state)
+
+    def _change(
+        self, why: Finding, goals: dict[int, Timers], state: TimerState
+    ) -> tuple[Decision | None, TimerState]:
+        """Decide to change the timers, unless the same change has just failed. An outage is a new cause."""
+        is_outage = bool(self.seen.diagnosis.separated_pairs)
+        if why["code"] != state.tried or (is_outage and not state.in_outage):
+            state = replace(state, tries=0)
+        if state.tries and 0 < state.next - self.now <= compute_back_off(state.tries):
+            return None, replace(state, due=state.next)
+        layout = timer_change.build_timer_layout(self.seen.view.topology, self.running, goals)
+        return Decision("timers", why, timers=layout), replace(state, in_outage=is_outage, due=self.now)
+
+    def _describe(self, code: str, numbers: list[int], case: str = "", **words: Any) -> Finding:
+        return found(code, case, words={"links": numbers, **words})
