@@ -14,6 +14,7 @@ from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import NodeRun
 from pve_corosync.plan.plan import Plan
 from pve_corosync.report import Report, has_failed_midway
+from pve_corosync.rules.nodes import members
 from pve_corosync.run.backend import NodeBackend
 from pve_corosync.run.survey import complete_facts
 
@@ -51,6 +52,7 @@ class HighstateRun(NodeRun):
             self.request, away = select_enforced_layout(
                 self.request, self.observed, self.home, takes_edits=not self.degraded
             )
+            self.request = self.request.with_effective_layout(self.observed)
             self.wanted = None if away else self.request.named_layout
             self.report["away"] = away
             self.report["layout"] = self.request.layout.name
@@ -69,8 +71,17 @@ class HighstateRun(NodeRun):
         self.previous_record = self.pin or self.previous_record
         return super().build_record(version, wanted)
 
+    def _report_missing_members(self) -> None:
+        """Warn of the pillar's nodes that the effective layout has left out, as after ``pvecm delnode``."""
+        configured = self.request.config.get_layout(self.request.layout.name)
+        missing = configured.nodes.keys() - self.request.layout.nodes.keys() - {*self.request.skip}
+        for item in members(self.observed.toward(configured, self.request.skip)):
+            if item["data"]["node"] in missing:
+                self.add_findings(item | {"severity": "warning"})
+
     def final_report(self) -> Report:
         """If a change has failed, name the master's command: the state's result is read there."""
+        self._report_missing_members()
         report = super().final_report()
         if has_failed_midway(report) and not self.degraded and not self.request.console.over_ssh:
             verdict.attach_fault(

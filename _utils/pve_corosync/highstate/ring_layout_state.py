@@ -137,13 +137,16 @@ def _build_result(report: Report, test: bool) -> dict[str, Any]:
     """Return the state's result for a report of ``corosync.apply``."""
     would_change = test and report["result"] == "test"
     is_good = would_change or report["result"] in ("already", "reached")
-    invalid = [
-        item["text"] for item in report.get("findings", ()) if is_good and item["code"] == last_good.INVALID
-    ]
+    warnings = []
+    for item in report.get("findings", ()) if is_good else ():
+        if item["code"] == last_good.INVALID:
+            warnings.append(item["text"])
+        elif item["code"] == "node-not-in-cluster":
+            warnings += [item["text"], f"-> {item['remedy']}"]
     return {
         "changes": _describe_changes(report),
         "result": None if would_change else is_good,
-        "comment": _join(state_comments.format_comment(report), *map(state_comments.wrap_comment, invalid)),
+        "comment": _join(state_comments.format_comment(report), *map(state_comments.wrap_comment, warnings)),
         "has_backup": bool(report.get("backup_links")),
     }
 

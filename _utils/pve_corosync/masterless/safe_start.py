@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pve_corosync import commands, conf
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.effective_layout import find_not_joined
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis import rejoin
 from pve_corosync.findings import Finding, found
@@ -91,4 +92,5 @@ def explain_unsafe_start(
     if any(node.runs for node in observed.answered.values()):
         next_commands.append(format_message("next-on-master", command=commands.command("status")))
     details = {"version": observed.last_used_version + 1}
-    return found("alone-not-started", node=local_name, why=reasons, words=details), next_commands
+    variant = "removed" if local_name in find_not_joined(request.view(observed), request.layout) else ""
+    return found("alone-not-started", variant, node=local_name, why=reasons, words=details), next_commands
