@@ -3,6 +3,9 @@
 import itertools
 
 import pytest
+from pve_corosync.adapters.managed_cluster import ManagedCluster
+
+from tests.support.incidents.world import Master
 
 pytest.importorskip("salt")
 
@@ -64,3 +67,13 @@ def test_facts_that_did_not_come_with_the_end_are_asked_for():
         world.nodes.returns["corosync.finish", "pve3"] = {"held": True, "facts": None}
         fail_over(world)
         assert list_calls_after_finish(world) == ["corosync.facts"]
+
+
+@pytest.mark.parametrize("asked", [["pve1"], ["pve1", "pve2", "pve3"]], ids=["one is asked", "one has none"])
+def test_the_facts_that_some_nodes_return_do_not_count_for_all(asked):
+    with open_site() as world:
+        world.nodes.returns["corosync.finish", "pve3"] = {"held": True, "facts": None}
+        backend = ManagedCluster(Master(world, ""), None)
+        backend.gather()
+        backend.call_nodes(asked, "corosync.finish", {"txn": "1", "facts": {"quick": True}}, 5)
+        assert [*backend.gather()[0].answered] == world.running
