@@ -243,6 +243,21 @@ def play_failed_card(operator):
     assert operator.read_links() == ["private"]
 
 
+@situation(RUNBOOK, "Addresses have changed")
+def play_new_addresses(operator):
+    for line in ("salt-run corosync.failback", "salt-call --local corosync.apply nominal degraded=True"):
+        world = operator.start()
+        world.has_master = line.startswith("salt-run")
+        new = {name: f"10.99.0.{name[-1]}" for name in world.running}
+        for name, address in new.items():
+            world.sim.renumber("private", name, address)
+            world.pillar["nodes"][name]["addresses"]["private"] = address
+        world.settle()
+        operator.type(line, "reached", on=world.running)
+        assert operator.read_links() == ["private"]
+        assert world.nodes.published() == world.nodes.certified == new
+
+
 @situation(RUNBOOK, "Run interrupted")
 def play_interrupted_run(operator):
     def press_ctrl_c():

@@ -10,7 +10,7 @@ from pve_corosync import commands
 from pve_corosync.cluster import absent_members, quorum_loss
 from pve_corosync.cluster.cluster import components
 from pve_corosync.cluster.node import Presence
-from pve_corosync.diagnosis import rejoin
+from pve_corosync.diagnosis import detached_nodes, rejoin
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import (
     Command,
@@ -99,6 +99,8 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
     impaired = {*target.avoids, *diagnosis.down_networks, *diagnosis.networks.disturbing}
     networks = [network for network in networks if network not in impaired] or networks
     text = format_message("failover" if is_live else "failover/start", networks=networks)
+    if is_live and failover.layout == diagnosis.wanted and diagnosis.layouts.is_edited:
+        text = format_message("failover/edit", networks=networks)
     if advice.need == "traffic":
         text = format_message("failover/traffic", networks=list(advice.down))
     if failover.skip_reasons:
@@ -188,16 +190,21 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
     """Return the advice if no failover helps: what to repair, or what to run on the nodes."""
     if diagnosis.hung:
         return advise_restart(diagnosis)
+    blocking = group_obstacles(diagnosis, failover)
+    if readdressing := detached_nodes.advise_new_addresses(diagnosis):
+        text, command = readdressing
+        rest = {name: items for name, items in blocking.items() if items[0]["code"] != "no-network-alive"}
+        return text, replace(command, notes=[*command.notes, *describe_other_repairs(rest)])
     if not diagnosis.quorate and _can_start_stopped(diagnosis):
         return _advise_start(diagnosis)
-    if blocking := group_obstacles(diagnosis, failover):
+    if blocking:
         first = blocking.pop(next(iter(blocking)))
         command = pick_command(first)
         notes = [*command.notes, *describe_other_repairs(blocking)]
         return format_message("blocked", why=summarize_findings(first)), replace(command, notes=notes)
     if diagnosis.stopped_on:
-        if line := _build_align_command(diagnosis):
-            return format_message("blocked/differ", nodes=diagnosis.with_quorum), Command(line)
+        if update := _advise_file_update(diagnosis):
+            return update
         if _can_start_stopped(diagnosis) or not (diagnosis.quorate or _is_stopped_node_apart(diagnosis)):
             return _advise_start(diagnosis)
     if diagnosis.without_code:
@@ -221,6 +228,8 @@ def _list_vote_sources(diagnosis: Diagnosis) -> Iterator[tuple[str, Command]]:
     if idle := [name for name in stopped if not diagnosis.observed.node(name).lacks_qdevice]:
         start = diagnosis.node_command(idle, "service.start corosync-qdevice")
         yield format_message("blocked/qdevice", nodes=idle), start
+    if cables := detached_nodes.advise_cable_check(diagnosis):
+        yield cables
     if diagnosis.unreachable:
         yield _advise_on_unreachable(diagnosis)
     if diagnosis.networks.failed:
@@ -262,14 +271,22 @@ def _advise_repair(diagnosis: Diagnosis) -> str:
     return format_message(key, networks=sufficient or list(down))
 
 
-def _build_align_command(diagnosis: Diagnosis) -> str:
-    """Return the command that aligns the quorate nodes' files, if they differ, so others can adopt one."""
+def _advise_file_update(diagnosis: Diagnosis) -> tuple[str, Command] | None:
+    """Return the advice if the quorate nodes have no file that a stopped node could start with."""
     quorate = {name: diagnosis.nodes[name] for name in diagnosis.with_quorum}
-    if not quorate or rejoin.find_current_file(quorate, quorate)[0]:
-        return ""
+    if not quorate:
+        return None
+    if not rejoin.find_current_file(quorate, quorate)[0]:
+        text = format_message("blocked/differ", nodes=diagnosis.with_quorum)
+    elif moved := detached_nodes.list_readdressed(diagnosis):
+        text = format_message("blocked/moved", nodes=moved)
+    else:
+        return None
     others = [name for name in diagnosis.members if name not in quorate]
     failover = diagnosis.search_to(diagnosis.layout.name, without=others)
-    return commands.command("apply", failover.layout, failover.skip) if failover.layout else ""
+    if not failover.layout:
+        return None
+    return text, Command(commands.command("apply", failover.layout, failover.skip))
 
 
 def list_obstacles(diagnosis: Diagnosis, failover: Failover) -> list[Finding]:

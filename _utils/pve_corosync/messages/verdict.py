@@ -78,6 +78,7 @@ cut-off | {cluster}: {lost:and} {lost:has|have} NO QUORUM, {have:and} {have:has|
 
 # the way back to quorum
 failover | Fail over to {networks:and}
+failover/edit | Move to the pillar's addresses on {networks:and}
 failover/start | Restart Corosync
 failover/traffic | Move the traffic off {networks:and}
 failover/without | {way}, without {price}
@@ -101,6 +102,7 @@ price/other | see below
 blocked | Repair this first: {why}.
 blocked/or | Or repair what keeps layout {layout} from helping: {why}.
 blocked/differ | First make corosync.conf equal on {nodes:and}:
+blocked/moved | First give the other nodes the new addresses of {nodes:and}:
 blocked/start | Start Corosync on {nodes:and} first:
 blocked/code | Give {nodes:and} the code first:
 blocked/key | Accept its key first:
@@ -108,10 +110,16 @@ blocked/off | Look at the console of {nodes:and}. If {nodes:it|one} is off, boot
 blocked/member | Corosync runs on {nodes:and}, so do not reboot {nodes:it|them}. Make {nodes:it|them} answer again:
 blocked/console | Or go on from {nodes:its console|their consoles}:
 blocked/runs | If {nodes:it|one} runs, type there: salt-call --local corosync.status
-blocked/runs-all | If all nodes run, and only ssh between them fails: see "Master cut off" in runbook.md in the manual.
+blocked/runs-all | If all nodes run, check this node's own cables and firewall. If only ssh fails: see "Master cut off" in runbook.md in the manual.
 blocked/qdevice | The QDevice's vote is missing. Start corosync-qdevice on {nodes:and}:
 blocked/arbiter | The QDevice's vote is missing: {remedy}
 blocked/skipped | The {nodes:vote|votes} of {nodes:and} {nodes:is|are} missing. Bring {nodes:it|them} back, and remove {nodes:it|them} from skip.
+detached/address | {nodes:and} {nodes:has|have} lost the addresses of {nodes:its|their} links. Restore them, or put the new ones into the pillar:
+detached/key |   corosync:nodes:{node}:addresses:{network} (still {old})
+detached/then | Then status names the command that moves the links and names:
+detached/on-console | Then see "Addresses have changed" in runbook.md in the manual.
+detached/carrier | {places:and} {places:has|have} no carrier. Check the cable, and the switch or node at its other end.
+detached/interface | {interface} of {node}
 repair | No layout helps now: repair {networks:and}.
 repair/one | No layout helps now: repair {networks:or}. One of them is enough.
 repair/votes | No layout helps now.

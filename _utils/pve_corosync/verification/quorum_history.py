@@ -20,7 +20,7 @@ def summarize_success(seconds: dict, rings: list[str], lost: dict[str, float]) -
     parts += [
         format_message(f"reached/{key}", s=seconds[key]) for key in ("quorate", "writable") if key in seconds
     ]
-    if len(rings) == 1 and not lost:
+    if len(rings) == 1 and not lost and "quorate" not in seconds:  # stopped daemons have no ring
         parts += [format_message("reached/kept")]
     return format_message("reached", words=[*parts, format_message("reached/all", s=seconds["verified"])])
 
