@@ -4,7 +4,7 @@ Three nodes have two links, and the master is stopped. The files are those of th
 and reloaded directly. The two networks take turns as the preferred one: knet is lenient with a link for 9 s
 after its failure, and that time passes during the next try.
 
-The case ``last-link`` has a master and an armed watch instead, and short faults a minute after the fallback's.
+The case ``last-link`` has an armed watch instead, and short faults a minute after the fallback has failed.
 """
 
 import json
