@@ -42,7 +42,7 @@ class Lab:
     root
         a folder with a real Proxmox VE's files, to be laid over the nodes; None for stand-ins alone
     packages
-        more Debian packages for the nodes; see lab.layer
+        more Debian packages for the nodes and the master; see lab.layer
     networks
         how many networks, 2 to 4: vrack, public, third, fourth
     short_names

@@ -61,8 +61,8 @@ class Machine:
             *(f"--bind-ro={outside}:{inside}" for outside, inside in binds),
         ]
         record = self.record.read()
-        of_nodes = [] if self.name == MASTER else [record.get("pve"), record.get("layer")]
-        layers = [*of_nodes, record["base"]]
+        pve = None if self.name == MASTER else record.get("pve")
+        layers = [pve, record.get("layer"), record["base"]]
         plan = {
             "cgroup": str(self.cgroup),
             "lower": ":".join(filter(None, layers)),

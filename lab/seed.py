@@ -52,7 +52,6 @@ BARE_MASTER = """user: {user}
 auto_accept: True
 worker_threads: 3
 timeout: {seconds}
-gather_job_timeout: {seconds}
 """
 # The settings of the state corosync.minion without its keepalive, and some that shorten a boot.
 TUNED_MINION = """mine_enabled: False
