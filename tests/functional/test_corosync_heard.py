@@ -119,7 +119,9 @@ def test_every_sign_of_life_is_kept_of_nodes_that_there_are(opts, started):
     heard.event("ghost", "alive")
     assert age("ghost") > 1e9
     REPO.__class__(opts["pidfile"]).touch()
-    assert age("ghost") < 60, "nothing can have been heard before the master's start"
+    assert age("ghost") > 1e9, "a start of the master is no sign of a beacon"
+    os.utime(f"{master.state_dir()}/watch/pve1.seen", (1, 1))
+    assert age("pve1") < 60, "nothing can have been heard before the master's start"
 
 
 def test_while_a_process_looks_none_is_started(opts, started):

@@ -86,7 +86,7 @@ watch-healing/dead | {networks:and} {networks:is|are} still down between some no
 # the watch itself
 watch | report only: {used} of {most} failovers in 24 hours
 watch/armed | armed: {used} of {most} failovers in 24 hours
-watch/blocked | BLOCKED: a failover would not work now
+watch/blocked | armed, but {forecast}
 watch/no-failover | report only; to arm it, set corosync:watch:failover
 watch/also-paused | paused for {seconds:duration} more, and {text}
 watch/paused | paused for {seconds:duration} more, until {time}. Resume: {salt-run:corosync.watch resume=True}
@@ -97,6 +97,8 @@ watch/last-waits | {ago} ago: waiting for the time of the failback
 watch/remedy |  -> {remedy}
 watch-unheard | no beacon events received from {nodes:and}{time}
     -> have {nodes:and} report to the watch: salt -L {minions} state.apply corosync.watch
+watch-unheard/never | the watch cannot act yet: no beacon event has reached the master
+    -> for the beacon: salt -L {minions} state.apply corosync.watch; for the reactor, on the master: salt-call --local corosync_master.setup L@{minions}
 watch-unheard/all | no beacon events received from {nodes:and}{time}; the watch would miss an outage
     -> salt -L {minions} state.apply corosync.watch; if that changes nothing, correct `reactor` in the master's configuration and restart salt-master
 """  # noqa: E501

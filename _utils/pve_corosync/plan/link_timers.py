@@ -64,7 +64,9 @@ def limit_pong_counts(
     slow = [number for number in links if is_slow_to_return(options[number])]
     sound = list_sound(view, links) if slow else []
     is_known = bool(view.pairs or view.watched)
-    for number in slow:
+    quick = links.keys() - slow
+    # a link whose count must wait is still a fallback, so those that are slow already come last
+    for number in sorted(slow, key=lambda n: is_slow_to_return(running.get(n, {}))):
         own = lossy_links.get_own_options(view.layout, links[number].addresses.of)
         is_ours = lossy_links.has_count(options[number], own)
         is_slow_already = is_slow_to_return(running.get(number, {}))
@@ -78,13 +80,15 @@ def limit_pong_counts(
         elif not is_known and is_ours and restores_quorum and number in list_held_back(view):
             limited[number] = lossy_links.remove_timers(options[number], own)
             continue
-        elif not is_known or any(n not in slow and (n in running or restores_quorum) for n in sound):
+        elif not is_known or any(n in quick and (n in running or restores_quorum) for n in sound):
             must_wait = False
         elif is_ours:
             limited[number] = lossy_links.remove_timers(options[number], own)
             continue
         else:
             must_wait = restores_quorum and not _is_connected(view, number)
+        if must_wait and not restores_quorum:
+            quick.add(number)
         if must_wait:
             limited[number] = {key: value for key, value in options[number].items() if key != PONG_COUNT}
     return limited

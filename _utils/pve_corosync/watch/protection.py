@@ -56,7 +56,9 @@ class _Assessment:
         working = [name for name in working if name not in view.unstable]
         self.is_redundant = len(working) > 1 and not report["verdict"]["next"]["lost"]
         self.is_watched = report["watch"]["state"] == "armed"
-        self.cuts_master = not self.is_redundant and any(view.usage[name].master for name in working)
+        self.cuts_master = not self.is_redundant and any(
+            getattr(view.usage[name], "master", False) for name in working
+        )
 
     @property
     def level(self) -> str:

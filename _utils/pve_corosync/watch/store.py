@@ -149,16 +149,14 @@ def read_watch_data(master: Master, name: str, minions: dict[str, str]) -> dict:
 
     ``state`` is from the last check. ``heard`` has, per node and in epoch seconds, when the reactor
     (``corosync_heard.event``) last received its beacon, or when the master started if that is later; 0 if
-    neither is known.
+    it has never received any of this cluster.
 
     :param name: the cluster's name. :param minions: ``{node: minion id}``.
     """
     notes = os.path.join(master.state_dir(), NOTES)
-    started = master.started()
-    last_beacon = {
-        node: max(started, files.changed(os.path.join(notes, f"{minion}.seen")))
-        for node, minion in minions.items()
-    }
+    seen = {node: files.changed(os.path.join(notes, f"{minion}.seen")) for node, minion in minions.items()}
+    started = master.started() if any(seen.values()) else 0
+    last_beacon = {node: max(started, at) for node, at in seen.items()}
     return {
         "state": WatchStore(master, name).load(),
         "heard": last_beacon,

@@ -17,13 +17,14 @@ from pve_corosync.pillar.config import ClusterConfig, WatchPolicy
 from pve_corosync.report import Report, WatchStatus
 from pve_corosync.texts import lasting
 from pve_corosync.watch.auto_layout import can_choose_layout
+from pve_corosync.watch.protection import add_protection
 from pve_corosync.watch.state import State
 
 
 def add_watch_status(
     report: Report, config: ClusterConfig | None, stored: dict[str, Any], cluster: Cluster
 ) -> Report:
-    """Add the watch status to the status report of a cluster.
+    """Add the watch status and the protection to the status report of a cluster.
 
     :param report: from ``diagnosis.status.build_status``. :param config: None if the pillar is invalid.
     :param stored: from ``watch.store.read_watch_data``.
@@ -34,15 +35,16 @@ def add_watch_status(
     last_beacon = {node: at for node, at in stored["heard"].items() if node in reachable}
     beacon_finding = check_beacons(policy, last_beacon, stored["minions"], now)
     report |= {"watch": build_watch_status(policy, stored["state"], now, beacon_finding)}
-    if config and report["watch"]["state"] == "armed" and _is_blocked(report, config, cluster):
-        report["watch"] |= {"state": "blocked", "armed": False, "text": format_message("watch/blocked")}
+    if config and report["watch"]["state"] == "armed" and (forecast := _find_block(report, config, cluster)):
+        text = format_message("watch/blocked", forecast=forecast)
+        report["watch"] |= {"state": "blocked", "armed": False, "text": text}
     state = stored["state"]
     if report["watch"]["last_check"] and report["verdict"]["kind"] == "away" and _is_counting(state):
         ago = lasting(now - state.checked["time"])  # the verdict has the time that is left
         report["watch"]["last_check"] = format_message("watch/last-waits", ago=ago)
     if beacon_finding and report["verdict"]["ok"]:
         report["findings"] = ordered([*report["findings"], beacon_finding])
-    return report
+    return add_protection(report, config, cluster) if config else report
 
 
 def _is_counting(state: State) -> bool:
@@ -50,19 +52,22 @@ def _is_counting(state: State) -> bool:
     return bool(state.healthy and state.checked and state.checked["code"] == "watch-healing")
 
 
-def _is_blocked(report: Report, config: ClusterConfig, cluster: Cluster) -> bool:
-    """Return whether none of the layouts that the watch may use would work in the next outage."""
+def _find_block(report: Report, config: ClusterConfig, cluster: Cluster) -> str:
+    """Return the forecast of the next outage if no layout that the watch may use would help; else "".
+
+    What a run has half done allows no forecast.
+    """
     next_outage = report["verdict"].get("next")
     policy = config.watch
-    if not policy or not policy.failover:
-        return False
+    if not policy or not policy.failover or report["verdict"]["kind"] == "busy":
+        return ""
     allowed = {policy.failover, config.default_layout, *report["in_force"]}
     is_limited = not can_choose_layout(policy, config.layouts)
     if is_limited and next_outage and next_outage["layout"] and next_outage["layout"] not in allowed:
         layouts = {name: rebase_config(config, cluster).get_layout(name) for name in sorted(allowed)}
         options = {"skip": config.skip, "fast": config.fast_ping, "may_derive": False}
         next_outage = verdict.verdict(cluster, layouts, config.default_layout, **options).get("next")
-    return bool(next_outage and not next_outage["ok"] and not next_outage["skip"])
+    return next_outage["text"] if next_outage and not next_outage["ok"] and not next_outage["skip"] else ""
 
 
 def build_watch_status(
@@ -137,9 +142,10 @@ def check_beacons(
     since = (
         format_message("since", time=time.strftime("%Y-%m-%d %H:%M", time.localtime(last))) if last else ""
     )
+    variant = "all" if last else "never"
     return found(
         "watch-unheard",
-        "all" if all_overdue else "",
+        variant if all_overdue else "",
         severity="warning" if all_overdue else "info",
         words={"time": since, "minions": shlex.quote(",".join(minions[node] for node in overdue))},
         nodes=overdue,
