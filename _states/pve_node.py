@@ -40,7 +40,8 @@ def primary(
     Ensure that the node names, replication and migration use a layout's primary network.
 
     The state updates ``/etc/hosts``, and restarts pve-cluster if this node's address has changed. If
-    ``pve_node.trusted`` follows in the same run, that state reloads the services for both.
+    ``pve_node.trusted`` follows in the same run, that state reloads the services for both. A
+    replication that hangs on a network which the names have left is ended.
 
     name
         The ID of the state. It has no effect.
@@ -70,6 +71,7 @@ def primary(
             "members": "the address in /etc/pve/.members (pve-cluster restarts)",
             "datacenter": "the network of replication and migration in datacenter.cfg",
             "services": "the addresses or the certificate that services hold on to",
+            "replication": "the state of replication jobs that were cut off",
         }
         what = " and ".join(text for key, text in parts.items() if key in held["changes"])
         comment = f"{what} would be changed" if __opts__["test"] else f"{what} changed"

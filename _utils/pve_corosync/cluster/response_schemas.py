@@ -254,6 +254,14 @@ VMID = fits("a VMID", lambda value: isinstance(value, str) and value.isdecimal()
 MISSING_DISKS = {VMID: {"folder!": one_of("qemu-server", "lxc"), "disks! missing! unreadable!": TEXTS}}
 REPLICAS = {text: number}
 TRANSFER = {"kind! guest! job! volume! task!": text, "pid!": COUNT}
+STALL = {
+    "kind!": one_of("send", "receive", "migration", "backup"),
+    "cause!": one_of("unanswered", "orphaned"),
+    "guest! job! volume! task! peer! address!": text,
+    "pid! seconds!": COUNT,
+}
+#: as ``pvesr.end_stalled`` returns it.
+ENDED_STALLS = {"ended! left!": [STALL], "retried!": TEXTS}
 #: a ``stability.StablePeriod``.
 PERIOD = {
     "since!": number,
@@ -309,6 +317,7 @@ _FACTS = {
     "missing_disks": MISSING_DISKS,
     "receiving_guests": [VMID],
     "transfers": [TRANSFER],
+    "interrupted_jobs": TEXTS,
     "hosts_changed": number,
     "problems portless no_carrier noout stopped_services": TEXTS,
 }
@@ -328,7 +337,12 @@ LOOK = {
 }
 #: as ``corosync.watch_facts`` returns it.
 WATCHED = {"facts!": FACTS, "look!": LOOK, "ago": number}
-JOB = {"enabled!": flag, "target! state!": text, "fail_count!": COUNT, "last_sync!": maybe(text)}
+JOB = {
+    "enabled!": flag,
+    "target! state! cause next_sync": text,
+    "fail_count!": COUNT,
+    "last_sync!": maybe(text),
+}
 HOST_KEY = {"present! ok!": flag, "why!": text, "fingerprints": TEXTS}
 #: what ``corosync.exit_facts`` returns; a part that could not be read is None there, and why is in problems.
 CERTIFICATES = {
@@ -341,6 +355,7 @@ EXIT = {
     "resolved": {text: TEXTS},
     "certificates": translated(CERTIFICATES, compat.convert_certificates),
     "jobs": {text: JOB},
+    "stalls": [STALL],
     "joined": number,
     "last_tries": {text: {text: number}},
     "ssh": {text: maybe({"ok!": flag, "error": text, "connection": {"to": text}})},

@@ -36,6 +36,7 @@ from pve_corosync.verification.guest_disks import check_guest_disks
 from pve_corosync.verification.ha_release import check_ha_released
 from pve_corosync.verification.receives import check_receives
 from pve_corosync.verification.services import check_services
+from pve_corosync.verification.stalls import check_stalls
 from pve_corosync.verification.storages import check_storages
 
 
@@ -116,6 +117,7 @@ def compare_layouts(
     reference = layouts[choose_reference_layout(active or _list_recorded(layouts, wanted, cluster), wanted)]
     findings = [*all_rules.check(cluster.toward(reference, skip)), *check_ha_released(reference, cluster)]
     findings += check_services(cluster.toward(reference, skip))
+    findings += check_stalls(cluster.toward(reference, skip))
     return active, findings + check_open_subnets(cluster, layouts, wanted)
 
 

@@ -40,6 +40,14 @@ replication-failed/space |
     -> make room on {target} or {node}: zfs list -o space; then: salt {minion} pvesr.run {job}
 replication-running | job {job} on {node}: {error}
     -> salt {minion} pvesr.status; when it has ended: {verify}
+replication-hangs | {node}: {what}
+replication-ended | {node} has ended the {kind} of job {job}, after {seconds} s without an answer from {address}
+replication-unfreed | a replication may still hang on {node}: {error}
+    -> salt {minion} pvesr.end_stalled
+task-hangs/migration | the migration of guest {guest} from {node} has had no answer from {address} for {seconds} s. It holds the guest's lock `migrate`, which also stops its replication
+    -> it goes on after the repair, or fails by itself. Before you stop it, see how far it got; on {node}: pvenode task log '{task}'
+task-hangs/backup | a backup runs on {node}, and the server {address} has not answered for {seconds} s. It holds /var/run/vzdump.lock and its guest's lock `backup`, and a VM's writes may wait for it
+    -> on {node}: pvenode task log '{task}'; to give it up: pvesh delete '/nodes/{node}/tasks/{task}'
 replication-held | the replication jobs are left to their schedule: HA is armed, and they share Corosync's last link
     -> to run them now: {command}
 replication-astray | job {job} on {node}: {error}
@@ -123,6 +131,17 @@ replication/none | there are no jobs
 replication/done | {job} {source} -> {target} over {data}
 replication/broken | {job} {source} -> {target} FAILED
 replication/running | {job} {source} -> {target} over {data}, still running
+end-stalled | end replications that hang
+end-stalled/ended | ended the hanging {jobs:job|jobs} {jobs}
+end-stalled/retried | {jobs:job|jobs} {jobs} met a restart of pve-cluster, and will run again within a minute
+stall/send | job {job} to {peer} hangs: {why}
+stall/send/others | job {job} to {peer} hangs, and holds up {waiting}: {why}
+stall/receive | the receive of job {job} hangs, and keeps {volume} busy: {why}
+stall/unanswered | no answer from {address} for {seconds} s
+stall/orphaned | its other end at {address} is gone
+job-failure | {cause}; next try at {time}
+job-failure/pending | {cause}; next try within a minute
+job-failure/ended | its send was ended
 test-links | test {count} {count:link|links}
 test-links/none | nothing to test: the layout adds no link, and none of its links is down
 """  # noqa: E501

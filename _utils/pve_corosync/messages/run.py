@@ -119,6 +119,7 @@ task/pve_probe.links | test the network for lost packets
 task/pvecm.add | join the cluster
 task/pvecm.updatecerts | update the SSH host keys
 task/pvesr.run | run a replication job
+task/pvesr.end_stalled | end the replications that hang
 task/pvesr.run_all | run the replication jobs
 task/saltutil.refresh_pillar | refresh the pillar
 

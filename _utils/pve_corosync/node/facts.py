@@ -26,6 +26,7 @@ from pve_corosync.node import (
     etc_pve_client,
     files,
     pong_sample,
+    replication_state,
     runs,
     sent_files,
     storages,
@@ -96,6 +97,8 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         report["sent"] = sent
     if running := transfers.list_transfers():
         report["transfers"] = running
+    if interrupted := replication_state.list_interrupted_jobs():
+        report["interrupted_jobs"] = interrupted
     if node.mounted and (guests := storages.list_receiving_guests(running, timeout=1.0)):
         report["receiving_guests"] = guests
     if storages.has_disks_in_doubt():

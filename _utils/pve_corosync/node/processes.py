@@ -46,6 +46,11 @@ class Process:
                 paths.append(os.readlink(files.path(f"/proc/{self.pid}/fd/{descriptor}")))
         return paths
 
+    def list_sockets(self) -> list[int]:
+        """Return the inodes of its sockets."""
+        names = (name.partition(":") for name in self.list_open_files())
+        return [int(inode.strip("[]")) for kind, _, inode in names if kind == "socket"]
+
     def list_descendants(self) -> list[Process]:
         others = list_processes()
         family = [self]

@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import os
 import re
+from typing import Any
 
 from pve_corosync.node import files
+from pve_corosync.tools import ssh
 
 #: ``{VMID: {"local/NODE": {"last_try": seconds, ...}}}`` (pve-guest-common, ``ReplicationState.pm``).
 JOB_STATES = "/var/lib/pve-manager/pve-replication-state.json"
@@ -16,6 +18,8 @@ JOB_STATES = "/var/lib/pve-manager/pve-replication-state.json"
 LOG_FOLDER = "/var/log/pve/replicate"
 #: only a join saves the node's database here (pve-cluster, ``finish_join`` in ``Cluster/Setup.pm``).
 JOIN_BACKUPS = "/var/lib/pve-cluster/backup"
+#: the bytes that are read of a log's end; a send adds a line each second.
+_LOG_TAIL = 65536
 _BACKUP_NAME = re.compile(r"config-([0-9]{1,12})\.sql\.gz")
 
 
@@ -45,12 +49,44 @@ def read_last_tries() -> dict[str, dict[str, int]] | None:
 
 def read_running_jobs() -> dict[tuple[int, int], str]:
     """Return ``{(pid, start time): target}`` of the jobs that have begun and recorded no end."""
+    return {
+        (int(state["pid"]), int(state["ptime"])): target
+        for _vmid, target, state in _list_states()
+        if all(str(state.get(key)).isdecimal() for key in ("pid", "ptime"))
+    }
+
+
+def read_cause(job: str) -> str:
+    """Return why a job's latest attempt has failed, or "". Its state has only the command that failed."""
     try:
-        return {
-            (int(state["pid"]), int(state["ptime"])): target.removeprefix("local/")
-            for states in files.read_json(files.path(JOB_STATES)).values()
+        with open(files.path(f"{LOG_FOLDER}/{job}"), "rb") as file:
+            file.seek(max(0, os.fstat(file.fileno()).st_size - _LOG_TAIL))
+            return ssh.find_logged_cause(file.read().decode("latin-1"))
+    except OSError:
+        return ""
+
+
+def list_interrupted_jobs() -> list[str]:
+    """Return the jobs that a restart of pve-cluster has made fail once, and that wait for their next try."""
+    failed = {
+        vmid
+        for vmid, _target, state in _list_states()
+        if state.get("fail_count") == 1 and state.get("last_try") and not state.get("pid")
+    }
+    try:
+        jobs = sorted(os.listdir(files.path(LOG_FOLDER))) if failed else []
+    except OSError:
+        return []
+    return [job for job in jobs if job.partition("-")[0] in failed and ssh.lacked_etc_pve(read_cause(job))]
+
+
+def _list_states() -> list[tuple[str, str, dict[str, Any]]]:
+    """Return the VMID, the target and the state of each job."""
+    try:
+        return [
+            (vmid, target.removeprefix("local/"), {**state})
+            for vmid, states in files.read_json(files.path(JOB_STATES)).items()
             for target, state in states.items()
-            if state.get("pid") and state.get("ptime")
-        }
-    except (OSError, AttributeError, TypeError, ValueError):
-        return {}
+        ]
+    except (OSError, AttributeError, TypeError):
+        return []

@@ -56,6 +56,27 @@ def end_receive(receiver: Process) -> None:
     poll_until(lambda: processes.describe_survivors(family), END_TIMEOUT)
 
 
+def end_send(job: Process) -> None:
+    """End a job's ssh, and the senders of an insecure stream; wait until the job has recorded its failure.
+
+    The job itself goes on as after TCP's timeout: it deletes its new snapshots, and releases its locks.
+
+    :raises files.Failed: a process is still there.
+    """
+    attempt = find_transfers().get(job)
+    senders = [process for process in job.list_descendants() if process.list_sockets()]
+    for process in senders:
+        log.warning("ending %s", " ".join(process.read_argv()))
+        process.send_signal(signal.SIGKILL)
+
+    def find_obstacle() -> str:
+        if attempt and find_transfers().get(job) == attempt:
+            return f"job {attempt['job']} (pid {job.pid}) has lost its ssh, but still runs; see zpool status"
+        return ""
+
+    poll_until(find_obstacle, END_TIMEOUT)
+
+
 def _find_job(process: Process) -> str:
     """Return the replication job whose log a process has open; the state file does not name it."""
     logs = os.path.realpath(files.path(replication_state.LOG_FOLDER))

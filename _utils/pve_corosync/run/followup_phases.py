@@ -24,6 +24,7 @@ from pve_corosync.results import Result
 from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Outage, Run
+from pve_corosync.run.stalled_transfers import free_replication
 from pve_corosync.run.write_guards import check_guards
 from pve_corosync.tools import pve
 from pve_corosync.tools.ssh import is_job_broken
@@ -47,6 +48,7 @@ class Phase(Run):
         self.tells_end = do in phases.PHASES
         super().__init__(request, backend)
         self.report |= {"do": do, "phase": name}
+        self.freed = ""
 
     def gather(self) -> tuple[Cluster, list[Finding]]:
         """Extend ``Run.gather``: without a master, a phase changes only the node that runs it."""
@@ -75,6 +77,10 @@ class Phase(Run):
         """Note in the report that what was done last changed nothing."""
         self.report["done"][-1]["changed"] = False
 
+    def free_replication(self, observed: Cluster, on_any_network: bool = False) -> None:
+        """End the replications that hang on a network which was left; the summary will name them."""
+        self.freed = free_replication(self, observed, on_any_network)
+
     def add_problems(self, findings: list[Finding]) -> bool:
         """Add findings to the report, and tell whether one is an error that is not forced."""
         self.add_findings(*findings)
@@ -89,6 +95,9 @@ def phase(work: Callable[..., Result]) -> Callable[..., Report]:
         run = Phase(work.__name__, request, backend)
         with run.recorded(phase=run.report["phase"], skip=request.skip, test=bool(how.get("test"))):
             run.result = work(run, **how)
+            if run.freed:
+                result = "done" if run.result == "already" else run.result
+                run.result = run.ends(result, f"{run.report['summary']}; {run.freed}")
         report = normalize_report(run.report)
         if report["retcode"]:
             same = {key: value for key, value in request.options.items() if key != "strategy"}
@@ -159,6 +168,7 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
     reloaded = False
     if services:
         good, bad = _refresh_services(run, run.request.nodes)
+        run.free_replication(observed)
         if bad:
             return run.ends("failed", format_message("names-to/services", network=network))
         reloaded = any(row["done"] for row in good.values())
@@ -321,10 +331,14 @@ def _refresh_services(run: Phase, nodes: list[str], always: bool = False) -> tup
 def reload_services(run: Phase, always: bool = False, reloaded: Collection[str] = ()) -> Result:
     """Have the services that hold on to addresses look again on every node that needs it.
 
+    A replication that hangs holds on to one, too. It ends here, where a console and a rollback also pass.
+
     :param reloaded: nodes that have just done so, for their new certificates.
     """
-    run.skip_unmounted(run.gather()[0])
+    observed = run.gather()[0]
+    run.skip_unmounted(observed)
     good, bad = _refresh_services(run, [name for name in run.request.nodes if name not in reloaded], always)
+    run.free_replication(observed)
     run.report["services"] = {node: row["done"] for node, row in good.items()}
     done = {node: row["done"] for node, row in sorted(good.items()) if row["done"]}
     if bad:
@@ -497,6 +511,7 @@ def replicate(run: Phase, timeout: float | None = None, is_asked: bool = True) -
     request = run.request
     if run.refused(findings):
         return "refused"
+    run.free_replication(observed, on_any_network=is_asked)
     if not is_asked and is_replication_held(request.view(observed)) and list_jobs(run) != ([], {}):
         held = found(
             "replication-held",

@@ -13,6 +13,7 @@ from pve_corosync.verification import checklist
 from pve_corosync.verification.guest_disks import check_guest_disks
 from pve_corosync.verification.receives import check_receives
 from pve_corosync.verification.services import check_services
+from pve_corosync.verification.stalls import check_stalls
 
 #: the code of the finding for a quorum device that gives no vote.
 NO_DEVICE_VOTE = "qdevice-mute"
@@ -35,7 +36,12 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistIt
     if PacketSize(cluster, cluster.layout).is_excused():
         warnings += [item | {"severity": "warning"} for item in check_packet_size(cluster)]
     if full:
-        warnings += check_receives(cluster) + check_guest_disks(cluster) + check_services(cluster)
+        warnings += (
+            check_receives(cluster)
+            + check_guest_disks(cluster)
+            + check_services(cluster)
+            + check_stalls(cluster)
+        )
     else:
         items, unmounted = checklist.accept_without_etc_pve(cluster, items)
         warnings += unmounted

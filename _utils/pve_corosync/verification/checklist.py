@@ -28,7 +28,8 @@ from pve_corosync.plan import link_timers, phases
 from pve_corosync.report import ChecklistItem
 from pve_corosync.rules import knet, next_boot, nodes
 from pve_corosync.rules.packet_size import PacketSize
-from pve_corosync.tools.ssh import shorten_job_error
+from pve_corosync.tools.ssh import shorten_job_error, was_killed
+from pve_corosync.verification.stalls import describe_hanging_job, list_hanging_jobs
 
 #: the items of the links, some of which may be dead, of /etc/pve, which a node may lack, and of what a
 #: change of the pillar alone leaves open
@@ -479,6 +480,7 @@ def select_failed_jobs(world: World, node: Node, jobs: dict[str, dict]) -> dict[
 
 @each("replication", "every enabled job ran well", "jobs", _remarkable_jobs)
 def _replication(world: World, node: Node, jobs: Any) -> Iterable[str]:
+    yield from (describe_hanging_job(node, stall) for stall in list_hanging_jobs(node))
     for job, row in select_failed_jobs(world, node, jobs).items():
         state = row["state"]
         failed = row["fail_count"]
@@ -486,10 +488,21 @@ def _replication(world: World, node: Node, jobs: Any) -> Iterable[str]:
         if state == "SYNCING" and failed:
             yield f"{where} is still running, after {failed} failures: look again when it has ended"
         elif state not in ("OK", "SYNCING"):
-            cause, _, _advice = state.partition("\n")
-            yield f"{where}: {shorten_job_error(shorten_error(cause))}"
+            yield f"{where}: {_describe_failure(row)}"
         else:
             yield f"{where} failed {failed} times"
+
+
+def _describe_failure(job: dict[str, Any]) -> str:
+    """Return why a job has failed, and when Proxmox VE tries it again."""
+    error, _, _advice = job["state"].partition("\n")
+    cause = shorten_job_error(shorten_error(job.get("cause") or error))
+    if was_killed(error):
+        cause = format_message("job-failure/ended")
+    if not (due := job.get("next_sync")):
+        return cause
+    key = "job-failure/pending" if due == "pending" else "job-failure"
+    return format_message(key, cause=cause, time=due.partition("_")[2])
 
 
 @each("certificates", "each certificate covers name and primary address", "certificates")

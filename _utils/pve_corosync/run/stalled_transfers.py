@@ -1,0 +1,50 @@
+"""Freeing replication of what hangs on a network that a run has left."""
+
+from __future__ import annotations
+
+from pve_corosync.cluster import response_schemas
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import found
+from pve_corosync.messages import format_message
+from pve_corosync.run.run import Run
+from pve_corosync.verification.stalls import report_tasks
+
+#: seconds for a node to watch its transfers, to ask their peers, and for ZFS to let go.
+WAIT_S = 90.0
+
+
+def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) -> str:
+    """Have the nodes end their stranded replications; return what was done for a summary, or "".
+
+    Only nodes that have reported a transfer or an interrupted job are called. A failure is a warning: the
+    jobs and the exit checklist show what still hangs.
+    """
+    asked = map(observed.node, run.request.nodes)
+    nodes = [node.name for node in asked if node.transfers or node.interrupted_jobs]
+    if not nodes:
+        return ""
+    text = format_message("end-stalled")
+    begun = run.backend.elapsed()
+    run.backend.report_progress(format_message("act", text=text, nodes=nodes))
+    offline = [name for name in observed.nodelist if name and name not in observed.answered]
+    answers, errors = run.ask(
+        nodes, "pvesr.end_stalled", {"nodes": None if on_any_network else offline}, WAIT_S
+    )
+    jobs: dict[str, set[str]] = {"ended": set(), "retried": set()}
+    for node, answer in sorted(answers.items()):
+        outcome, error = response_schemas.checked(answer, response_schemas.ENDED_STALLS)
+        if error:
+            errors[node] = error
+            continue
+        jobs["ended"].update(stall["job"] for stall in outcome["ended"])
+        jobs["retried"].update(outcome["retried"])
+        run.add_findings(*(found("replication-ended", node=node, **stall) for stall in outcome["ended"]))
+        if run.request.console:  # a master's run has them from its exit checklist
+            run.add_findings(*report_tasks(node, outcome["left"]))
+    for node, error in errors.items():
+        words = {"minion": run.request.minions[node]}
+        run.add_findings(found("replication-unfreed", node=node, error=error, words=words))
+    done = [format_message(f"end-stalled/{key}", jobs=sorted(names)) for key, names in jobs.items() if names]
+    if done or errors:
+        run.note_act(run.add_row(text, nodes, errors, begun))
+    return "; ".join(done)

@@ -1,0 +1,53 @@
+"""The findings on replications, migrations and backups that hang on a network. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from pve_corosync import commands
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks.shared_link import is_replication_held
+from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.stalls import Stall
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.tools.transfers import REPLICATION
+
+
+def check_stalls(cluster: Cluster) -> list[Finding]:
+    """Return the findings on the stalls in the facts of the exit checklist."""
+    findings = []
+    for name, node in cluster.members.items():
+        for stall in list_hanging_jobs(node):
+            words = {"what": describe_hanging_job(node, stall)}
+            command = _choose_command(cluster)
+            findings.append(found("replication-hangs", command=command, words=words, node=name, **stall))
+        findings += report_tasks(name, node.exit.get("stalls") or ())
+    return findings
+
+
+def list_hanging_jobs(node: Node) -> list[Stall]:
+    return [stall for stall in node.exit.get("stalls") or () if stall["kind"] in REPLICATION]
+
+
+def describe_hanging_job(node: Node, stall: Stall) -> str:
+    """Return on what a replication hangs, and what it holds up."""
+    jobs = node.exit.get("jobs") or {}
+    waiting = [job for job, row in sorted(jobs.items()) if row["enabled"] and job != stall["job"]]
+    key = "stall/send/others" if stall["kind"] == "send" and waiting else f"stall/{stall['kind']}"
+    return format_message(
+        key, why=format_message(f"stall/{stall['cause']}", **stall), waiting=waiting, **stall
+    )
+
+
+def report_tasks(node: str, stalls: Iterable[Stall]) -> list[Finding]:
+    """Return a warning for each migration and backup among a node's stalls. Nothing ends these."""
+    return [found("task-hangs", stall["kind"], node=node, **stall) for stall in stalls if stall["task"]]
+
+
+def _choose_command(cluster: Cluster) -> str:
+    """Return the command that frees both ends. It also runs the jobs, unless a failover would not."""
+    if not is_replication_held(cluster):
+        return commands.command("replicate", cluster.layout.name, cluster.skip)
+    minions = [cluster.get_minion(name) for name, node in cluster.members.items() if list_hanging_jobs(node)]
+    return commands.salt(minions, "pvesr.end_stalled")

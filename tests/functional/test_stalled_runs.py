@@ -1,0 +1,121 @@
+"""A send hangs on a simulated cluster: which commands free it, and what the screens say meanwhile."""
+
+import pytest
+
+from tests.support.checklist_facts import JOB
+from tests.support.network_designs import DESIGNS, build_site
+
+pytestmark = pytest.mark.slow
+
+FAILOVER = "salt-run corosync.failover"
+END = "pvesr.end_stalled"
+
+
+@pytest.fixture
+def site():
+    with build_site(DESIGNS["guide"], count=2) as built:
+        yield built
+
+
+def strand_send(site, **changes):
+    """Let a send from pve1 hang on the names' present network; return ``{node: [its stall]}``."""
+    nodes = site.backend
+    common = {"pid": 7, "guest": "100", "job": "100-0", "volume": "tank:vm-100-disk-0", "task": ""}
+    common |= {"seconds": 60, "cause": "unanswered"}
+    stalls = {
+        name: [common | {"kind": kind, "peer": peer, "address": nodes.published()[peer]} | changes]
+        for name, kind, peer in (("pve1", "send", "pve2"), ("pve2", "receive", "pve1"))
+    }
+
+    def end_stalled(name, nodes=None):
+        hosts = site.sim.daemons[name].hosts
+        jobs = [row for row in stalls[name] if not row["task"]]
+        ended = [
+            row
+            for row in jobs
+            if nodes is None or row["peer"] in nodes or hosts[row["peer"]] != row["address"]
+        ]
+        stalls[name] = [row for row in stalls[name] if row not in ended]
+        return {"ended": ended, "left": stalls[name], "retried": []}
+
+    report_facts, report_exit = nodes.report_facts, nodes.corosync_exit_facts
+    nodes.report_facts = lambda name: report_facts(name) | {"transfers": stalls[name]}
+    nodes.corosync_exit_facts = lambda name, primary: report_exit(name, primary) | {"stalls": stalls[name]}
+    nodes.pvesr_end_stalled = end_stalled
+    nodes.jobs["pve1"] = {"100-0": JOB | {"state": "SYNCING"}, "101-0": JOB}
+    return stalls
+
+
+def set_ha(site, is_armed):
+    for daemon in site.sim.daemons.values():
+        daemon.ha = {"armed": is_armed, "configured": is_armed}
+
+
+def select(report, code):
+    return [item for item in report["findings"] if item["code"] == code]
+
+
+def test_a_failover_with_nothing_in_flight_makes_no_call_for_it(site):
+    site.sim.dead = {"private"}
+    assert not site.type(FAILOVER)["retcode"] and END not in site.world.called
+
+
+@pytest.mark.parametrize("is_armed", [False, True])
+def test_a_failover_frees_both_ends_before_any_job(site, is_armed):
+    set_ha(site, is_armed)
+    stalls = strand_send(site)
+    site.sim.dead = {"private"}
+    report = site.type(FAILOVER)
+    assert not report["retcode"] and not any(stalls.values())
+    assert [item["data"]["kind"] for item in select(report, "replication-ended")] == ["send", "receive"]
+    calls = [name for name in site.world.called if name in (END, "pvesr.run_all")]
+    assert calls[0] == END and (calls[-1] == END) == is_armed
+
+
+def test_a_failover_on_the_consoles_frees_both_ends(site):
+    site.status()
+    stalls = strand_send(site)
+    site.sim.dead = {"private"}
+    site.world.type("salt-call --local corosync.apply degraded=True", ["pve1", "pve2"])
+    assert site.has_quorum() and not any(stalls.values())
+
+
+@pytest.mark.parametrize("is_armed", [False, True])
+@pytest.mark.parametrize("repeats_run", [False, True])
+def test_what_a_run_has_missed_fails_status_until_the_next_command(site, is_armed, repeats_run):
+    set_ha(site, is_armed)
+    stalls = strand_send(site)
+    site.backend.returns[END, "pve1"] = "ss: no answer in time"
+    site.sim.dead = {"private"}
+    report = site.type(FAILOVER)
+    assert report["retcode"] and select(report, "replication-unfreed")
+    site.backend.returns.clear()
+    status = site.status()
+    (finding,) = select(status, "replication-hangs")
+    assert status["retcode"] and (END in finding["command"]) == is_armed
+    site.type(FAILOVER if repeats_run else finding["command"])
+    assert not any(stalls.values()) and not select(site.status(), "replication-hangs")
+
+
+def test_a_hanging_job_is_never_healthy_but_a_long_one_is(site):
+    strand_send(site)
+    (item,) = (row for row in site.type("salt-run corosync.verify")["checklist"] if not row["ok"])
+    assert (item["item"], item["where"]) == ("replication", ["pve1", "pve2"]) and "101-0" in item["seen"]
+    site.type(site.status()["verdict"]["command"])
+    assert site.status()["verdict"]["kind"] == "healthy"
+
+
+@pytest.mark.parametrize("kind", ["migration", "backup"])
+def test_a_task_that_hangs_is_a_warning(site, kind):
+    task = "UPID:pve1:00000007:0A:0B:type:100:root@pam:"
+    strand_send(site, kind=kind, task=task)
+    site.sim.dead = {"private"}
+    for report in (site.type(FAILOVER), site.status()):
+        assert not report["retcode"] and task in select(report, "task-hangs")[0]["remedy"]
+
+
+def test_a_failed_job_has_the_cause_from_its_log_and_its_next_try(site):
+    failure = {"state": "command 'ssh' failed: exit code 255", "fail_count": 1, "cause": "dataset is busy"}
+    site.backend.jobs["pve1"] = {"100-0": JOB | failure | {"next_sync": "2026-11-23_09:45:07"}}
+    (item,) = (row for row in site.type("salt-run corosync.verify")["checklist"] if not row["ok"])
+    assert "dataset is busy" in item["seen"] and "09:45:07" in item["seen"]
