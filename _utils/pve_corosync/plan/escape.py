@@ -74,6 +74,10 @@ def find_escape(topology: Topology) -> Escape:
         busy = [pair for pair in unstable if any(map(is_presumed, map(topology.cluster.node, pair)))]
         if pairs := [pair for pair in leaving if pair in (*networks.disturbing.get(network, ()), *busy)]:
             disturbed[network] = pairs
+        # a lossy link may seem to count its pongs, but will not get to the end
+        leaving += [
+            pair for pair in networks.bypassed.get(network, ()) if (network, pair) in networks.counting
+        ]
         for pair in leaving:
             if pairs or pair in unstable or not _is_last_path(topology, pair, sets):
                 paths.setdefault(pair, set()).update(sets)
