@@ -143,6 +143,16 @@ def volumes(pools: Data) -> dict:
 
 @internal
 @public
+def check_needs(needs: Names) -> dict:
+    """Return ``{need: whether this node has it, None if that is not known}``. It need not be in a cluster.
+
+    :param needs: Absolute paths, and names of LVM volume groups.
+    """
+    return storages.check_needs(needs)
+
+
+@internal
+@public
 def importable_pools() -> list[str]:
     """Return the ZFS pools that are attached to this node and not imported. It imports none."""
     return storages.list_importable_pools()

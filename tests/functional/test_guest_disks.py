@@ -245,6 +245,8 @@ def test_pools_that_could_be_imported_are_only_listed(node):
         ("lxc.hook.mount: PASSWD=x /usr/local/bin/unlock --key y", ["lxc.hook.mount"]),
         ("lxc.hook.pre-start = /usr/local/bin/unlock;PASSWD=x", ["lxc.hook.pre-start"]),
         ("lxc.mount.entry: //admin:x@nas/app app cifs password=x", ["lxc.mount.entry"]),
+        ("lxc.hook.mount: /usr/local/bin/unlock --key y", ["/usr/local/bin/unlock"]),
+        ("lxc.mount.entry: /dev/dri dev/dri none bind,optional,create=dir", []),
         ("[old]\nmp0: /mnt/app,mp=/app", []),
     ],
 )
@@ -253,6 +255,17 @@ def test_what_a_guest_needs_of_its_node(node, line, paths):
     node.file(f"etc/pve/nodes/{files.host()}/lxc/202.conf", config)
     guest = node.salt["pve_guests.describe"](guest="202")["guests"]["202"]
     assert (guest["host_paths"], guest["bridges"], guest["disks"]) == (paths, ["vmbr1"], [])
+
+
+def test_a_node_says_which_needs_it_provides(node):
+    node.file("srv/app/data", "x")
+    (node.root / "srv/bare").mkdir()
+    (node.root / "srv/device").symlink_to("/dev/null")
+    needs = {"/srv/app": True, "/srv/device": True, "/srv/bare": None, "/srv/gone": False, "pve": False}
+    assert node.salt["pve_guests.check_needs"]([*needs]) == needs
+    for script, answer in (("echo '  vm-1-disk-0'", True), ("echo 'Global lock failed' >&2; exit 5", None)):
+        node.tool("lvs", script)
+        assert node.salt["pve_guests.check_needs"](["pve"]) == {"pve": answer}
 
 
 def test_a_guest_is_taken_only_from_its_node_and_after_ha_has_let_go(node):

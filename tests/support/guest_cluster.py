@@ -10,12 +10,12 @@ import time
 
 from pve_corosync.cluster import guest_inventory, ha_services
 from pve_corosync.cluster.disk_survey import GuestSurvey
-from pve_corosync.cluster.ha import sections
 from pve_corosync.members import rebuild as rebuilds
 from pve_corosync.members import recover as recoveries
 from pve_corosync.members import remove as removals
 from pve_corosync.plan.request import build_request
 from pve_corosync.tools.guests import KINDS
+from pve_corosync.tools.section_config import parse_sections
 
 from tests.support.joining_cluster import Joining
 
@@ -121,7 +121,7 @@ class GuestCluster(Joining):
     # ---- what is true
 
     def read_sections(self, name):
-        return sections(self.texts.get(name, STORAGES if name == "storage.cfg" else ""))
+        return parse_sections(self.texts.get(name, STORAGES if name == "storage.cfg" else ""))
 
     def list_disks(self, vmid):
         """Return the guest's disks on local storages."""
@@ -231,14 +231,33 @@ class GuestCluster(Joining):
                 rule = other
         rule = rule or {}
         ranks = {} if "1" in (rule.get("strict"), rule.get("restricted")) else dict.fromkeys(self.numbers, -1)
-        ranks |= {name: int(rank or 0) for name, rank in re.findall(r"(pve\d):?(\d*)", rule.get("nodes", ""))}
+        named = {name: int(rank or 0) for name, rank in re.findall(r"(pve\d):?(\d*)", rule.get("nodes", ""))}
+        if rule.get("affinity") == "negative":
+            named = {name: 0 for name in self.numbers if name not in named}
+        ranks |= named
         ranks = {name: rank for name, rank in ranks.items() if self.is_member(name)}
         best = [name for name in ranks if ranks[name] == max(ranks.values())]
-        if not best or (stays and row["node"] in ranks):
+        together = self.locate_partners(service, "positive")
+        separate = self.locate_partners(service, "negative")
+        best = [name for name in best if name not in separate]
+        is_allowed = row["node"] in together or row["node"] not in separate
+        if not best or (stays and row["node"] in ranks and is_allowed):
             return row["node"]
+        if {*best} & {*together}:
+            return max(best, key=together.count)
         if row.get("maintenance_node") in best:
             return row["maintenance_node"]
         return row["node"] if row["node"] in best else best[-1]
+
+    def locate_partners(self, service, affinity):
+        """Return the nodes of the active services that share a resource affinity rule with one."""
+        partners = set()
+        for head, rule in self.read_sections(ha_services.RULES).items():
+            if head.startswith("resource-") and rule["affinity"] == affinity and "disable" not in rule:
+                if service in (members := rule["resources"].split(",")):
+                    partners.update(members)
+        rows = [row for name, row in self.status.items() if name in partners - {service}]
+        return [row["node"] for row in rows if row["state"] != "stopped"]
 
     def migrate(self, vmid, row, target):
         """A container is stopped first. After a failure, HA tries again instead of starting the guest."""
@@ -340,6 +359,9 @@ class GuestCluster(Joining):
             self.effect()
             del self.receives[name, volume]
         return {"ended": [{"kind": "receive", "volume": volume} for volume in volumes]}
+
+    def pve_guests_check_needs(self, name, needs):
+        return {need: need in self.provided[name] for need in needs}
 
     def pve_guests_importable_pools(self, name):
         return ["tank"] if (name, "tank") in self.dormant else []

@@ -63,9 +63,10 @@ def _run_runner(cluster, words):
 
 
 def _run_on_minion(cluster, words):
-    node, function, line = words
+    minion, function, line = words
+    node = minion.partition(".")[0]
     if function == "pvesr.end_receives":
-        cluster.pvesr_end_receives(node.partition(".")[0], line.split(","))
+        cluster.pvesr_end_receives(node, line.split(","))
         return ""
     program, verb, vmid, *options = shlex.split(line)
     if program == "ha-manager":
@@ -86,7 +87,9 @@ def _run_ha_manager(cluster, words):
             values = _parse_options(options, "nofailback", "restricted")
             return _edit(cluster, ha_services.GROUPS, f"group:{group}", values)
         case ["rules", "set", kind, rule, *options]:
-            return _edit(cluster, ha_services.RULES, f"{kind}:{rule}", _parse_options(options, "strict"))
+            return _edit(
+                cluster, ha_services.RULES, f"{kind}:{rule}", _parse_options(options, "strict", "disable")
+            )
     raise AssertionError(words)
 
 

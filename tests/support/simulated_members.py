@@ -79,6 +79,9 @@ class MemberFunctions:
     def pve_guests_missing_disks(self, name, guests=None):
         return {}
 
+    def pve_guests_check_needs(self, name, needs):
+        return dict.fromkeys(needs)
+
     def pve_guests_describe(self, name, node=None, guest=None):
         return {"guests": {}, "pools": {}, "is_disarmed": False}
 

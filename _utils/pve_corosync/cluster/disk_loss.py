@@ -50,7 +50,8 @@ class DiskLoss:
     holder: str | None  #: the other node to recover from
     pools: dict[str, Pool]
     now: float = field(compare=False)
-    receiving: list[str] = field(compare=False)  #: the holder's disks of which ZFS has part of an increment
+    #: the holder's disks whose first copy may have got only as far as one of the guest's own snapshots.
+    unfinished: list[str] = field(compare=False)
 
     @property
     def held(self) -> Copies:
@@ -60,11 +61,6 @@ class DiskLoss:
     def lacking(self) -> list[str]:
         """The disks that the holder does not have."""
         return [disk for disk in self.disks if disk not in self.held]
-
-    @property
-    def unfinished(self) -> list[str]:
-        """The holder's disks whose first copy has only got as far as one of the guest's own snapshots."""
-        return [disk for disk in self.receiving if not self.held[disk]["synced"]]
 
     @property
     def surviving(self) -> list[str]:

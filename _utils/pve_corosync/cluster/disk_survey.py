@@ -32,6 +32,8 @@ class GuestSurvey:
     now: float = 0.0
     #: the nodes with 0.8.0 that lack a pool or have an empty folder: they see neither imports nor mounts.
     outdated: list[str] = field(default_factory=list)
+    #: the answers of some nodes to ``pve_guests.check_needs``.
+    provided: dict[str, dict[str, bool | None]] = field(default_factory=dict)
 
     def _find_volumes(self, disks: list[str], node: str) -> dict[str, Volume]:
         storages = self.volumes.get(node, {})
@@ -93,7 +95,7 @@ class GuestSurvey:
             holder=holder,
             pools=pools,
             now=self.now,
-            receiving=self.list_receiving(vmid, holder or ""),
+            unfinished=self._list_unfinished(vmid, holder or ""),
         )
 
     def list_losses(self, node: str) -> list[DiskLoss]:
@@ -122,6 +124,23 @@ class GuestSurvey:
             if reported.get(name, {}) is None or not is_allowed(self.inventory["pools"][name], node)
         ]
 
+    def is_in_job(self, vmid: str, node: str) -> bool:
+        return any(node in job["nodes"] for job in self.inventory["guests"][vmid]["jobs"].values())
+
+    def _list_unfinished(self, vmid: str, node: str) -> list[str]:
+        """Return a guest's disks on a node whose first replication may have been cut off.
+
+        Once the receive has ended, the only sign is a copy without a replication's snapshot on a node of a
+        job. A disk in use with ``replicate=0`` has none either, but the guest's other disks have.
+        """
+        copies = self.find_copies(vmid, node)
+        on_zfs = [disk for disk in copies if self.inventory["pools"][get_storage(disk)]["type"] == "zfspool"]
+        undated = [disk for disk in on_zfs if not copies[disk]["synced"]]
+        suspects = self.list_receiving(vmid, node)
+        if self.is_in_job(vmid, node):
+            suspects += [disk for disk in undated if undated == on_zfs or not copies[disk]["is_written"]]
+        return [disk for disk in undated if disk in suspects]
+
     def _list_storages(self, vmid: str) -> list[str]:
         return sorted(set(map(get_storage, self.inventory["guests"][vmid]["disks"])))
 
@@ -142,7 +161,6 @@ class GuestSurvey:
             one is in doubt only then.
         """
         pool = self.inventory["pools"][storage]
-        is_in_job = any(node in job["nodes"] for job in self.inventory["guests"][vmid]["jobs"].values())
         if self._can_import(node, pool):
             return True
         if not (is_allowed(pool, node) or is_disabled(pool)):
@@ -151,7 +169,7 @@ class GuestSurvey:
             return True
         if (volumes := self.volumes[node][storage]) is not None:
             return is_unseen and not volumes and self._may_be_unmounted(node, pool)
-        return pool["type"] != "zfspool" or is_in_job or node in self.outdated
+        return pool["type"] != "zfspool" or self.is_in_job(vmid, node) or node in self.outdated
 
     def _may_be_unmounted(self, node: str, pool: Pool) -> bool:
         """Without ``is_mountpoint``, Proxmox VE creates the folder of a file system that is not mounted."""

@@ -6,13 +6,13 @@ Sources: pve-guest-common ``ReplicationConfig.pm``; pve-ha-manager ``select_serv
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Mapping
 from typing import Any, TypedDict
 
-from pve_corosync.cluster import ha, ha_services
+from pve_corosync.cluster import ha_rules, ha_services
 from pve_corosync.cluster.response_schemas import TEXTS, VMID, flag, maybe, number, one_of, text
 from pve_corosync.tools import guests, storage
+from pve_corosync.tools.section_config import parse_sections
 
 REPLICATION = "replication.cfg"
 STORAGE = "storage.cfg"
@@ -30,7 +30,14 @@ class JobRecord(TypedDict):
 # A node with 0.8.0 does not report the keys of the classes with ``total=False``.
 class _Restriction(TypedDict, total=False):
     rule: str  #: the name of its node affinity rule
-    is_strict: bool  #: its group or rule allows only the nodes that it names
+    is_strict: bool  #: its group or rule allows only the nodes that it prefers
+    # Nor does 0.9.0 report the rest; see ``ha_rules.Affinity``.
+    avoided: list[str]
+    is_balanced: bool
+    partner_rules: list[str]
+    together_on: list[str]  #: the node of each active service that it is kept together with
+    separate_on: list[str]  #: the nodes of those that it is kept separate from
+    unknown: list[str]
 
 
 class ServiceRecord(_Restriction):
@@ -41,7 +48,7 @@ class ServiceRecord(_Restriction):
     state: str  #: the manager's state, ``starting`` until the guest runs; "" if it does not manage it
     origin: str  #: the node that it has left for maintenance
     group: str
-    priorities: dict[str, float]  #: of the nodes that its group or rule names
+    priorities: dict[str, float]  #: of the nodes that its group or rule prefers
     failback: bool
 
 
@@ -65,6 +72,7 @@ class _Surroundings(TypedDict, total=False):
     shared_pools: dict[str, storage.Pool]
     in_maintenance: list[str]  #: the nodes to which HA moves nothing
     is_balancing: bool  #: HA moves running services by load
+    balances_on_start: bool
 
 
 class Inventory(_Surroundings):
@@ -78,7 +86,8 @@ class Inventory(_Surroundings):
 SERVICE_SCHEMA = {
     "name! requested! state! origin! group!": text,
     "priorities!": {text: number},
-    "failback! is_strict": flag,
+    "failback! is_strict is_balanced": flag,
+    "avoided partner_rules together_on separate_on unknown": TEXTS,
     "rule": text,
 }
 GUEST_SCHEMA = {
@@ -90,9 +99,11 @@ GUEST_SCHEMA = {
 }
 SCHEMA = {
     "guests!": {VMID: GUEST_SCHEMA},
-    "pools! shared_pools": {text: {"type! place! mountpoint images": text, "nodes!": maybe(TEXTS)}},
+    "pools! shared_pools": {
+        text: {"type! place! mountpoint images": text, "nodes!": maybe(TEXTS), "has_base": flag}
+    },
     "in_maintenance": TEXTS,
-    "is_disarmed! is_balancing": flag,
+    "is_disarmed! is_balancing balances_on_start": flag,
 }
 
 
@@ -106,11 +117,13 @@ def build_inventory(configs: Mapping[tuple[str, str, str], str], texts: Mapping[
     shared = storage.parse_pools(texts[STORAGE], shared=True)
     jobs = _parse_jobs(texts[REPLICATION])
     manager = json.loads(texts[ha_services.MANAGER] or "{}")
-    services = _parse_services(texts, manager.get("service_status") or {})
+    scheduler = ha_rules.parse_scheduler(texts[DATACENTER])
+    services = _parse_services(texts, manager.get("service_status") or {}, scheduler)
     rows = {}
     used: set[str] = set()
     for (node, folder, vmid), config in configs.items():
         disks = guests.list_disks(config)
+        paths = guests.list_host_paths(config)
         used.update(map(get_storage, disks))
         rows[vmid] = GuestRecord(
             node=node,
@@ -118,7 +131,7 @@ def build_inventory(configs: Mapping[tuple[str, str, str], str], texts: Mapping[
             disks=[disk for disk in disks if get_storage(disk) in local],
             shared=[disk for disk in disks if get_storage(disk) in shared],
             bridges=guests.list_bridges(config),
-            host_paths=guests.list_host_paths(config),
+            host_paths=[storage.locate_snippet(texts[STORAGE], path) or path for path in paths],
             jobs=jobs.get(vmid, {}),
             ha=services.get(f"{guests.KINDS[folder]}:{vmid}"),
         )
@@ -129,24 +142,26 @@ def build_inventory(configs: Mapping[tuple[str, str, str], str], texts: Mapping[
         shared_pools={name: pool for name, pool in shared.items() if name in used},
         in_maintenance=[name for name, state in states.items() if state == "maintenance"],
         is_disarmed=bool(manager.get("disarm")),
-        is_balancing=_is_balancing(texts[DATACENTER]),
+        is_balancing=scheduler.is_balancing,
+        balances_on_start=scheduler.balances_on_start,
     )
+
+
+def count_gaps(inventory: Inventory) -> int:
+    """Return how much an inventory lacks because its node has an older release."""
+    rows = inventory["guests"].values()
+    without_needs = sum(row.get("host_paths") is None for row in rows)
+    return without_needs + sum(row["ha"].get("unknown") is None for row in rows if row["ha"])
 
 
 def get_storage(volume: str) -> str:
     return volume.partition(":")[0]
 
 
-def _is_balancing(config: str) -> bool:
-    """The balancer works only with these two schedulers (``load_balance`` in ``Manager.pm``)."""
-    options = ",".join(re.findall(r"(?m)^crs:\s*(\S+)", config)).split(",")
-    return "ha-auto-rebalance=1" in options and ("ha=static" in options or "ha=dynamic" in options)
-
-
 def _parse_jobs(config: str) -> dict[str, dict[str, JobRecord]]:
     """Return ``{VMID: {name: job}}``."""
     jobs: dict[str, dict[str, JobRecord]] = {}
-    for header, options in ha.sections(config).items():
+    for header, options in parse_sections(config).items():
         name = header.partition(":")[2]
         jobs.setdefault(name.partition("-")[0], {})[name] = JobRecord(
             nodes=[options[key] for key in ("target", "source") if key in options],
@@ -155,10 +170,12 @@ def _parse_jobs(config: str) -> dict[str, dict[str, JobRecord]]:
     return jobs
 
 
-def _parse_services(texts: Mapping[str, str], status: Mapping[str, Any]) -> dict[str, ServiceRecord]:
-    affinities = ha_services.parse_affinities(texts)
+def _parse_services(
+    texts: Mapping[str, str], status: Mapping[str, Any], scheduler: ha_rules.Scheduler
+) -> dict[str, ServiceRecord]:
+    affinities = ha_rules.parse_affinities(texts)
     services = {}
-    for name, options in ha.sections(texts[ha_services.RESOURCES]).items():
+    for name, options in parse_sections(texts[ha_services.RESOURCES]).items():
         row = status.get(name, {})
         state = row.get("state", "")
         requested = options.get("state", "started")
@@ -173,5 +190,23 @@ def _parse_services(texts: Mapping[str, str], status: Mapping[str, Any]) -> dict
             rule=affinity.rule,
             is_strict=affinity.is_strict,
             failback=affinity.failback,
+            avoided=affinity.avoided,
+            is_balanced=affinity.is_balanced,
+            partner_rules=affinity.partner_rules,
+            together_on=[node for key in affinity.together for node in _list_used_nodes(status, key)[-1:]],
+            separate_on=[node for key in affinity.separate for node in _list_used_nodes(status, key)],
+            unknown=affinity.unknown + scheduler.unknown,
         )
     return services
+
+
+def _list_used_nodes(status: Mapping[str, Any], service: str) -> list[str]:
+    """Return the node of an active service, and then its target (``get_used_service_nodes``, Usage.pm)."""
+    row = status.get(service, {})
+    state = row.get("state", "stopped")
+    nodes = []
+    if state not in ("stopped", "request_start", "request_start_balance"):
+        nodes.append(row.get("node"))
+    if state in ("migrate", "relocate", "request_start_balance"):
+        nodes.append(row.get("target"))
+    return [node for node in nodes if node]

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from pve_corosync.cluster.networks.quality import list_disturbing_paths
 from pve_corosync.messages import format_message
-from pve_corosync.texts import split_lines
+from pve_corosync.tools.section_config import parse_sections
 
 if TYPE_CHECKING:
     from pve_corosync.cluster.cluster import Cluster
@@ -33,9 +33,6 @@ DISARM_SINCE = (5, 1, 3)
 #: the assumed state of HA if only the Corosync facts are known.
 IN_SERVICE = {"lrm": "active", "crm": "active", "disarm_supported": True, "configured": None}
 
-#: a type and a name, as in ``vm: 100`` (PVE/SectionConfig.pm).
-_SECTION = re.compile(r"^([\w-]+):\s*(\S+)\s*$")
-
 
 def disarm_supported(version: str, usage: str = "") -> bool:
     """Tell whether ``ha-manager crm-command disarm-ha`` exists.
@@ -49,30 +46,13 @@ def disarm_supported(version: str, usage: str = "") -> bool:
     return re.search(r"\bdisarm-ha\b", usage) is not None
 
 
-def sections(text: str) -> dict[str, dict[str, str]]:
-    """Return the sections of a file below ``/etc/pve/ha``: ``{"vm:100": {"state": "started"}}``.
-
-    :param text: the file, ``""`` if there is none.
-    """
-    found: dict[str, dict[str, str]] = {}
-    options: dict[str, str] = {}
-    for line in split_lines(text):
-        head = _SECTION.match(line)
-        if head:
-            options = found[f"{head[1]}:{head[2]}"] = {}
-        elif line.strip():
-            key, _, value = line.strip().partition(" ")
-            options[key] = value.strip()
-    return found
-
-
 def resources(text: str) -> dict[str, str]:
     """Return the HA resources that are managed: ``{"vm:100": "started"}``, without those in state
     ``ignored``.
 
     :param text: ``/etc/pve/ha/resources.cfg``, ``""`` if there is none.
     """
-    rows = {name: row for name, row in sections(text).items() if name.startswith(("vm:", "ct:"))}
+    rows = {name: row for name, row in parse_sections(text).items() if name.startswith(("vm:", "ct:"))}
     states = {name: row.get("state", "started") for name, row in rows.items()}  # the default of PVE
     return {name: state for name, state in states.items() if state != "ignored"}
 

@@ -15,12 +15,11 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.disk_survey import GuestSurvey
 from pve_corosync.cluster.guest_inventory import Inventory, ServiceRecord, get_storage
+from pve_corosync.cluster.guest_needs import list_needs
+from pve_corosync.cluster.ha_rules import UNLISTED, get_priority
 from pve_corosync.cluster.node import Node
 from pve_corosync.messages import format_message
-from pve_corosync.tools.storage import SELF_CONNECTING_TYPES, is_allowed
-
-#: HA's priority of a node that a service's group or rule does not name.
-UNLISTED = -1
+from pve_corosync.tools.storage import is_allowed
 
 
 @dataclass(frozen=True)
@@ -32,13 +31,14 @@ class HaMove:
     storages: list[str]  #: that the target lacks, or must not use
     bridges: list[str]
     subnets: list[str]  #: of the servers of its storages, in which the target has no address
-    unchecked: list[str]  #: what the target must provide, and no check can confirm: mounts, devices
+    absent: list[str]  #: the folders, devices and shared storages that the target was seen to lack
+    unchecked: list[str]  #: what the target must provide, and no check has confirmed
     unreplicated: list[str]  #: the disks that the move has to send whole
 
     @property
     def is_blocked(self) -> bool:
         """Whether the guest is known not to run on the target."""
-        return bool(self.storages or self.bridges or self.subnets)
+        return bool(self.storages or self.bridges or self.subnets or self.absent)
 
     @property
     def is_quick(self) -> bool:
@@ -51,6 +51,7 @@ class HaMove:
             "storages": [f"{name} ({places[name]})" if places.get(name) else name for name in self.storages],
             "bridges": self.bridges,
             "subnets": self.subnets,
+            "absent": self.absent,
             "unchecked": self.unchecked,
             "unreplicated": self.unreplicated,
         }
@@ -70,23 +71,36 @@ def predict_moves(
     service = inventory["guests"][vmid]["ha"]
     if not service:
         return []
-    priorities = {name: service["priorities"].get(name, UNLISTED) for name in online}
-    if service.get("is_strict"):
-        priorities = {name: priority for name, priority in priorities.items() if priority != UNLISTED}
+    priorities = {name: _get_priority(service, name) for name in online if not _is_outside(service, name)}
     top = max(priorities.values(), default=UNLISTED)
-    best = [name for name, priority in priorities.items() if priority == top]
-    if not service["failback"] and source in priorities:
+    barred = service.get("separate_on") or ()
+    best = [name for name, priority in priorities.items() if priority == top and name not in barred]
+    together = sorted(name for name in service.get("together_on") or () if name in best)
+    if not service["failback"] and source in priorities and not _is_separated(service, source):
         targets = []
+    elif together:
+        targets = [max(together, key=together.count)]
     elif service["origin"] in best:
         targets = [service["origin"]]
     else:
         targets = [] if source in best else best
-    is_for_load = not {*targets} - {source} and bool(inventory.get("is_balancing"))
+    is_for_load = not {*targets} - {source} and _is_balanced(inventory, service)
     return [
         _inspect_target(survey, cluster.node(source), cluster.node(name), vmid, is_for_load)
         for name in (best if is_for_load else targets)
         if name != source
     ]
+
+
+def list_unknown(service: ServiceRecord) -> list[str]:
+    """Return the options and rules by which HA may act otherwise than :func:`predict_moves` says."""
+    unknown = service.get("unknown")
+    return [format_message("ha-unknown/older")] if unknown is None else [*unknown]
+
+
+def describe_certainty(service: ServiceRecord) -> str:
+    """Return the verb for a predicted move."""
+    return format_message("ha-move/possible" if list_unknown(service) else "ha-move/certain")
 
 
 def _inspect_target(survey: GuestSurvey, source: Node, target: Node, vmid: str, is_for_load: bool) -> HaMove:
@@ -96,21 +110,20 @@ def _inspect_target(survey: GuestSurvey, source: Node, target: Node, vmid: str, 
     storages = survey.list_lacking_pools(vmid, target.name)
     storages += [name for name, pool in shared.items() if not is_allowed(pool, target.name)]
     interfaces = {*target.cards, *(interface for interface, _address in target.own.values())}
-    has_job = any(target.name in job["nodes"] for job in guest["jobs"].values())
+    has_job = survey.is_in_job(vmid, target.name)
     replicas = {
         disk for disk, row in survey.find_copies(vmid, target.name).items() if has_job and row["synced"]
     }
-    mounted = [name for name, pool in shared.items() if pool["type"] not in SELF_CONNECTING_TYPES]
-    host_paths = guest.get("host_paths")
-    if host_paths is None:
-        host_paths = [format_message("obstacle/not-reported")]
+    provided = survey.provided.get(target.name, {})
+    needs = {name: provided.get(need) for name, need in list_needs(survey.inventory, vmid).items()}
     return HaMove(
         target=target.name,
         is_for_load=is_for_load,
         storages=storages,
         bridges=[name for name in guest.get("bridges") or () if interfaces and name not in interfaces],
         subnets=_list_lacking_subnets(source, target, shared),
-        unchecked=[*host_paths, *mounted],
+        absent=[name for name, is_there in needs.items() if is_there is False],
+        unchecked=[name for name, is_there in needs.items() if is_there is None],
         unreplicated=[d for d in guest["disks"] if d not in replicas and get_storage(d) not in storages],
     )
 
@@ -130,46 +143,68 @@ def format_request(service: ServiceRecord, state: str) -> str:
     return shlex.join(["ha-manager", "set", service["name"], "--state", state])
 
 
-def format_hold(service: ServiceRecord, source: str, is_balancing: bool) -> tuple[str, str]:
+def format_hold(inventory: Inventory, service: ServiceRecord, source: str) -> tuple[str, str]:
     """Return the command that keeps a running guest on its node, and the one that releases it.
 
-    Turning failback off keeps HA's protection. It binds neither the balancer nor a guest outside the nodes of
-    a strict rule, and in Proxmox VE 8 only a group has that option.
+    Turning failback off keeps HA's protection. It binds neither the balancer nor a guest on a node that its
+    rules forbid, and in Proxmox VE 8 only a group has that option.
     """
-    if is_balancing or not service["priorities"] or _is_outside(service, source):
+    has_option = service["priorities"] or service.get("rule") or service.get("partner_rules")
+    is_forbidden = _is_outside(service, source) or _is_separated(service, source)
+    if not has_option or is_forbidden or _is_balanced(inventory, service) or list_unknown(service):
         return format_request(service, "ignored"), format_request(service, "started")
     return _format_failback(service, False), _format_failback(service, True)
 
 
-def list_start_commands(service: ServiceRecord, holder: str, recover: str) -> list[str]:
-    """Return the commands that recover a guest onto a node, and have HA start it there.
+def plan_start(service: ServiceRecord, holder: str, recover: str, start: str) -> tuple[list[str], list[str]]:
+    """Return the commands that recover and start a guest on a node, and the options that undo them.
 
     A service without its disks can reach the state ``error`` at any time. ``ha-manager set`` then refuses
     every change that does not also disable it (``check_service_state`` in ``API2/HA/Resources.pm``).
 
     :param recover: the command of the recovery.
+    :param start: the command that starts the guest without HA, if its rules are not understood.
     """
+    if list_unknown(service):
+        commands = [format_request(service, "disabled"), recover, format_request(service, "ignored"), start]
+        return commands, ["--state started"]
     hold = _format_failback(service, False)
     is_outside = _is_outside(service, holder)
+    if service["group"] and is_outside:
+        return [f"{hold} --restricted 0", recover], ["--nofailback 0", "--restricted 1"]
     if service["group"]:
-        return [f"{hold} --restricted 0" if is_outside else hold, recover]
-    commands = [f"{hold} --state disabled", recover, format_request(service, "started")]
+        return [hold, recover], ["--nofailback 0"]
+    commands = []
+    undo = ["--failback 1"]
     if is_outside:
-        rule = service.get("rule", "")
-        commands.insert(0, shlex.join(["ha-manager", "rules", "set", "node-affinity", rule, "--strict", "0"]))
-    return commands
+        commands.append(_format_rule_change("node-affinity", service.get("rule", ""), "--strict", "0"))
+        undo.append("--strict 1")
+    # if only this guest were held, HA would move its partners instead
+    if holder in service.get("separate_on", ()) or {*service.get("together_on", ())} - {holder}:
+        for rule in service.get("partner_rules", ()):
+            commands.append(_format_rule_change("resource-affinity", rule, "--disable", "1"))
+        undo.append("--delete disable")
+    return [*commands, f"{hold} --state disabled", recover, format_request(service, "started")], undo
 
 
-def list_undo_options(service: ServiceRecord, holder: str) -> list[str]:
-    """Return the options that undo what :func:`list_start_commands` changes in HA's configuration."""
-    failback, strict = (
-        ("--nofailback 0", "--restricted 1") if service["group"] else ("--failback 1", "--strict 1")
-    )
-    return [failback, strict] if _is_outside(service, holder) else [failback]
+def _get_priority(service: ServiceRecord, node: str) -> float:
+    return get_priority(service["priorities"], service.get("avoided"), node)
 
 
 def _is_outside(service: ServiceRecord, node: str) -> bool:
-    return bool(service.get("is_strict")) and node not in service["priorities"]
+    return bool(service.get("is_strict")) and _get_priority(service, node) == UNLISTED
+
+
+def _is_separated(service: ServiceRecord, node: str) -> bool:
+    return node in (service.get("separate_on") or ()) and node not in (service.get("together_on") or ())
+
+
+def _is_balanced(inventory: Inventory, service: ServiceRecord) -> bool:
+    return bool(inventory.get("is_balancing")) and service.get("is_balanced") is not False
+
+
+def _format_rule_change(kind: str, rule: str, *options: str) -> str:
+    return shlex.join(["ha-manager", "rules", "set", kind, rule, *options])
 
 
 def _format_failback(service: ServiceRecord, is_on: bool) -> str:

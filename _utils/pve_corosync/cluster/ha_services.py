@@ -10,19 +10,16 @@ until HA is armed again.
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from pve_corosync.cluster import ha, response_schemas
+from pve_corosync.cluster.ha_rules import GROUPS, RESOURCES, RULES, parse_affinities
 from pve_corosync.texts import split_lines
+from pve_corosync.tools.section_config import parse_sections
 
 MANAGER = "ha/manager_status"
-RESOURCES = "ha/resources.cfg"
-#: restrictions of services to nodes: rules in Proxmox VE 9, groups before that.
-RULES = "ha/rules.cfg"
-GROUPS = "ha/groups.cfg"
 #: the commands that the manager processes in its next round.
 QUEUE = "ha/crm_commands"
 FILES = (QUEUE, MANAGER, RESOURCES, RULES, GROUPS)
@@ -54,17 +51,6 @@ class Service:
 
 
 @dataclass(frozen=True)
-class Affinity:
-    """What a service's group or node affinity rule says of its place."""
-
-    group: str
-    rule: str
-    priorities: dict[str, float]  #: of the nodes that it names
-    is_strict: bool  #: it allows only these nodes
-    failback: bool
-
-
-@dataclass(frozen=True)
 class Services:
     """The HA services of the whole cluster."""
 
@@ -76,7 +62,7 @@ class Services:
     master: str  #: the node of the manager
     written: float | None  #: when it last wrote its status
     queued: tuple[str, ...]  #: commands that it has not processed yet
-    bound: frozenset[str]  #: services that a strict rule or a restricted group binds
+    bound: frozenset[str]  #: services that a strict rule or a restricted group may bind
 
     @classmethod
     def read(cls, texts: Mapping[str, str | None], now: float) -> Services:
@@ -86,7 +72,7 @@ class Services:
         """
         status = response_schemas.shaped(_STATUS, json.loads(texts[MANAGER] or "{}"))
         nodes = status.get("node_status") or {}
-        config = ha.sections(texts.get(RESOURCES) or "")
+        config = parse_sections(texts.get(RESOURCES) or "")
         rows = []
         for name, row in (status.get("service_status") or {}).items():
             options = config.get(name, {})
@@ -110,7 +96,9 @@ class Services:
             master=status.get("master_node") or "",
             written=status.get("timestamp"),
             queued=tuple(split_lines(texts.get(QUEUE) or "")),
-            bound=frozenset(name for name, row in parse_affinities(texts).items() if row.is_strict),
+            bound=frozenset(
+                name for name, row in parse_affinities(texts).items() if row.is_strict or row.unknown
+            ),
         )
 
     def describe_node(self, node: str) -> dict[str, Any]:
@@ -205,47 +193,4 @@ def may_use_node(texts: Mapping[str, str | None], node: str) -> bool:
         return True
     managed = ha.resources(texts.get(RESOURCES) or "")
     affinities = [row for name, row in parse_affinities(texts).items() if name in managed]
-    return any(node in row.priorities or not row.is_strict for row in affinities)
-
-
-def parse_affinities(texts: Mapping[str, str | None]) -> dict[str, Affinity]:
-    """Return the affinity of each service (``Groups.pm`` and ``Rules/NodeAffinity.pm``).
-
-    :param texts: the contents of :data:`FILES`.
-    """
-    groups = ha.sections(texts.get(GROUPS) or "")
-    rules = _assign_node_rules(texts.get(RULES) or "")
-    resources = ha.sections(texts.get(RESOURCES) or "")
-    affinities = {}
-    for name in sorted({*resources, *rules}):
-        options = resources.get(name, {})
-        group = groups.get(f"group:{options.get('group')}")
-        rule, section = ("", group) if group else rules.get(name, ("", {}))
-        affinities[name] = Affinity(
-            group=options["group"] if group else "",
-            rule=rule,
-            priorities=_parse_priorities(section.get("nodes", "")),
-            is_strict=section.get("restricted" if group else "strict", "0") != "0",
-            failback=group.get("nofailback", "0") == "0" if group else options.get("failback") != "0",
-        )
-    return affinities
-
-
-def _assign_node_rules(config: str) -> dict[str, tuple[str, dict[str, str]]]:
-    """Return ``{service: (name, options) of its node rule}``. Services that are kept together share one."""
-    rules = {name: row for name, row in ha.sections(config).items() if row.get("disable", "0") == "0"}
-    members = {name: re.findall(r"\w+:\d+", row.get("resources", "")) for name, row in rules.items()}
-    assigned: dict[str, str] = {}
-    for name in rules:
-        if name.startswith("node-affinity:"):
-            assigned |= dict.fromkeys(members[name], name)
-    for name, options in rules.items():
-        shared = {assigned[service] for service in members[name] if service in assigned}
-        if options.get("affinity") == "positive" and len(shared) == 1:
-            assigned |= dict.fromkeys(members[name], shared.pop())
-    return {service: (name.partition(":")[2], rules[name]) for service, name in assigned.items()}
-
-
-def _parse_priorities(nodes: str) -> dict[str, float]:
-    """Parse a list such as ``pve1:2,pve2``."""
-    return {name: int(priority or 0) for name, priority in re.findall(r"([\w.-]+)(?::(\d+))?", nodes)}
+    return any(row.may_use(node) for row in affinities)

@@ -9,20 +9,26 @@ from pve_corosync.members.procedure import WAIT, Procedure, Stopped
 
 
 def read_inventory(run: Procedure, *members: str, **selection: str) -> Inventory:
-    """Return the guests as the first member that reports them has them in ``/etc/pve``.
+    """Return the guests as the member with the most recent release has them in ``/etc/pve``.
 
-    :param members: nodes that share one ``/etc/pve``. The others are asked only if the first fails, as one
-        with an older release does.
+    :param members: nodes that share one ``/etc/pve``. The others are asked only if the first fails, or
+        leaves something out.
     :param selection: the arguments of ``pve_guests.describe``.
     :raises Stopped: no member reported them.
     """
     errors: dict[str, str] = {}
+    inventories: list[Inventory] = []
     for names in filter(None, (members[:1], members[1:])):
         answers, failures = run.ask(names, "pve_guests.describe", selection, WAIT)
         errors |= failures
-        for name, answer in answers.items():
+        for name, answer in sorted(answers.items()):
             inventory, problem = checked(answer, guest_inventory.SCHEMA)
-            if not problem:
+            if problem:
+                errors[name] = problem
+            elif guest_inventory.count_gaps(inventory):
+                inventories.append(inventory)
+            else:
                 return inventory
-            errors[name] = problem
+    if inventories:
+        return min(inventories, key=guest_inventory.count_gaps)
     raise Stopped("; ".join(f"{name}: {error}" for name, error in errors.items()))

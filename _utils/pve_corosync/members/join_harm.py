@@ -15,7 +15,13 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.disk_loss import DiskLoss
 from pve_corosync.cluster.disk_survey import GuestSurvey
-from pve_corosync.cluster.ha_placement import format_hold, predict_moves
+from pve_corosync.cluster.ha_placement import (
+    HaMove,
+    describe_certainty,
+    format_hold,
+    list_unknown,
+    predict_moves,
+)
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -57,13 +63,14 @@ def check_ha_starts(survey: GuestSurvey, losses: list[DiskLoss]) -> Iterator[Fin
 def check_failback(survey: GuestSurvey, cluster: Cluster, node: str, online: list[str]) -> Iterator[Finding]:
     """Yield a finding for each running guest that HA would stop, or fail to move, once a node has joined.
 
-    A container is stopped for its move. That is an error, unless it is known to run again at once. A VM keeps
+    A container is stopped for its move. That is an error if it is known to stay stopped for long. A VM keeps
     running, also if its migration fails.
 
     :param online: the other nodes.
     """
     inventory = survey.inventory
     available = [node, *(name for name in online if name not in (inventory.get("in_maintenance") or ()))]
+    unpredictable: dict[tuple[str, ...], list[str]] = {}
     for vmid, guest in sorted(inventory["guests"].items()):
         service = guest["ha"]
         source = guest["node"]
@@ -74,17 +81,30 @@ def check_failback(survey: GuestSurvey, cluster: Cluster, node: str, online: lis
         moves = predict_moves(survey, cluster, vmid, source, available)
         move = next((move for move in moves if move.target == node), None)
         is_container = guest["folder"] == "lxc"
+        if is_container and (unknown := list_unknown(service)):
+            unpredictable.setdefault(tuple(unknown), []).append(vmid)
         if not move or not (is_container or move.is_blocked):
             continue
-        variant = "vm" if not is_container else "quick" if move.is_quick else ""
-        hold, release = format_hold(service, source, bool(inventory.get("is_balancing")))
+        variant = _classify_restart(move) if is_container else "vm"
+        hold, release = format_hold(inventory, service, source)
         jobs = [name for name, job in guest["jobs"].items() if node in job["nodes"]]
         steps = format_message("release-container", command=release)
         if jobs and (move.unreplicated or move.storages):
             steps = format_message("after-replication", job=shlex.quote(jobs[0]), node=source, step=steps)
         obstacles = move.describe_obstacles(inventory)
         words = {"obstacles": obstacles, "hold": hold, "release": release, "steps": steps}
+        words["would"] = describe_certainty(service)
         data: dict[str, Any] = {"guest": vmid, "node": node, "storages": move.storages}
         yield found(
             "rebuild-failback", variant, severity="warning" if variant else "error", words=words, **data
         )
+    for causes, guests in unpredictable.items():
+        holds = [format_message("hold-container", guest=vmid) for vmid in guests]
+        yield found("ha-unpredictable", "join", guests=guests, causes=[*causes], words={"holds": holds})
+
+
+def _classify_restart(move: HaMove) -> str:
+    """Return the variant of the finding on a container's move; "" for harm that was seen."""
+    if move.is_blocked or move.unreplicated:
+        return ""
+    return "unchecked" if move.unchecked else "quick"

@@ -26,7 +26,7 @@ from pve_corosync.plan import phases
 from pve_corosync.report import ChecklistItem
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy, not_member
-from pve_corosync.run.guest_disks import survey_guests
+from pve_corosync.run.guest_disks import add_needs, survey_guests
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.request_commands import format_command
@@ -143,7 +143,7 @@ def _check_guests(
         inventory = read_inventory(run, join.member, *peers, node=node)
     except Stopped as exc:
         return [describe_failure(join.member, exc, "error" if owned else "warning")], []
-    survey = survey_guests(run.backend, cluster, inventory)
+    survey = add_needs(run.backend, survey_guests(run.backend, cluster, inventory), [node])
     harm = [*join_harm.check_marked_jobs(survey, node)]
     harm += join_harm.check_failback(survey, cluster, node, online)
     if node in survey.errors:

@@ -16,9 +16,10 @@ from pve_corosync.cluster.disk_loss import DiskLoss
 from pve_corosync.cluster.disk_survey import GuestSurvey
 from pve_corosync.cluster.guest_inventory import GuestRecord, Inventory, ServiceRecord, get_storage
 from pve_corosync.cluster.ha_placement import (
+    describe_certainty,
     format_request,
-    list_start_commands,
-    list_undo_options,
+    list_unknown,
+    plan_start,
     predict_moves,
 )
 from pve_corosync.findings import Finding, errors, found
@@ -28,7 +29,7 @@ from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.messages import format_message
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy
-from pve_corosync.run.guest_disks import end_receives, survey_guests
+from pve_corosync.run.guest_disks import add_needs, end_receives, survey_guests
 from pve_corosync.tools.guests import PROGRAMS
 from pve_corosync.tools.storage import is_allowed
 from pve_corosync.verification.guest_disks import format_step, list_words
@@ -71,7 +72,10 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
         if service.earlier == "started" and not (loss.lacking or errors(findings, run.request.force)):
             again = commands.command("recover", vmid, force=[item["code"] for item in findings])
             again += f" to={commands.quote_name(to)}" if to else ""
-            findings += _check_failback(loss, survey, cluster, writers, again)
+            findings += _check_failback(
+                loss, add_needs(run.backend, survey, writers), cluster, writers, again
+            )
+            findings += _check_prediction(inventory, vmid)
         if run.refused(findings):
             return "refused"
     run.report["node"] = node
@@ -159,14 +163,25 @@ def _check_failback(
     move = max(costly, key=lambda move: move.is_blocked)
     words = list_words(loss)
     words |= {"target": move.target, "obstacles": move.describe_obstacles(inventory)}
+    words["would"] = describe_certainty(service)
     if holder not in online:
         variant = "maintenance"
     else:
         variant = "" if move.is_blocked else "slow"
-        words["commands"] = list_start_commands(service, holder, again)
-        words["undo"] = list_undo_options(service, holder)
+        program = PROGRAMS[inventory["guests"][loss.guest]["folder"]]
+        start = commands.salt([cluster.get_minion(holder)], f"cmd.run '{program} start {loss.guest}'")
+        words["commands"], words["undo"] = plan_start(service, holder, again, start)
     severity = "error" if move.is_blocked else "warning"
     return [found("recover-failback", variant, severity=severity, guest=loss.guest, words=words)]
+
+
+def _check_prediction(inventory: Inventory, vmid: str) -> list[Finding]:
+    """Return a warning if it is not known where HA will start a guest."""
+    service = inventory["guests"][vmid]["ha"]
+    causes = list_unknown(service) if service else []
+    if inventory.get("balances_on_start"):
+        causes.append(format_message("ha-unknown/on-start"))
+    return [found("ha-unpredictable", guests=[vmid], causes=causes)] if causes else []
 
 
 def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, writers: list[str]) -> None:

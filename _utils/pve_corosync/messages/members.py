@@ -53,7 +53,7 @@ remove-alive/member | {node} is still a member: power it off before you remove i
 remove-answers | {node} answers: it must never start Corosync with its old files again
     -> power it off, or disable it there: salt {minion} service.disable corosync
 remove-guests | /etc/pve/nodes still has guests of {node}: {paths}. Do not delete their replication jobs
-    -> if another node has a copy of their disks, there: salt-call pvesr.end_receives {vmid}; mv /etc/pve/nodes/{paths[0]} /etc/pve/nodes/$(hostname)/{guest}; to keep them: {add:force=remove-guests}
+    -> if another node has a copy of their disks, there: salt-call --local pvesr.end_receives {vmid} && mv /etc/pve/nodes/{paths[0]} /etc/pve/nodes/$(hostname)/{guest}; to keep them: {add:force=remove-guests}
 remove-replication | replication jobs go to {node}: {jobs}
     -> {commands:;}; to keep them (they will fail): {add:force=remove-replication}
 delete-job | pvesr delete {job}

@@ -20,7 +20,7 @@ guest-disks-missing/newer | the disks of guest {guest} are not on {node}. It cou
     -> {checks:;}; then: {recover}
 guest-disks-missing/rivals | the disks of guest {guest} are not on {node}, and no copy is known to have all the newest data: {copies:;}. {keep}
     -> compare them, and name the node whose copy you want: {choose}
-guest-disks-missing/unfinished | guest {guest} has lost {disks:and} on {node}. The first replication of {unfinished:and} to {holder} has only brought an earlier snapshot. {keep}
+guest-disks-missing/unfinished | guest {guest} has lost {disks:and} on {node}. No replication of {unfinished:and} to {holder} was completed, so that copy may be only an early snapshot. {keep}
     -> {restore}. To see whether that snapshot is newer, on {holder}: zfs list -t snapshot -o name,creation
 guest-disks-missing/partial | guest {guest} has lost {disks:and} on {node}. What is left is {copy}.{rest} {keep}
     -> {restore}. Or move it without {lacking:and}: {recover_part}
@@ -48,19 +48,36 @@ old-copy/newer | {target} may have the only copy of newer data: the guest uses {
 old-copy/older | the copy on {target} is from an earlier replication than the disks on {node}. {aside}
 old-copy/aside | Set it aside, and the next run sends everything again; on {target}: {commands:;}
 
+# HA's rules
+ha-move/certain | would
+ha-move/possible | may
+ha-unknown/option | the unknown option {option} in {place}
+ha-unknown/type | the unknown type of {place}
+ha-unknown/conflict | a conflict of the rules {rules:and}
+ha-unknown/older | an older release on all members, which does not read all rules
+ha-unknown/on-start | ha-rebalance-on-start in datacenter.cfg
+ha-unpredictable | where HA moves {guests:guest|guests} {guests:and} cannot be predicted, because of {causes:and}
+    -> see where it starts, on a node with quorum: ha-manager status
+ha-unpredictable/join |
+    -> HA stops a container to move it. To rule that out, before the join and on a node with quorum: {holds:;}. Undo that with --state started
+hold-container | ha-manager set ct:{guest} --state ignored
+
 # before a join
 rebuild-job-removal | replication job {job} is marked for removal, and {node} lacks the disks of guest {guest}. After the join, Proxmox VE would delete the replica, which may be the only copy
     -> only this form of the deletion keeps the replica; on a node with quorum: pvesr delete {job} --force
 obstacle/storages | cannot use the {names:storage|storages} {names:and}
 obstacle/bridges | lacks the {names:bridge|bridges} {names:and}
 obstacle/subnets | has no address in {names:or}, where the guest's storage is
+obstacle/absent | lacks {names:and}
 obstacle/unchecked | may lack {names:and}
 obstacle/not-reported | the guest's bridges or mounts, which a member with an older release does not report
 obstacle/unreplicated | needs a whole copy of {names:and}
 release-container | release the container: {command}
 after-replication | replicate the running container, on {node}: pvesr run --id {job}; then {step}
-rebuild-failback | HA would stop container {guest} to move it to {node}, and it could stay stopped for long: {node} {obstacles}
+rebuild-failback | HA {would} stop container {guest} to move it to {node}, and it could stay stopped for long: {node} {obstacles}
     -> hold it where it is, on a node with quorum: {hold}. After the join, add any storage or network that {node} lacks. Then {steps}
+rebuild-failback/unchecked | HA {would} stop container {guest} to move it to {node}, which {obstacles}
+    -> to check that first, before the join and on a node with quorum: {hold}. Later: {release}
 rebuild-failback/vm | HA will keep trying to migrate VM {guest} to {node}, which {obstacles}
 rebuild-failback/quick | HA restarts container {guest} to move it to {node}
     -> to choose the time yourself, before the join and on a node with quorum: {hold}. Later: {release}
@@ -104,11 +121,11 @@ recover-older | {holder} is not known to have all the newest data of guest {gues
     -> compare them, and name the node whose copy you want: {choose}
 recover-partial | {holder} lacks {lacking:and} of guest {guest}
     -> {restore}
-recover-unfinished | the first replication of {unfinished:and} to {holder} has only brought an earlier snapshot of guest {guest}
+recover-unfinished | no replication of {unfinished:and} to {holder} was completed, so that copy may be only an early snapshot of guest {guest}
     -> {restore}. To see whether that snapshot is newer, on {holder}: zfs list -t snapshot -o name,creation
 recover-receive-unknown | {holder} has an older release, and cannot say whether a replication of guest {guest} was cut off. If so, Proxmox VE rolls its disks back within two hours
     -> {sync:{minion}}; then: salt {minion} pvesr.end_receives {guest}
-recover-failback | HA would move guest {guest} on to {target} before it starts it, and it would stay stopped: {target} {obstacles}
+recover-failback | HA {would} move guest {guest} on to {target} before it starts it, and it would stay stopped: {target} {obstacles}
     -> to start it on {holder}, type in turn (ha-manager on a node with quorum): {commands:;}. Once {target} is ready, undo that with {undo:and}
 recover-failback/slow | HA moves guest {guest} on to {target} before it starts it, which can take long: {target} {obstacles}
 recover-failback/maintenance | {holder} is in maintenance mode, so HA would move guest {guest} on to {target}, which {obstacles}

@@ -9,10 +9,10 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from pve_corosync.cluster import ha
 from pve_corosync.cluster.ha_services import AT_REST, Services
 from pve_corosync.node import files, subprocesses
 from pve_corosync.tools import migration
+from pve_corosync.tools.section_config import parse_sections
 
 log = logging.getLogger(__name__)
 
@@ -40,8 +40,8 @@ def query_preconditions(
     idle = [row.name for row in services.rows if row.state in AT_REST]
     configs = {name: f"nodes/{node}/lxc/{name[3:]}.conf" for name in names if name.startswith("ct:")}
     texts = read_files(STORAGE_CFG, REPLICATION_CFG, *configs.values()) if names else {}
-    storages = ha.sections(texts.get(STORAGE_CFG) or "")
-    jobs = ha.sections(texts.get(REPLICATION_CFG) or "")
+    storages = parse_sections(texts.get(STORAGE_CFG) or "")
+    jobs = parse_sections(texts.get(REPLICATION_CFG) or "")
     obstacles = {}
     barred = []
     unchecked = []

@@ -12,6 +12,7 @@ from pve_corosync.tools.transfers import Transfer
 
 #: Seconds for ``pvesm status``. They suffice for one server that is down.
 TIMEOUT = 15.0
+LIST_LOGICAL_VOLUMES = ["lvs", "--noheadings", "-o", "lv_name", "--"]
 #: A name has at most 255 bytes, and Linux allows at least 128 KiB of arguments.
 SNAPSHOTS_PER_CALL = 400
 #: exists from a node's join until all disks of its guests were seen on it.
@@ -88,6 +89,26 @@ def _read_properties(snapshots: list[str]) -> str:
     return rows
 
 
+def check_needs(needs: list[str]) -> dict[str, bool | None]:
+    """Return whether this node has some paths and volume groups; None if that is not known.
+
+    An empty folder may be a bare mount point. Child processes do the looking, because a mount can hang.
+    """
+    commands = {}
+    for need in needs:
+        if need.startswith("/"):
+            commands[need] = ["find", "-H", files.path(need), "-maxdepth", "0", "!", "-empty"]
+        else:
+            commands[need] = [*LIST_LOGICAL_VOLUMES, need]
+    provided: dict[str, bool | None] = dict.fromkeys(needs)
+    for need, result in subprocesses.run_all(commands, TIMEOUT).items():
+        if result.rc == 0 and result.out.strip():
+            provided[need] = True
+        elif result.rc != subprocesses.NOT_FOUND and storage.reports_absence(result.err):
+            provided[need] = False
+    return provided
+
+
 def list_importable_pools() -> list[str]:
     """Return the ZFS pools that are attached and not imported. Without a name, ``zpool import`` only lists.
 
@@ -110,7 +131,7 @@ def _list_volume_names(name: str, pool: storage.Pool) -> list[str] | None:
 
 def _list_logical_volumes(place: str) -> list[str] | None:
     group, _, thin_pool = place.partition("/")
-    result = subprocesses.run(["lvs", "--noheadings", "-o", "lv_name", "--", group], timeout=TIMEOUT)
+    result = subprocesses.run([*LIST_LOGICAL_VOLUMES, group], timeout=TIMEOUT)
     if result.late:
         raise files.Failed(f"lvs: {result.complaint}")
     names = result.out.split()

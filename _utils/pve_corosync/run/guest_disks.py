@@ -12,6 +12,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.disk_loss import DiskLoss, DivergedCopies
 from pve_corosync.cluster.disk_survey import VOLUMES_SCHEMA, GuestSurvey, NodeVolumes
 from pve_corosync.cluster.guest_inventory import GuestRecord, Inventory, get_storage
+from pve_corosync.cluster.guest_needs import list_needs
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import decode_error
 from pve_corosync.messages import format_message
@@ -80,6 +81,19 @@ def _find_importable(
     query = _Query(backend, lacking, "pve_guests.importable_pools", response_schemas.TEXTS)
     unknown = {name: lacking[name] for name in query.errors if name not in query.outdated}
     return query.values | unknown, query.outdated
+
+
+def add_needs(backend: MasterBackend, survey: GuestSurvey, nodes: Iterable[str]) -> GuestSurvey:
+    """Return the survey with what some nodes provide for HA's guests. Without needs, there is no call."""
+    inventory = survey.inventory
+    managed = [vmid for vmid, guest in inventory["guests"].items() if guest["ha"]]
+    needs = sorted({need for vmid in managed for need in list_needs(inventory, vmid).values() if need})
+    if not needs:
+        return survey
+    schema = {response_schemas.text: response_schemas.maybe(response_schemas.flag)}
+    return replace(
+        survey, provided=_Query(backend, nodes, "pve_guests.check_needs", schema, needs=needs).values
+    )
 
 
 def end_receives(backend: MasterBackend, node: str, vmid: str) -> tuple[bool | None, str]:

@@ -23,14 +23,17 @@ _QM = re.compile(r"\s*(\d+) (.+?) +(\S+) +\d+(?:\.\d+)? +[\d.]+ \d+\s*\Z")
 _PCT = re.compile(r"(\d+) +(\S+) +(?:\S+ +)?(\S+)\s*\Z")
 _DRIVE = re.compile(r"^(?:rootfs|(?:ide|sata|scsi|virtio|efidisk|tpmstate|mp)\d+):\s*(\S+)", re.MULTILINE)
 _VOLUME = re.compile(r"(?:^|,)(?:file=|volume=)?([A-Za-z][\w.-]*:[^,]+)")
+_HOOK = r"lxc\.hook\.(?!version)[\w-]+"
+_PROGRAM = r"/[\w./-]+(?!\S)"
 _HOST_PATHS = [
     re.compile(pattern, re.MULTILINE)
     for pattern in (
         r"^(?:rootfs|(?:ide|sata|scsi|virtio|mp|dev)\d+):\s*(?:(?:.*,)?(?:file|volume|path)=|.*,)?(/[^,\n]*)",
-        r"^lxc\.mount\.entry\s*[:=]\s*(/[^/\s]\S*|/(?=\s))",
+        r"^lxc\.mount\.entry\s*[:=]\s*(?!.*[ ,]optional\b)(/(?!/)\S*)",
         r"^hookscript:\s*(\S+)",
-        # A shell command and the address of a share may contain a password, so they go by their key.
-        r"^(lxc\.hook\.(?!version)[\w-]+)\s*[:=][ \t]*\S",
+        rf"^{_HOOK}\s*[:=]\s*({_PROGRAM})",
+        # Any other command, and the address of a share, may contain a password: they go by their key.
+        rf"^({_HOOK})\s*[:=][ \t]*(?!{_PROGRAM})\S",
         r"^(lxc\.mount\.entry)\s*[:=]\s*//",
     )
 ]

@@ -3,7 +3,7 @@
 Both files can contain passwords and keys. Only names of storages, hosts and networks are returned.
 
 Sources: pve-storage 0c56bad, ``options`` of each plugin in PVE/Storage, PVE/CephConfig.pm and
-PVE/CLI/pvesm.pm; pve-common f665029, ``parse_config`` in PVE/SectionConfig.pm.
+PVE/CLI/pvesm.pm.
 """
 
 from __future__ import annotations
@@ -16,22 +16,25 @@ from typing import TypedDict
 from pve_corosync import addresses as ip
 from pve_corosync.texts import split_lines
 from pve_corosync.tools.corosync import OutputError
+from pve_corosync.tools.section_config import parse_sections, split_list
 
 #: properties of a storage that name its servers; ``server2`` is GlusterFS's, up to Proxmox VE 8.
-SERVER_KEYS = ("server", "server2", "portal", "monhost")
+SERVER_KEYS = ("server", "server2", "portal", "portals", "monhost")
 #: without ``monhost``, storages of these types are on the cluster's own Ceph.
 CEPH_TYPES = ("rbd", "cephfs")
 CEPH_KEYS = ("public_network", "cluster_network", "mon_host")
 #: where Proxmox VE mounts NFS and SMB storages by default.
 MOUNTS = "/mnt/pve/"
 #: the types of storage that are shared without ``shared 1`` (pve-storage, ``@SHARED_STORAGE``).
-SHARED_TYPES = ("iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "zfs", "drbd", "glusterfs")
+SHARED_TYPES = ("iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "zfs", "drbd", "glusterfs", "nvmeof")
 #: the shared types for which a node needs only its network; for others, it needs a mount or a device.
 SELF_CONNECTING_TYPES = ("nfs", "cifs", "rbd", "cephfs", "glusterfs")
 LVM_TYPES = ("lvm", "lvmthin")
 FOLDER_TYPES = ("dir", "btrfs")
 #: the folder of the storage ``local``, on the root file system.
 INSTALLED_FOLDER = "/var/lib/vz"
+#: the words of ``content`` for guests' disks; the last two replace the others after pve-storage 9.1.7.
+DISK_CONTENT = frozenset(("images", "rootdir", "vm-vol", "ct-vol"))
 #: the types whose default ``content`` is not guests' disks (``plugindata`` of each plugin).
 DISKLESS_TYPES = ("pbs", "cephfs", "esxi")
 #: seconds that ``pvesm status`` spends on one storage whose server is silent (NFSPlugin.pm).
@@ -39,8 +42,6 @@ SILENT_SERVER_S = 12.0
 #: the longest that it is given for such storages; the master waits 45 s for the exit checklist.
 MAX_STATUS_S = 39.0
 
-_HEADER = re.compile(r"(\S+):\s*(\S+)\s*")
-_PROPERTY = re.compile(r"\s+(\S+)(?:\s+(.*\S))?\s*")
 #: one entry of a list of servers: ``nas:3260``, ``[fd00::5]:3260``, or ``[v2:10.0.0.1:3300/0`` of Ceph
 _SERVER = re.compile(r"(?:\[?v\d:)?(?:\[([0-9A-Fa-f:.]+)\]|([\w.-]+))(?::\d+)?(?:/\d+)?\]?")
 
@@ -60,12 +61,13 @@ class Storage:
         return self.type in CEPH_TYPES and not self.servers
 
 
-class _FolderOptions(TypedDict, total=False):
+class _PoolOptions(TypedDict, total=False):
     mountpoint: str  #: the storage is usable only while this is mounted
     images: str  #: the subfolder of guests' disks, if it is not ``images``
+    has_base: bool  #: of shared LVM: it lies on another storage, which Proxmox VE connects
 
 
-class Pool(_FolderOptions):
+class Pool(_PoolOptions):
     """Where a storage keeps its volumes on each node."""
 
     type: str
@@ -86,10 +88,10 @@ class Volume(_Receive):
 
 def parse_storages(text: str, node: str) -> dict[str, Storage]:
     """Return the storages that are enabled on a node, by name."""
-    sections = _split_sections(text)
+    sections = _read_storages(text)
     storages = {}
     for name, properties in sections.items():
-        nodes = _split_list(properties.get("nodes", ""))
+        nodes = split_list(properties.get("nodes", ""))
         if properties.get("disable", "0") != "0" or (nodes and node not in nodes):
             continue
         base = sections.get(properties.get("base", "").partition(":")[0], properties)
@@ -99,7 +101,7 @@ def parse_storages(text: str, node: str) -> dict[str, Storage]:
             servers=_parse_servers(" ".join(base.get(key, "") for key in SERVER_KEYS)),
             path=properties.get("path", MOUNTS + name),
             is_shared=is_shared(properties),
-            is_for_disks=not {"images", "rootdir"}.isdisjoint(_split_list(content)),
+            is_for_disks=not DISK_CONTENT.isdisjoint(split_list(content)),
         )
     return storages
 
@@ -107,11 +109,11 @@ def parse_storages(text: str, node: str) -> dict[str, Storage]:
 def parse_pools(text: str, shared: bool = False) -> dict[str, Pool]:
     """Return the local storages or the shared ones, whether or not they are enabled."""
     pools = {}
-    for name, row in _split_sections(text).items():
+    for name, row in _read_storages(text).items():
         if is_shared(row) != shared:
             continue
         place = "/".join(row[key] for key in ("pool", "vgname", "thinpool", "path") if key in row)
-        nodes = _split_list(row.get("nodes", "")) or None
+        nodes = split_list(row.get("nodes", "")) or None
         is_enabled = row.get("disable", "0") == "0"
         pool = pools[name] = Pool(type=row["type"], place=place, nodes=nodes if is_enabled else [])
         mountpoint = row.get("is_mountpoint", "no")  # a boolean or a path (DirPlugin.pm)
@@ -119,7 +121,21 @@ def parse_pools(text: str, shared: bool = False) -> dict[str, Pool]:
             pool["mountpoint"] = mountpoint if mountpoint.startswith("/") else place
         if images := re.search(r"(?:^|,)images=([^,]+)", row.get("content-dirs", "")):
             pool["images"] = images[1]
+        if shared and row["type"] == "lvm":
+            pool["has_base"] = "base" in row
     return pools
+
+
+def locate_snippet(text: str, volume: str) -> str | None:
+    """Return the path of a volume such as ``local:snippets/hook.pl``, if each node has its own.
+
+    :param text: the content of ``storage.cfg``.
+    """
+    name, is_snippet, file = volume.partition(":snippets/")
+    row = _read_storages(text).get(name) if is_snippet else None
+    if not row or is_shared(row) or "path" not in row or "snippets=" in row.get("content-dirs", ""):
+        return None
+    return f"{row['path']}/snippets/{file}"
 
 
 def is_allowed(pool: Pool, node: str) -> bool:
@@ -174,6 +190,11 @@ def parse_volumes(text: str) -> set[str]:
     return set(map(drop_base, re.findall(r"(?m)^\S+:\S+", text)))
 
 
+def reports_absence(error: str) -> bool:
+    """Return whether an error says that a path or a volume group does not exist."""
+    return re.search(r'No such file or directory|Volume group ".+" not found', error) is not None
+
+
 def parse_ceph_networks(text: str) -> list[str]:
     """Return the subnets of the cluster's own Ceph, and the addresses of its monitors."""
     values = dict.fromkeys(CEPH_KEYS, "")
@@ -182,7 +203,7 @@ def parse_ceph_networks(text: str) -> list[str]:
         key = "_".join(key.split())
         if key in values:
             values[key] += " " + value.strip().strip("\"'")
-    subnets = _split_list(values["public_network"] + values["cluster_network"])
+    subnets = split_list(values["public_network"] + values["cluster_network"])
     monitors = [host for host in _parse_servers(values["mon_host"]) if ip.parse(host)]
     return list(dict.fromkeys([*filter(None, map(ip.network, subnets)), *monitors]))
 
@@ -208,34 +229,19 @@ def find_mounted_server(mounts: str, path: str) -> str:
     return ip.canonical(address[1]) if address and ip.parse(address[1]) else ""
 
 
-def _split_sections(text: str) -> dict[str, dict[str, str]]:
-    """Return ``{name: properties}``, with ``type`` among them. A property without a value is "1".
-
-    Only an empty line ends a section. Proxmox VE ignores a header within one, and properties outside of one.
-    """
-    sections: dict[str, dict[str, str]] = {}
-    properties: dict[str, str] | None = None
-    for line in split_lines(text):
-        if line.lstrip().startswith("#"):
-            continue
-        if not line:
-            properties = None
-        elif properties is None:
-            if header := _HEADER.fullmatch(line):
-                properties = sections[header[2]] = {"type": header[1].lower()}
-        elif match := _PROPERTY.fullmatch(line):
-            properties.setdefault(match[1], match[2] or "1")
-    return sections
-
-
-def _split_list(text: str) -> list[str]:
-    return re.findall(r"[^\s,;]+", text)
+def _read_storages(text: str) -> dict[str, dict[str, str]]:
+    """Return ``{name: properties}``, with ``type`` among them."""
+    storages = {}
+    for header, properties in parse_sections(text).items():
+        kind, _, name = header.partition(":")
+        storages[name] = properties | {"type": kind}
+    return storages
 
 
 def _parse_servers(text: str) -> list[str]:
     """Return the hosts in a list of servers, without their ports. Whatever is no host is dropped."""
     hosts = []
-    for entry in _split_list(text):
+    for entry in split_list(text):
         if ip.parse(entry):
             hosts.append(entry)
         elif match := _SERVER.fullmatch(entry):

@@ -139,7 +139,8 @@ GROUPED = RESOURCES.replace("\tstate", "\tgroup big\n\tstate")
         ({"rules": BOTH.replace("strict 1", "strict 1\n\tdisable 1")}, True),
         ({"rules": STRICT.format("vm:101")}, True),
         ({"rules": STRICT.format("vm:101"), "resources": "vm: 101\n\nvm: 103\n\tstate ignored\n"}, False),
-        ({"rules": STRICT.format("vm:101") + TOGETHER.format("positive")}, False),
+        ({"rules": STRICT.format("vm:101").replace(":2", "") + TOGETHER.format("positive")}, False),
+        ({"rules": STRICT.format("vm:101") + TOGETHER.format("positive")}, True),  # HA drops both rules
         ({"rules": STRICT.format("vm:101") + TOGETHER.format("negative")}, True),
         ({"rules": BOTH, "status": {"vm:103": ON_PVE3}}, True),
         ({"resources": GROUPED, "groups": "group: big\n\tnodes pve1,pve2\n\trestricted 1\n"}, False),

@@ -50,9 +50,14 @@ def test_a_node_with_0_9_0_takes_the_guest_with_a_warning():
     assert not cluster.receives
 
 
-def test_an_early_snapshot_of_a_first_copy_is_taken_only_by_force():
+@pytest.mark.parametrize("since", ["", "receiver ended", "receiver ended, files read", "job removed"])
+def test_an_early_snapshot_of_a_first_copy_is_taken_only_by_force(since):
     cluster = cut_send()
-    cluster.pools["pve1"][disk(200)]["synced"] = None
+    cluster.pools["pve1"][disk(200)] = {"synced": None, "is_written": "files read" in since}
+    if "receiver ended" in since:
+        cluster.receives.clear()
+    if "job removed" in since:
+        cluster.replication.clear()
     assert "corosync.recover" not in str(cluster.type("rebuild", test=True)["findings"])
     report = cluster.type("recover", "200")
     assert (report["result"], list_codes(report)) == ("refused", ["recover-unfinished"])

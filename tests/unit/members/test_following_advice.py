@@ -82,6 +82,9 @@ def add_rule(cluster, rng, service, second):
             "rules",
             {f"node-affinity:{name}": {"resources": service, "nodes": nodes, "strict": is_strict}},
         )
+        if rng.random() < 0.3:
+            avoided = ",".join(node for node in NODES if node not in nodes)
+            section[f"node-affinity:{name}"] |= {"nodes": avoided, "affinity": "negative"}
     else:
         file, section = "groups", {f"group:{name}": {"nodes": nodes, "restricted": is_strict}}
         cluster.resources[service]["group"] = name

@@ -1,6 +1,7 @@
 """HA's moves after a join or a recovery, and the commands that the screens print against them."""
 
 import pytest
+from pve_corosync.messages import format_message
 
 from tests.support.guest_cluster import STORAGES, GuestCluster
 from tests.support.guest_commands import list_commands, type_all, type_command
@@ -209,4 +210,131 @@ def test_a_member_with_0_8_0_does_not_vouch_for_a_quick_restart():
         del inventory["guests"]["120"][key]
     cluster.pve_guests_describe = lambda name, **selection: inventory
     (item,) = select(cluster.type("rebuild"), "rebuild-failback")
-    assert item["severity"] == "error"
+    assert item["severity"] == "warning" and format_message("obstacle/not-reported") in item["text"]
+
+
+SAN = "lvm: nas\n\tvgname san\n\tshared 1\n"
+
+
+@pytest.mark.parametrize(
+    ("line", "storages", "need"),
+    [
+        ("dev0: /dev/net/tun\n", STORAGES, "/dev/net/tun"),
+        ("hookscript: plain:snippets/a.pl\n", STORAGES, "/mnt/plain/snippets/a.pl"),
+        ("", SAN, "san"),
+    ],
+    ids=["device", "hook script", "shared LVM"],
+)
+def test_a_join_is_refused_only_for_what_the_node_was_seen_to_lack(line, storages, need):
+    cluster = run_container(ON_NAS + line)
+    cluster.texts["storage.cfg"] = storages
+    assert cluster.type("rebuild", test=True)["result"] == "refused"
+    cluster.provided["pve2"].add(need)
+    (confirmed,) = select(cluster.type("rebuild", test=True), "rebuild-failback")
+    cluster.returns["pve_guests.check_needs", "pve2"] = "'pve_guests.check_needs' is not available."
+    (unchecked,) = select(cluster.type("rebuild", test=True), "rebuild-failback")
+    assert confirmed["severity"] == unchecked["severity"] == "warning"
+    assert confirmed["text"] != unchecked["text"]
+
+
+@pytest.mark.parametrize(
+    ("line", "storages"),
+    [("mp0: /mnt/pve/nas/app,mp=/app,shared=1\n", STORAGES), ("", SAN + "\tbase target:nvme-eui.1\n")],
+    ids=["mount", "LVM on a base"],
+)
+def test_what_comes_with_the_join_is_not_missed_before_it(line, storages):
+    cluster = run_container(ON_NAS + line)
+    cluster.texts["storage.cfg"] = storages
+    assert cluster.type("rebuild", test=True)["result"] == "test"
+
+
+def test_the_balancer_leaves_an_exempt_container_alone():
+    cluster = run_container(disks=1)
+    cluster.texts = {"datacenter.cfg": "crs: ha=dynamic,ha-auto-rebalance=1\n"}
+    cluster.resources["ct:120"]["auto-rebalance"] = 0
+    assert not select(cluster.type("rebuild", test=True), "rebuild-failback")
+
+
+@pytest.mark.parametrize("kind", ["rule", "strict"])
+@pytest.mark.parametrize(("avoided", "result"), [("pve5", "done"), ("pve1", "refused")])
+def test_a_negative_rule_prefers_the_other_nodes(kind, avoided, result):
+    cluster = lose_guest("error", is_joined=False)
+    cluster.absent.add(("pve5", "tank"))
+    prefer(cluster, "vm:200", avoided, kind)
+    cluster.texts["ha/rules.cfg"] += "\taffinity negative\n"
+    report = cluster.type("recover", "200")
+    assert report["result"] == result
+    for item in select(report, "recover-failback"):
+        type_all(cluster, item["remedy"])
+    cluster.wait(60)
+    assert cluster.running == {("200", "pve1")}
+
+
+@pytest.mark.parametrize(
+    ("affinity", "node", "state", "failback", "result"),
+    [
+        ("negative", "pve1", "started", 0, "refused"),
+        ("negative", "pve1", "error", 1, "refused"),
+        ("negative", "pve1", "stopped", 1, "done"),
+        ("negative", "pve5", "started", 1, "done"),
+        ("positive", "pve5", "started", 1, "refused"),
+        ("positive", "pve1", "started", 1, "done"),
+    ],
+)
+def test_a_recovery_heeds_the_guests_partner(affinity, node, state, failback, result):
+    cluster = lose_guest("error", is_joined=False)
+    cluster.absent.add(("pve5", "tank"))
+    cluster.resources["vm:200"]["failback"] = failback
+    cluster.add_guest("300", node, {}, disks=0, ha=state, state=state.replace("error", "started"))
+    cluster.texts["ha/rules.cfg"] = (
+        f"resource-affinity: a\n\tresources vm:200,vm:300\n\taffinity {affinity}\n"
+    )
+    report = cluster.type("recover", "200")
+    assert report["result"] == result
+    for item in select(report, "recover-failback"):
+        type_all(cluster, item["remedy"])
+    cluster.wait(60)
+    assert ("200", "pve1") in cluster.running and cluster.configs["300"][0] == node
+
+
+def test_a_join_gives_ha_the_node_to_separate_two_guests():
+    cluster = run_container(disks=1)
+    cluster.add_guest("300", "pve1", {}, disks=0, ha="started")
+    cluster.add_guest("301", "pve5", {}, disks=0, ha="started")
+    rule = "resource-affinity: a\n\tresources ct:120,vm:300,vm:301\n\taffinity negative\n"
+    cluster.texts["ha/rules.cfg"] = rule
+    (item,) = select(cluster.type("rebuild"), "rebuild-failback")
+    assert type_command(cluster, *list_commands(item["remedy"])[0]) == ""
+    assert cluster.type("rebuild")["result"] == "rebuilt"
+    cluster.wait(60)
+    assert not cluster.interrupted
+
+
+def test_no_command_edits_a_rule_that_is_not_understood():
+    cluster = lose_guest("error", is_joined=False)
+    cluster.absent.add(("pve5", "tank"))
+    prefer(cluster, "vm:200", "pve5", "strict")
+    rules = cluster.texts["ha/rules.cfg"] = cluster.texts["ha/rules.cfg"] + "\tweekdays sat\n"
+    report = cluster.type("recover", "200")
+    assert "weekdays" in select(report, "ha-unpredictable")[0]["text"]
+    type_all(cluster, select(report, "recover-failback")[0]["remedy"])
+    cluster.wait(60)
+    assert cluster.running == {("200", "pve1")} and cluster.texts["ha/rules.cfg"] == rules
+
+
+def test_an_unknown_rule_is_named_and_stops_no_join():
+    cluster = run_container(disks=1)
+    cluster.texts["ha/rules.cfg"] = "tag-affinity: web\n\ttags web\n"
+    report = cluster.type("rebuild", test=True)
+    (item,) = select(report, "ha-unpredictable")
+    assert report["result"] == "test" and "tag-affinity:web" in item["text"]
+    type_all(cluster, item["remedy"])
+    assert not select(cluster.type("rebuild", test=True), "ha-unpredictable")
+
+
+@pytest.mark.parametrize("option", ["ha-rebalance-on-start=1", "ha-power-saving=1"])
+def test_a_recovery_names_the_schedulers_options_that_it_cannot_predict(option):
+    cluster = lose_guest("error", is_joined=False)
+    cluster.texts["datacenter.cfg"] = f"crs: ha=static,{option}\n"
+    report = cluster.type("recover", "200", test=True)
+    assert report["result"] == "test" and select(report, "ha-unpredictable")

@@ -132,11 +132,11 @@ def _add_servers(networks: _Networks, node: Node) -> None:
             usage.ceph = True
             usage.ceph_storages.update(name for name, row in storages.items() if not row["servers"])
     # storage.cfg has one portal of an iSCSI target, however many it has
-    portals = [row["servers"] for row in storages.values() if row["type"] == "iscsi"]
+    portals = [row["servers"] for row in storages.values() if row["type"] in ("iscsi", "nvmeof")]
     for name, row in storages.items():
         for usage in networks.find_toward(node, row["servers"]):
             usage.storages.add(name)
-            if row["type"] in ("iscsi", "lvm") and row["servers"] in portals:
+            if row["type"] in ("iscsi", "nvmeof", "lvm") and row["servers"] in portals:
                 usage.iscsi_storages.add(name)
     for usage in networks.find_toward(node, [_get_arbiter(node)]):
         usage.arbiter = True

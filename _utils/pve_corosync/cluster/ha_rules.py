@@ -1,0 +1,185 @@
+"""What HA's groups, rules and options say of the place of each service. Pure.
+
+This follows pve-ha-manager 5.2.5 (``Groups.pm``, ``Rules.pm`` and ``Rules/``). A later option can reverse the
+meaning of a rule, so whatever is not listed here is reported as unknown.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+
+from pve_corosync.messages import format_message
+from pve_corosync.tools.section_config import parse_sections, split_list
+
+RESOURCES = "ha/resources.cfg"
+#: restrictions of services to nodes: rules in Proxmox VE 9, groups before that.
+RULES = "ha/rules.cfg"
+GROUPS = "ha/groups.cfg"
+#: HA's priority of a node that a service's group or rule does not prefer.
+UNLISTED = -1
+
+_RESOURCE_OPTIONS = ("state", "group", "failback", "auto-rebalance", "max_restart", "max_relocate", "comment")
+_KNOWN_OPTIONS = {
+    "vm": _RESOURCE_OPTIONS,
+    "ct": _RESOURCE_OPTIONS,
+    "group": ("nodes", "restricted", "nofailback", "comment"),
+    "node-affinity": ("resources", "nodes", "affinity", "strict", "disable", "comment"),
+    "resource-affinity": ("resources", "affinity", "disable", "comment"),
+}
+_KNOWN_SCHEDULER_OPTION = re.compile(
+    r"ha=(basic|static|dynamic)|ha-rebalance-on-start=.*"
+    r"|ha-auto-rebalance(-threshold|-method|-hold-duration|-margin)?=.*"
+)
+
+
+@dataclass(frozen=True)
+class Affinity:
+    """What HA's configuration says of the place of one service."""
+
+    group: str
+    rule: str  #: its node affinity rule
+    priorities: dict[str, float]  #: of the nodes that these prefer
+    avoided: list[str]  #: the nodes of a negative rule, which prefers all others
+    is_strict: bool  #: only the preferred nodes are allowed
+    failback: bool
+    is_balanced: bool  #: the load balancer may move it
+    partner_rules: list[str]  #: its resource affinity rules
+    together: list[str]  #: the services that are kept on its node
+    separate: list[str]  #: those that are kept off it
+    unknown: list[str]  #: the options and rules whose effect on it is not known
+
+    def may_use(self, node: str) -> bool:
+        is_preferred = get_priority(self.priorities, self.avoided, node) != UNLISTED
+        return is_preferred or not self.is_strict or bool(self.unknown)
+
+
+@dataclass(frozen=True)
+class Scheduler:
+    """The option ``crs`` of ``datacenter.cfg``."""
+
+    is_balancing: bool  #: it moves running services by load
+    balances_on_start: bool
+    unknown: list[str]
+
+
+@dataclass(frozen=True)
+class _Section:
+    type: str
+    name: str
+    options: Mapping[str, str]
+
+    @cached_property
+    def services(self) -> set[str]:
+        return set(split_list(self.options.get("resources", "")))
+
+    @property
+    def is_negative(self) -> bool:
+        return self.options.get("affinity") == "negative"
+
+    def is_on(self, option: str, default: str = "0") -> bool:
+        return _parse_flag(self.options.get(option, default))
+
+    def list_unknown(self) -> list[str]:
+        header = f"{self.type}:{self.name}"
+        if self.type not in _KNOWN_OPTIONS:
+            return [format_message("ha-unknown/type", place=header)]
+        options = [key for key in self.options if key not in _KNOWN_OPTIONS[self.type]]
+        if self.options.get("affinity", "positive") not in ("positive", "negative"):
+            options.append(f"affinity {self.options['affinity']}")
+        return [format_message("ha-unknown/option", option=key, place=header) for key in options]
+
+
+_NO_SECTION = _Section("vm", "", {})
+
+
+def get_priority(priorities: Mapping[str, float], avoided: list[str] | None, node: str) -> float:
+    """Return a node's priority for a service, from these fields of its :class:`Affinity`."""
+    if avoided:
+        return UNLISTED if node in avoided else 0
+    return priorities.get(node, UNLISTED)
+
+
+def parse_affinities(texts: Mapping[str, str | None]) -> dict[str, Affinity]:
+    """Return the affinity of each service, from the contents of HA's files."""
+    resources = _read_sections(texts.get(RESOURCES))
+    groups = _read_sections(texts.get(GROUPS))
+    rules = [rule for rule in _read_sections(texts.get(RULES)).values() if not rule.is_on("disable")]
+    names = set(resources).union(*(rule.services for rule in rules))
+    return {name: _build_affinity(name, resources, groups, rules) for name in sorted(names)}
+
+
+def parse_scheduler(datacenter_cfg: str) -> Scheduler:
+    """Return the scheduler. The basic one has no balancer (``load_balance`` in ``Manager.pm``)."""
+    entries = split_list(",".join(re.findall(r"(?m)^crs:(.*)", datacenter_cfg)))
+    options = {key: value for key, _, value in (entry.partition("=") for entry in entries)}
+    unknown = [entry for entry in entries if not _KNOWN_SCHEDULER_OPTION.fullmatch(entry)]
+    has_balancer = options.get("ha", "basic") != "basic"
+    return Scheduler(
+        is_balancing=has_balancer and _parse_flag(options.get("ha-auto-rebalance", "0")),
+        balances_on_start=_parse_flag(options.get("ha-rebalance-on-start", "0")),
+        unknown=[format_message("ha-unknown/option", option=key, place="datacenter.cfg") for key in unknown],
+    )
+
+
+def _build_affinity(
+    name: str, resources: Mapping[str, _Section], groups: Mapping[str, _Section], rules: list[_Section]
+) -> Affinity:
+    """Services that are kept together share their node rule, and what they are kept separate from."""
+    resource = resources.get(name, _NO_SECTION)
+    group = groups.get(f"group:{resource.options.get('group')}")
+    bundle = _add_companions({name}, rules)
+    # a rule of an unknown type may select its services in another way
+    applying = [rule for rule in rules if rule.services & bundle or not rule.services]
+    node_rules = [rule for rule in applying if rule.type == "node-affinity"]
+    partner_rules = [rule for rule in applying if rule.type == "resource-affinity"]
+    separating = [rule.services for rule in partner_rules if rule.is_negative]
+    place = group or next(iter(node_rules), _NO_SECTION)
+    nodes = _parse_priorities(place.options.get("nodes", ""))
+    unknown = [text for section in (resource, group, *applying) if section for text in section.list_unknown()]
+    if (  # HA drops rules that fail its checks
+        len(node_rules) > 1
+        or (partner_rules and len(set(nodes.values())) > 1)
+        or any(len(services & bundle) > 1 for services in separating)
+    ):
+        unknown.append(format_message("ha-unknown/conflict", rules=[rule.name for rule in applying]))
+    return Affinity(
+        group=group.name if group else "",
+        rule="" if group else place.name,
+        priorities={} if place.is_negative else nodes,
+        avoided=[*nodes] if place.is_negative else [],
+        is_strict=place.is_on("restricted" if group else "strict"),
+        failback=not group.is_on("nofailback") if group else resource.is_on("failback", "1"),
+        is_balanced=all(resources.get(key, _NO_SECTION).is_on("auto-rebalance", "1") for key in bundle),
+        partner_rules=[rule.name for rule in partner_rules if name in rule.services],
+        together=sorted(bundle - {name}),
+        separate=sorted(_add_companions(set().union(*separating), rules) - bundle),
+        unknown=unknown,
+    )
+
+
+def _add_companions(services: set[str], rules: Iterable[_Section]) -> set[str]:
+    """Return some services with all that are kept together with them, also through a chain of rules."""
+    bundles = [rule.services for rule in rules if rule.type == "resource-affinity" and not rule.is_negative]
+    while (more := services.union(*(bundle for bundle in bundles if bundle & services))) != services:
+        services = more
+    return services
+
+
+def _read_sections(text: str | None) -> dict[str, _Section]:
+    sections = {}
+    for header, options in parse_sections(text or "").items():
+        kind, _, name = header.partition(":")
+        sections[header] = _Section(kind, name, options)
+    return sections
+
+
+def _parse_priorities(nodes: str) -> dict[str, float]:
+    """Parse a list such as ``pve1:2,pve2``."""
+    return {name: int(priority or 0) for name, priority in re.findall(r"([\w.-]+)(?::(\d+))?", nodes)}
+
+
+def _parse_flag(value: str) -> bool:
+    return value.lower() not in ("0", "no", "off", "false")
