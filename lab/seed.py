@@ -52,6 +52,7 @@ BARE_MASTER = """user: {user}
 auto_accept: True
 worker_threads: 3
 timeout: {seconds}
+pve_corosync: {{gather_timeout: 10}}
 """
 # The settings of the state corosync.minion without its keepalive, and some that shorten a boot.
 TUNED_MINION = """mine_enabled: False

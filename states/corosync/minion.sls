@@ -18,8 +18,24 @@
 restart the minion after this job:
   cmd.run:
     - name: >-
+        touch /run/pve-corosync-restart &&
         systemd-run --quiet --collect sh -c "tail --pid=$PPID -f /dev/null;
         timeout 600 sh -c 'while grep -qs result.:..begun /run/pve-corosync/rebuild.json; do sleep 2; done';
-        systemctl try-restart salt-minion"
+        systemctl try-restart salt-minion; rm /run/pve-corosync-restart"
     - onchanges:
       - file: /etc/salt/minion.d/reconnect.conf
+
+{#- The master's next command then waits until a minion answers without that file (adapters/minion_restart.py).
+    Only a running minion can send this. #}
+{%- if opts is defined and opts.get('__cli') == 'salt-minion' %}
+
+announce the restart to the master:
+  module.run:
+    - mine.send:
+      - name: pve_corosync_restart
+      - mine_function: status.time
+      - format: '%s'
+    - order: last
+    - onchanges:
+      - cmd: restart the minion after this job
+{%- endif %}

@@ -22,4 +22,8 @@ watch of corosync:
   beacon.absent:
     - name: corosync
     - save: true
+    - onlyif:  # Salt would rewrite beacons.conf even if there is nothing to remove
+      - fun: beacons.list
+        return_yaml: false
+        get_return: corosync
 {%- endif %}

@@ -11,7 +11,7 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
-from pve_corosync.adapters.job_publisher import SLOW_S, JobPublisher
+from pve_corosync.adapters.job_publisher import JobPublisher
 from pve_corosync.messages import format_message
 
 log = logging.getLogger(__name__)
@@ -19,15 +19,19 @@ log = logging.getLogger(__name__)
 #: in the mine: the node's time at the end of the highstate.
 MINE_KEY = "pve_corosync_restart"
 MARK = "/run/pve-corosync-restart"
+#: seconds from the announcement. The node may have died instead, and HA leaves a failover only a minute.
+RESTART_S = 20.0
+#: the same for the rehearsal, which follows the first highstate and is never urgent.
+REHEARSAL_S = 180.0
 ASK_S = 2.0
 
 
 def await_restarts(publisher: JobPublisher, mines: Mapping[str, Mapping[str, Any]]) -> None:
-    """Wait until each minion that has just announced a restart is back, but no longer than for a slow one.
+    """Wait until each minion that has just announced a restart is back, or its time is over.
 
     :param mines: ``{minion: its mine}``.
     """
-    patience = max(SLOW_S, float(publisher.opts.get("timeout") or 0))
+    patience = REHEARSAL_S if publisher.opts.get("fun") == "corosync.probe" else RESTART_S
     now = time.time()
     deadlines = {}
     for minion, mine in mines.items():
@@ -38,14 +42,20 @@ def await_restarts(publisher: JobPublisher, mines: Mapping[str, Mapping[str, Any
         return
     log.warning(format_message("minion-restarting", minions=sorted(deadlines)))
     with publisher.bus() as bus:
-        asked: list[str | None] = []
+        asked: set[str | None] = set()
+        jid = None  # a minion runs a job of one id once, so a slow one is not flooded
         ask_at = now
         while pending := sorted(minion for minion, end in deadlines.items() if time.time() < end):
             if time.time() >= ask_at:
-                asked.append(publisher.call(pending, "file.file_exists", [MARK]))
+                jid = publisher.call(pending, "file.file_exists", [MARK], jid=jid)
+                asked.add(jid)
                 ask_at = time.time() + ASK_S
             event = bus.get_event(wait=ASK_S / 4, tag="salt/job/", match_type="startswith", full=True)
             answer = event["data"] if event else {}
-            if answer.get("jid") in asked and answer.get("return") is False and answer["id"] in pending:
+            if answer.get("jid") not in asked or answer.get("id") not in pending:
+                continue
+            if answer.get("return") is True:  # the old minion
+                jid = None
+            else:
                 del deadlines[answer["id"]]
                 publisher.call([answer["id"]], "mine.delete", [MINE_KEY])
