@@ -203,12 +203,13 @@ def test_from_git_as_the_user_salt_with_a_rebuild_and_the_removal(boot, tmp_path
     type_line(lab, f"salt {lab.minion('pve2')} state.apply && {PROBE}")
     assert has_beacon(lab) == has_timers(lab) == [True, True]
 
-    type_line(lab, REMOVE)
+    assert "setup-link-stays" in type_line(lab, REMOVE)
     assert read_master(lab)[0] == bare[0]
     assert has_beacon(lab) == has_timers(lab) == [False, False]
     assert lab.call("pve*", "sys.list_functions", "corosync") == {"pve1": [], "pve2": []}
     for node in lab.nodes:
-        assert lab.healthy(node) and "corosync" not in lab.exec(node, ["nft", "list", "tables"]).stdout
+        assert lab.healthy(node) and lab.connected(node)
+        assert "corosync" not in lab.exec(node, ["nft", "list", "tables"]).stdout
 
 
 @pytest.mark.nightly

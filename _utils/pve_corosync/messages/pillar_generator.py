@@ -44,7 +44,7 @@ protect-master/quorum | the master reaches the nodes over {network} or its cards
 adopted | Cluster {cluster}, as its nodes report it. Networks are named after their interfaces. If you rename one, rename it everywhere.
 adopted-layout | `{layout}` is the active layout.
 adopted-layout/protected | `{layout}` is the active layout, with the protection added.
-adopted-protection | Protection: {text} -> {remedy}
+adopted-protection | Protection: {text}.
 adopted-failover | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. Test its ports: {salt-run:corosync.probe {layout}}
 adopted-failover/more | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. {more:and} could, too: choose the network that does not fail with {first}. Test its ports: {salt-run:corosync.probe {layout}}
 adopted-failover/together | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. It is on the same cards ({cards:and}), so both can fail together: no network on other cards connects all nodes. Test its ports: {salt-run:corosync.probe {layout}}

@@ -100,6 +100,9 @@ setup-in-use/timers | {minion} has the timers of leave_lossy_links, and removing
     -> put `corosync` back into the pillar's top file, then: salt {minion} saltutil.refresh_pillar
 setup-in-use/others | this master also manages {clusters:and}
     -> name the nodes of all clusters
+setup-link-stays | link {link} stays on {network}, without this project's firewall rules
+    -> in your own firewall, allow its UDP port (by default 5405 + {link}) between the nodes, and for nobody else
+setup-link-stays/public | link {link} stays on the PUBLIC network {network}, and this project's firewall rules no longer shield it
 setup-kept | the pillar stays, because {path} is yours
     -> delete its entry there first, and only then its file
 """  # noqa: E501

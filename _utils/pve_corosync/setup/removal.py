@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import json
 import shlex
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from pve_corosync import addresses
 from pve_corosync.api.errors import RunError
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import is_active
 from pve_corosync.cluster.layouts.pinned_layout import find_pin
 from pve_corosync.cluster.node import Node
-from pve_corosync.findings import found
+from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import lossy_links
 from pve_corosync.setup.deployment import Deployment
@@ -53,15 +56,16 @@ class Removal(MasterChange):
             names.add(name)
             if absent := sorted(cluster.layout.nodes.keys() - cluster.answered.keys() - {*config.skip}):
                 raise RunError(found("setup-in-use", "absent", cluster=name, nodes=absent))
-            is_timed = any(map(_has_timers, cluster.answered.values()))
+            is_timed = any(node.slow_links for node in cluster.answered.values())
             is_quorate = all(node.quorate for node in cluster.answered.values())
             # the run that lifts the timers would also apply an edit of the links
             has_edit = is_timed and not is_active(cluster, cluster.layout)
             if find_pin(config, cluster) or has_edit or not is_quorate:
                 raise RunError(found("setup-in-use", "layout", cluster=name))
             has_timers |= is_timed
+            self.findings += _check_ports(cluster)
         for minion, answer in answers.items():
-            if not answer["pillar"] and _has_timers(Node(minion, answer["facts"])):
+            if not answer["pillar"] and Node(minion, answer["facts"]).slow_links:
                 raise RunError(found("setup-in-use", "timers", minion=minion))
         managed = {row["cluster"] for row in self.cli.run("corosync.about")["nodes"].values()}
         if others := sorted(managed - names):
@@ -109,6 +113,12 @@ class Removal(MasterChange):
             path.unlink()
 
 
-def _has_timers(node: Node) -> bool:
-    wanted = lossy_links.TIMERS[lossy_links.PONG_COUNT]
-    return any(str(options.get(lossy_links.PONG_COUNT)) == wanted for options in node.interfaces.values())
+def _check_ports(cluster: Cluster) -> Iterator[Finding]:
+    """Yield a warning if links stay that this project's firewall rules have opened or shielded."""
+    running = {
+        number for node in cluster.answered.values() if node.manages_firewall for number in node.running
+    }
+    for number, link in cluster.links.items():
+        is_public = not all(map(addresses.private, link.addresses.values()))
+        if number in running and (number or is_public):  # Proxmox VE's own rules open only link 0
+            yield found("setup-link-stays", "public" if is_public else "", link=number, network=link.network)
