@@ -128,6 +128,20 @@ PROGRAMS = {
         "reinstall pve3; guest 200 pve3; unsynced pve1 pve2; salt-run corosync.rebuild pve3; unsynced pve1;"
         " salt-run corosync.rebuild pve3",
     ),
+    "a rebuild asks the member that knows a container's needs": (
+        "guide/3/generated",
+        "reinstall pve3; container prefers nas net0:bridge=vmbr7; previous pve1;"
+        " salt-run corosync.rebuild pve3; container prefers nas; salt-run corosync.rebuild pve3",
+    ),
+    "a rebuild goes on although a container's device is not confirmed": (
+        "guide/3/generated",
+        "reinstall pve3; container prefers nas dev0:/dev/net/tun; salt-run corosync.rebuild pve3",
+    ),
+    "a rebuild is refused for a container's local disk, and not for shared LVM": (
+        "guide/3/generated",
+        "reinstall pve3; container prefers tank; salt-run corosync.rebuild pve3; container balanced san;"
+        " salt-run corosync.rebuild pve3",
+    ),
     "highstate fails for an invalid pillar once the failover is finished": (
         "guide/2/generated",
         "keep; set failback Auto; cut private; salt-run corosync.apply degraded; highstate; repair;"
@@ -200,6 +214,7 @@ def _happen(world, event, *words):
     from pve_corosync.node import last_pillar
     from pve_corosync.pillar.digest import compute_digest
 
+    from tests.support.incidents.ha_container import add_container, describe_as_0_8_0
     from tests.support.incidents.pillar_edits import add_ring
     from tests.support.incidents.reinstallation import reinstall
     from tests.support.node_pillars import override_pillar
@@ -223,6 +238,10 @@ def _happen(world, event, *words):
     elif event == "guest":
         vmid, node = words
         world.nodes.guests = world.nodes.guests | {f"{node}/qemu-server/{vmid}.conf": "0"}
+    elif event == "container":
+        add_container(world, *words)
+    elif event == "previous":
+        describe_as_0_8_0(world, words[0])
     elif event == "unsynced":
         world.nodes.returns = {
             (fun, name): f"'{fun}' is not available." for fun in SINCE_0_8_0 for name in words

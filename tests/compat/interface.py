@@ -42,6 +42,7 @@ from pve_corosync.fleet import metrics
 from pve_corosync.pillar import derived_layouts, link_options  # noqa: E402
 from pve_corosync.pillar import keys as pillar_keys
 from pve_corosync.pillar.config import load_config  # noqa: E402
+from pve_corosync.pillar.validation import MIN_MTU
 
 
 def today():
@@ -125,6 +126,10 @@ def ranges():
             option = link_options.OPTIONS.get(name) if key.kind == "option" else None
             if key.kind == "number":
                 found[f"{place}:{name}"] = re.findall(r"\d+", key.range)
+            elif key.kind == "mtu":
+                automatic, highest = re.findall(r"\d+", key.range)
+                found[f"{place}:{name}"] = [str(MIN_MTU), highest]
+                found[f"{place}:{name}, automatic"] = [automatic, automatic]
             elif key.kind == "choice":
                 found[f"{place}:{name}"] = key.range.split()
             elif option:

@@ -1,5 +1,6 @@
 """A cluster that an earlier release left failed over stays so, and fails back whole."""
 
+import contextlib
 import functools
 import json
 import pathlib
@@ -25,7 +26,9 @@ STORED = pathlib.Path(__file__).resolve().parents[1] / "compat/stored"
 NETS = {"vrack": "10.66.0.{}", "public": "198.51.10{}.10"}
 LAYOUT = "avoid-vrack-via-public"
 #: the releases that have ``failback: auto``
-SINCE_0_7_0 = ["e0095b53", "6e979758"]
+SINCE_0_7_0 = ["e0095b53", "6e979758", "9ce340a1"]
+#: those of which a return under way is stored
+WITH_RETURN = SINCE_0_7_0[:2]
 
 
 def read_backup(node, name):
@@ -121,7 +124,8 @@ def test_the_failback_restores_every_file(world, node, hosts_file, line):
     assert files["firewall/cluster.fw"] == read_backup(node, "cluster.fw")
     assert hosts_file.decode() == read_backup(node, "hosts")
     for daemon in world.sim.daemons.values():
-        assert daemon.links == {0: {"pve1": "10.66.0.1", "pve2": "10.66.0.2"}}
+        assert daemon.links[0] == {"pve1": "10.66.0.1", "pve2": "10.66.0.2"}
+        assert len(daemon.links) == len(world.pillar["layouts"]["nominal"]["links"])
         assert daemon.published == daemon.links[0][daemon.name]
     assert world.run("corosync.status")["in_force"] == ["nominal"]
 
@@ -152,7 +156,7 @@ def test_no_highstate_ends_stored_announced_work(world):
         world.nodes.sleep(86400)
 
 
-@pytest.mark.parametrize("release", SINCE_0_7_0)
+@pytest.mark.parametrize("release", WITH_RETURN)
 @pytest.mark.parametrize(("seconds", "network"), [(500, "public"), (600, "vrack")])
 def test_the_wait_that_an_earlier_release_has_begun_counts(world, release, seconds, network):
     folder = STORED / f"{release}-node-waiting/var/lib/pve-corosync"
@@ -164,7 +168,7 @@ def test_the_wait_that_an_earlier_release_has_begun_counts(world, release, secon
     assert run_highstate(world) == {network}
 
 
-@pytest.mark.parametrize("release", SINCE_0_7_0)
+@pytest.mark.parametrize("release", WITH_RETURN)
 @pytest.mark.parametrize("node", ["node-midway"], indirect=True)
 @pytest.mark.parametrize("line", ["salt-run corosync.failback", "salt-call state.apply"])
 def test_the_return_that_an_earlier_release_has_begun_is_finished(world, line):
@@ -173,7 +177,7 @@ def test_the_return_that_an_earlier_release_has_begun_is_finished(world, line):
     assert [[*daemon.links] for daemon in world.sim.daemons.values()] == [[0], [0]]
 
 
-@pytest.mark.parametrize("release", SINCE_0_7_0)
+@pytest.mark.parametrize("release", WITH_RETURN)
 @pytest.mark.parametrize("node", ["node-midway"], indirect=True)
 def test_the_return_that_an_earlier_release_has_begun_is_rolled_back_by_the_record_of_its_guard(world, node):
     guard = json.loads((node / "run/pve-corosync/guard.json").read_text())
@@ -186,7 +190,7 @@ def test_the_return_that_an_earlier_release_has_begun_is_rolled_back_by_the_reco
     assert (world.run("corosync.status")["in_force"], list_networks(world)) == ([LAYOUT], {"public"})
 
 
-@pytest.mark.parametrize("release", SINCE_0_7_0)
+@pytest.mark.parametrize("release", WITH_RETURN)
 @pytest.mark.parametrize(
     ("folder", "design", "network"), [("relapse", "guide", "private"), ("unfinished", "recommended", "lan")]
 )
@@ -272,3 +276,60 @@ def test_the_stored_last_good_pillar_with_durations_stands_in_during_an_outage()
         policy = world.run("corosync.watch")["watch"]["policy"]
         assert (policy["hold"], policy["healthy_for"]) == (5, 7200)
         assert (world.run("corosync.failover")["retcode"], list_networks(world)) == (0, {"public"})
+
+
+def list_slow_links(world):
+    """Return the links that have the timers of ``leave_lossy_links``."""
+    return [number for number, row in world.sim.daemons["pve1"].options.items() if "knet_pong_count" in row]
+
+
+@pytest.mark.parametrize("release", ["9ce340a1"])
+def test_the_failback_brings_the_timers_back_and_keeps_the_packet_size(world):
+    assert world.run("corosync.failback")["retcode"] == 0
+    assert list_slow_links(world) == [0] and "knet_mtu: 1280" in world.sim.daemons["pve1"].text
+
+
+@contextlib.contextmanager
+def open_two_rings(folder):
+    """Yield a cluster with ``leave_lossy_links`` that runs a stored file of 0.9.0, and has its record."""
+    record = json.loads((STORED / folder / "reached.json").read_text())
+    with build_world(Sequence.parse("recommended/3/generated")) as world:
+        if record["derived"]:
+            world.run("corosync.failover", record["layout"])
+        world.pillar |= {"leave_lossy_links": True, "knet_mtu": 1280}
+        for name, daemon in world.sim.daemons.items():
+            daemon.cluster = (STORED / folder / "corosync.conf").read_text()
+            daemon.start(daemon.cluster)
+            world.nodes.reached[name] = record
+        world.nodes.sleep(600)
+        world.settle()
+        yield world
+
+
+def test_the_stored_timers_count_as_those_of_the_key():
+    with open_two_rings("9ce340a1-timers") as world:
+        file = world.sim.daemons["pve1"].text
+        run_highstate(world)
+        assert (world.sim.daemons["pve1"].text, list_slow_links(world)) == (file, [0])
+        world.sim.dead = {"lan", "ring0", "ring1"}
+        world.settle()
+        assert (world.run("corosync.failover")["retcode"], list_slow_links(world)) == (0, [])
+
+
+def test_a_stored_last_link_gets_its_timers_after_the_repair():
+    with open_two_rings("9ce340a1-last-link") as world:
+        assert list_slow_links(world) == []
+        run_highstate(world)
+        assert list_slow_links(world) == [0]
+
+
+def test_the_stored_last_good_pillar_with_timers_stands_in_during_an_outage():
+    stored = (STORED / "9ce340a1-node-last-good" / last_pillar.PATH.lstrip("/")).read_bytes()
+    with open_two_rings("9ce340a1-last-link") as world:
+        for daemon in world.sim.daemons.values():
+            daemon.disk[last_pillar.PATH] = stored
+        assert world.nodes.run_on_node("pve1", last_pillar.load) == json.loads(stored)
+        world.pillar["token"] = "soon"
+        world.sim.dead = {"ring0", "ring1"}
+        world.settle()
+        assert (world.run("corosync.failover")["retcode"], len(world.sim.partitions())) == (0, 1)

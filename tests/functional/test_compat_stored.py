@@ -1,5 +1,7 @@
 """What earlier releases stored opens with today's code."""
 
+import fcntl
+import itertools
 import json
 import os
 import pathlib
@@ -11,7 +13,7 @@ import pytest
 from _pve_world import REPO, put
 from _two_nodes import members
 from pve_corosync import conf
-from pve_corosync.adapters import lookup
+from pve_corosync.adapters import cluster_store, lookup
 from pve_corosync.adapters.managed_cluster import ManagedCluster
 from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.highstate.enforced_layout import select_enforced_layout
@@ -105,6 +107,15 @@ RUNS = {
     "6e979758-rollback": {"20261218000000000002": ("nominal", "failed")},
     "6e979758-outage": {"20261218000000000001": ("avoid-bulk+private-via-public", "reached")},
     "6e979758-recover": {"20261218000000000002": ("nominal", "broken off")},
+    "9ce340a1": {
+        "20261231114744000000": ("nominal", "reached"),
+        "20261231114812000000": ("avoid-vrack-via-public", "reached"),
+    },
+    "9ce340a1-rollback": {"20261218000000000002": ("nominal", "failed")},
+    "9ce340a1-displaced": {
+        "20261218000000000001": ("nominal", "failed"),
+        "20261218000000000003": ("degraded", "reached"),
+    },
 }
 #: the releases that have stored a guard, a stable period and journals on the nodes.
 SINCE_0_7_0 = ["e0095b53", "6e979758"]
@@ -327,6 +338,7 @@ def test_a_node_with_older_code_gives_its_lock_back_and_the_others_note_the_fail
         ("05c8d87c", "degraded"),
         ("e3d8b12a", "avoid-vrack-via-public"),
         *((release, "avoid-vrack-via-public") for release in SINCE_0_7_0),
+        ("9ce340a1", "avoid-vrack-via-public"),
     ],
 )
 def test_a_planned_failover_of_an_earlier_release_is_known(pair, release, layout):
@@ -340,10 +352,10 @@ def test_a_planned_failover_of_an_earlier_release_is_known(pair, release, layout
         assert pair.call("corosync.outcome", run, int(number))["number"] == int(number)
 
 
-@pytest.mark.parametrize("release", SINCE_0_7_0)
-def test_every_field_of_a_stored_record_is_read(release):
+@pytest.mark.parametrize(("release", "count"), [("e0095b53", 6), ("6e979758", 8), ("9ce340a1", 4)])
+def test_every_field_of_a_stored_record_is_read(release, count):
     paths = sorted(STORED.glob(f"{release}-*/**/reached.json"))
-    assert len(paths) >= 6
+    assert len(paths) >= count
     for path in paths:
         stored = json.loads(path.read_text())
         assert stored.items() <= LayoutRecord.read(stored).to_dict().items(), path
@@ -384,9 +396,30 @@ def test_the_reload_that_0_8_0_has_left_open_is_still_due(pair):
     assert pair.call("pve_node.services_due") == format_message("services-due/marked")
 
 
-def test_the_recovery_that_0_8_0_has_begun_gives_ha_its_state_back(plain_world):
+def test_the_notes_of_9ce340a1_are_read(pair, monkeypatch):
+    shutil.copytree(STORED / "9ce340a1-node-notes", pair.one.root, dirs_exist_ok=True)
+    assert [*pair.call("corosync.facts")["sent"].values()] == [10]
+    monkeypatch.setattr(files, "root", lambda: str(pair.one.root))
+    note = beacon_note.read_note(1024)
+    assert (note["lost_pings"]["pve2"]["0"]["lost"], note["dead_for"]) == (20, {"pve2": {"1": 24}})
+
+
+def test_the_lock_of_a_recovery_of_9ce340a1_yields_to_a_failover(tmp_path):
+    with open(shutil.copy(STORED / "9ce340a1-displaced-lock/lock", tmp_path)) as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        assert cluster_store.yields_to_outage(cluster_store.read_lock_holder(str(tmp_path)))
+
+
+@pytest.mark.parametrize("master", ["9ce340a1-displaced"], indirect=True)
+def test_status_names_a_stored_recovery_that_was_displaced(master):
+    assert "salt-run corosync.recover 200" in str(master.world.ask_status())
+
+
+@pytest.mark.parametrize("folder", ["6e979758-recover-master", "9ce340a1-displaced-master"])
+def test_the_recovery_that_an_earlier_release_has_begun_gives_ha_its_state_back(plain_world, folder):
     world = plain_world()
-    shutil.copytree(STORED / "6e979758-recover-master", pathlib.Path(world.cache, "pve-corosync"))
+    world.jids = itertools.count(20261219000000000001)  # after those of the stored runs
+    shutil.copytree(STORED / folder, pathlib.Path(world.cache, "pve-corosync"))
     cluster = GuestCluster()
     cluster.add_guest("200", "pve1", {"pve1": 60}, ha="stopped", state="disabled")
     managed = ManagedCluster(Master(world, ""), None)
@@ -395,11 +428,16 @@ def test_the_recovery_that_0_8_0_has_begun_gives_ha_its_state_back(plain_world):
     assert (cluster.resources["vm:200"]["state"], cluster.running) == ("started", {("200", "pve1")})
 
 
-@pytest.mark.parametrize("folder", ["console/journals", "node-midway/var/lib/pve-corosync/journals"])
-@pytest.mark.parametrize("release", SINCE_0_7_0)
-def test_the_stored_journals_of_the_nodes_open_whole(plain_world, release, folder):
+@pytest.mark.parametrize(
+    "folder",
+    [
+        *(f"{release}-console/journals" for release in (*SINCE_0_7_0, "9ce340a1")),
+        *(f"{release}-node-midway/var/lib/pve-corosync/journals" for release in SINCE_0_7_0),
+    ],
+)
+def test_the_stored_journals_of_the_nodes_open_whole(plain_world, folder):
     world = plain_world()
-    paths = sorted((STORED / f"{release}-{folder}").glob("*.jsonl"))
+    paths = sorted((STORED / folder).glob("*.jsonl"))
     for path in paths:
         own = pathlib.Path(world.cache, "nodes", path.stem.rpartition("-")[2])
         own.mkdir(parents=True, exist_ok=True)

@@ -1,0 +1,41 @@
+"""A container that HA runs on pve1 of a ``World``, and may move to pve3."""
+
+import json
+
+from pve_corosync.cluster import guest_inventory, ha_services
+
+STORAGES = (
+    "zfspool: tank\n\tpool tank\n\nnfs: nas\n\tserver 192.0.2.9\n\nlvm: san\n\tvgname san\n\tshared 1\n"
+)
+CAUSES = {
+    "prefers": {ha_services.RULES: "node-affinity: home\n\tnodes pve3\n\tresources ct:120\n"},
+    "balanced": {guest_inventory.DATACENTER: "crs: ha=dynamic,ha-auto-rebalance=1\n"},
+}
+SERVICE_KEYS_OF_0_8_0 = ("name", "requested", "state", "origin", "group", "priorities", "failback")
+
+
+def add_container(world, cause, storage, *lines):
+    """Add container 120.
+
+    :param cause: a key of :data:`CAUSES`. :param lines: more lines of its configuration.
+    """
+    disk = f"{storage}:subvol-120-disk-0"
+    status = {"service_status": {"ct:120": {"node": "pve1", "state": "started", "running": 1}}}
+    texts = dict.fromkeys(guest_inventory.FILES, "") | CAUSES[cause]
+    texts[guest_inventory.STORAGE] = STORAGES
+    texts[ha_services.RESOURCES] = "ct: 120\n"
+    texts[ha_services.MANAGER] = json.dumps(status)
+    configs = {("pve1", "lxc", "120"): "\n".join([f"rootfs: {disk}", *lines])}
+    volumes = {"pve1": {disk: {"synced": None, "is_written": True}}}
+    world.nodes.pve_guests_describe = lambda name, node: guest_inventory.build_inventory(configs, texts)
+    world.nodes.pve_guests_volumes = lambda name, pools: dict.fromkeys(pools, volumes.get(name, {}))
+
+
+def describe_as_0_8_0(world, name):
+    """Have a member report of the container only what that release does."""
+    inventory = world.nodes.pve_guests_describe(name, "pve3")
+    guest = inventory["guests"]["120"]
+    old = {key: guest[key] for key in ("node", "folder", "disks", "jobs")}
+    old["ha"] = {key: guest["ha"][key] for key in SERVICE_KEYS_OF_0_8_0}
+    answer = {"guests": {"120": old}, "pools": inventory["pools"], "is_disarmed": False}
+    world.nodes.returns = world.nodes.returns | {("pve_guests.describe", name): answer}
