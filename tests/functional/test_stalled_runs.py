@@ -1,6 +1,7 @@
 """A send hangs on a simulated cluster: which commands free it, and what the screens say meanwhile."""
 
 import pytest
+from pve_corosync import render
 
 from tests.support.checklist_facts import JOB
 from tests.support.network_designs import DESIGNS, build_site
@@ -41,6 +42,7 @@ def strand_send(site, **changes):
     report_facts, report_exit = nodes.report_facts, nodes.corosync_exit_facts
     nodes.report_facts = lambda name: report_facts(name) | {"transfers": stalls[name]}
     nodes.corosync_exit_facts = lambda name, primary: report_exit(name, primary) | {"stalls": stalls[name]}
+    nodes.pvesr_stalled = stalls.get
     nodes.pvesr_end_stalled = end_stalled
     nodes.jobs["pve1"] = {"100-0": JOB | {"state": "SYNCING"}, "101-0": JOB}
     return stalls
@@ -65,6 +67,8 @@ def test_a_failover_frees_both_ends_before_any_job(site, is_armed):
     set_ha(site, is_armed)
     stalls = strand_send(site)
     site.sim.dead = {"private"}
+    assert "100-0" in site.type(f"{FAILOVER} test=True")["changes"]["later"]["services"]
+    assert site.status()["retcode"] and not {END, "pvesr.stalled"} & {*site.world.called}
     report = site.type(FAILOVER)
     assert not report["retcode"] and not any(stalls.values())
     assert [item["data"]["kind"] for item in select(report, "replication-ended")] == ["send", "receive"]
@@ -105,13 +109,22 @@ def test_a_hanging_job_is_never_healthy_but_a_long_one_is(site):
     assert site.status()["verdict"]["kind"] == "healthy"
 
 
+def test_status_shows_the_command_while_the_failed_network_is_still_down(site):
+    old = site.backend.published()["pve2"]
+    site.sim.dead = {"private"}
+    site.type(FAILOVER)
+    strand_send(site, address=old)
+    assert "salt-run corosync.replicate degraded" in "\n".join(render.format_report(site.status()))
+
+
 @pytest.mark.parametrize("kind", ["migration", "backup"])
 def test_a_task_that_hangs_is_a_warning(site, kind):
     task = "UPID:pve1:00000007:0A:0B:type:100:root@pam:"
     strand_send(site, kind=kind, task=task)
     site.sim.dead = {"private"}
     for report in (site.type(FAILOVER), site.status()):
-        assert not report["retcode"] and task in select(report, "task-hangs")[0]["remedy"]
+        finding = select(report, "task-hangs")[0]
+        assert finding["severity"] == "warning" and task in finding["remedy"]
 
 
 def test_a_failed_job_has_the_cause_from_its_log_and_its_next_try(site):

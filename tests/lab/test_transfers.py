@@ -108,7 +108,8 @@ def test_status_fails_for_both_ends_and_its_command_frees_them(cluster):
     code, report = run(cluster, "corosync.status")
     assert code == 1
     assert list_hanging(report) == [("pve1", "send", "unanswered"), ("pve2", "receive", "unanswered")]
-    cluster.exec(MASTER, ["sh", "-c", report["verdict"]["command"]], timeout=200, check=True)
+    (command,) = {item["command"] for item in report["findings"] if item["code"] == "replication-hangs"}
+    cluster.exec(MASTER, ["sh", "-c", command], timeout=200, check=True)
     assert is_replicated(cluster) and run(cluster, "corosync.verify", "degraded")[0] == 0
 
 

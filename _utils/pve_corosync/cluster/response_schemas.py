@@ -317,6 +317,7 @@ _FACTS = {
     "missing_disks": MISSING_DISKS,
     "receiving_guests": [VMID],
     "transfers": [TRANSFER],
+    "stalls": [STALL],
     "interrupted_jobs": TEXTS,
     "hosts_changed": number,
     "problems portless no_carrier noout stopped_services": TEXTS,

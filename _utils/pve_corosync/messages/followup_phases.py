@@ -117,6 +117,7 @@ forecast/keep | keep on {nodes}
 forecast/host-key | write the host key file of {nodes}
 forecast/reload | reload pve-firewall, pvestatd, pvedaemon and pveproxy on {nodes}
 forecast/reload-if-due | reload only what an earlier run left to reload
+forecast/stalled | ; end the running {jobs:job|jobs} {jobs} if {jobs:it hangs|they hang}
 forecast/jobs | run {jobs:job|jobs} {jobs}
 forecast/verify | check every node
 forecast/unknown | not known for {node}: {error}
@@ -127,6 +128,7 @@ forecast/nothing | nothing to do
 replication | replication jobs
 replication/failed | not finished
 replication/held | no job is started, because HA is armed and they share Corosync's last link
+replication/waiting | no job is started, because one of the scheduler's is still running
 replication/none | there are no jobs
 replication/done | {job} {source} -> {target} over {data}
 replication/broken | {job} {source} -> {target} FAILED
@@ -134,7 +136,7 @@ replication/running | {job} {source} -> {target} over {data}, still running
 end-stalled | end replications that hang
 end-stalled/ended | ended the hanging {jobs:job|jobs} {jobs}
 end-stalled/retried | {jobs:job|jobs} {jobs} met a restart of pve-cluster, and will run again within a minute
-stall/send | job {job} to {peer} hangs: {why}
+stall/send | job {job} to {peer} hangs, and holds the lock of all jobs: {why}
 stall/send/others | job {job} to {peer} hangs, and holds up {waiting}: {why}
 stall/receive | the receive of job {job} hangs, and keeps {volume} busy: {why}
 stall/unanswered | no answer from {address} for {seconds} s

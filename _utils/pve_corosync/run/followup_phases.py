@@ -530,6 +530,8 @@ def replicate(run: Phase, timeout: float | None = None, is_asked: bool = True) -
     wrong = run.add_problems(problems)
     if bad or wrong:
         return run.ends("failed", format_message("replication/failed"))
+    if not jobs and problems:
+        return run.ends("already", format_message("replication/waiting"))
     if not jobs:
         return run.ends("already", format_message("replication/none"))
     return run.ends("done", "; ".join(map(_job_in_words, jobs)))

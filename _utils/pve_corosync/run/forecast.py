@@ -76,6 +76,8 @@ def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str,
         if reloaded
         else format_message("forecast/reload-if-due")
     )
+    if jobs := {row["job"] for node in cluster.members.values() for row in node.transfers if row["job"]}:
+        services += format_message("forecast/stalled", jobs=sorted(jobs))
     primary_text, findings = _forecast_primary(run, restarted)
     texts = {
         "move_primary": primary_text,

@@ -1,4 +1,4 @@
-"""Freeing replication of what hangs on a network that a run has left."""
+"""Asking the nodes for the transfers that hang on a network, and having them end the replications."""
 
 from __future__ import annotations
 
@@ -6,11 +6,25 @@ from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import found
 from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
+from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.run import Run
 from pve_corosync.verification.stalls import report_tasks
 
 #: seconds for a node to watch its transfers, to ask their peers, and for ZFS to let go.
 WAIT_S = 90.0
+
+
+def add_stalls(backend: MasterBackend, cluster: Cluster) -> Cluster:
+    """Return the cluster with the fact ``stalls``. A node without a transfer costs no call."""
+    nodes = [name for name, node in cluster.answered.items() if node.transfers]
+    if not nodes:
+        return cluster
+    answers = backend.call_nodes(nodes, "pvesr.stalled", {}, backend.settings["exit_timeout"])
+    for name, answer in phases.values(nodes, answers)[0].items():
+        stalls = response_schemas.checked(answer, [response_schemas.STALL])[0]
+        cluster = cluster.with_nodes(cluster.node(name).with_facts(stalls=stalls))
+    return cluster
 
 
 def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) -> str:

@@ -9,6 +9,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_config
 from pve_corosync.cluster.networks import reach
 from pve_corosync.diagnosis.status import build_status
+from pve_corosync.diagnosis.verdict import DIRE
 from pve_corosync.findings import Finding
 from pve_corosync.pillar.config import ParsedPillar
 from pve_corosync.plan.request import build_request
@@ -16,6 +17,7 @@ from pve_corosync.report import Report
 from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.guest_disks import add_missing_disks
+from pve_corosync.run.stalled_transfers import add_stalls
 from pve_corosync.run.survey import Purpose, complete_facts, examine_writes, time_writes
 
 #: after so many seconds, status does not wait for a write that only confirms a fault. The wait for an
@@ -51,6 +53,8 @@ def examine_cluster(
     if is_explained or reach.view_networks(observed.toward(request.layout, request.skip)).failed:
         purpose = Purpose.VERDICT if backend.elapsed() < LATE_S else Purpose.CHOICE
         examined = time_writes(request, backend, observed, purpose)
+        if report["verdict"]["kind"] not in DIRE:  # it may take seconds
+            examined = add_stalls(backend, examined)
     else:
         examined = checks.add_exit_facts(request, backend, observed)  # they include a timed write
         examined = examine_writes(request, backend, examined)

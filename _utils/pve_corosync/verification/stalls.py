@@ -15,19 +15,19 @@ from pve_corosync.tools.transfers import REPLICATION
 
 
 def check_stalls(cluster: Cluster) -> list[Finding]:
-    """Return the findings on the stalls in the facts of the exit checklist."""
+    """Return the findings on the stalls that the nodes have reported."""
     findings = []
     for name, node in cluster.members.items():
         for stall in list_hanging_jobs(node):
             words = {"what": describe_hanging_job(node, stall)}
             command = _choose_command(cluster)
             findings.append(found("replication-hangs", command=command, words=words, node=name, **stall))
-        findings += report_tasks(name, node.exit.get("stalls") or ())
+        findings += report_tasks(name, node.stalls)
     return findings
 
 
 def list_hanging_jobs(node: Node) -> list[Stall]:
-    return [stall for stall in node.exit.get("stalls") or () if stall["kind"] in REPLICATION]
+    return [stall for stall in node.stalls if stall["kind"] in REPLICATION]
 
 
 def describe_hanging_job(node: Node, stall: Stall) -> str:
