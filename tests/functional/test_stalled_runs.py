@@ -76,6 +76,24 @@ def test_a_failover_frees_both_ends_before_any_job(site, is_armed):
     assert calls[0] == END and (calls[-1] == END) == is_armed
 
 
+def test_the_watch_frees_both_ends(site):
+    site.world.pillar["watch"] = {"failover": "auto"}
+    stalls = strand_send(site)
+    site.sim.dead = {"private"}
+    for _ in range(3):
+        site.world.run("corosync.watch_look")
+        site.backend.sleep(15)
+    assert site.has_quorum() and not any(stalls.values())
+
+
+def test_a_run_gives_up_the_send_to_a_node_that_is_off():
+    with build_site(DESIGNS["guide"], count=3) as site:
+        stalls = strand_send(site)
+        site.world.power_off("pve2")
+        site.world.settle()
+        assert not site.type("salt-run corosync.failback skip=pve2")["retcode"] and not stalls["pve1"]
+
+
 def test_a_failover_on_the_consoles_frees_both_ends(site):
     site.status()
     stalls = strand_send(site)

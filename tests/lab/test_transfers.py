@@ -136,22 +136,27 @@ def test_a_receiver_that_outlives_the_repair_is_named_and_highstate_frees_it(clu
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("is_ended_safely", [True, pytest.param(False, marks=pytest.mark.weekly)])
-def test_a_guest_on_its_replica_keeps_its_writes_only_if_the_receive_is_ended_safely(
-    cluster, is_ended_safely
-):
+@pytest.mark.parametrize(
+    "rescue", ["recover", "status", pytest.param("", marks=pytest.mark.weekly, id="none")]
+)
+def test_a_guest_on_its_replica_keeps_its_writes_if_the_receive_is_ended_safely(cluster, rescue):
     lose_sender(cluster)
-    cluster.exec("pve2", ["mv", *(seed.GUEST[0].format(node=node) for node in ("pve1", "pve2"))], check=True)
-    cluster.write("pve2", DISK, "new orders")
     (receiver,) = list_receivers(cluster)
     session = cluster.exec("pve2", ["ps", "-o", "ppid=", receiver], check=True).stdout.strip()
-    if is_ended_safely:
+    if rescue == "recover":
+        cluster.exec("pve1", ["zfs", "destroy", "-r", "rpool/data/vm-100-disk-0"], check=True)
+        code, report = run(cluster, "corosync.recover", "100")
+        assert code == 0, report
+    else:  # as HA does
+        cluster.exec("pve2", ["mv", *(seed.GUEST[0].format(node=node) for node in cluster.nodes)], check=True)
+    cluster.write("pve2", DISK, "new orders")
+    if rescue == "status":
         code, report = run(cluster, "corosync.status")
         assert code == 1
         cluster.exec(MASTER, ["sh", "-c", report["verdict"]["command"]], timeout=200, check=True)
     cluster.exec("pve2", ["kill", session])  # as TCP's keepalive does after two hours
     wait_for(lambda: not list_receivers(cluster), 30, what="the receiver to end")
-    assert cluster.read("pve2", DISK) == ("new orders" if is_ended_safely else "")
+    assert cluster.read("pve2", DISK) == ("new orders" if rescue else "")
 
 
 @pytest.mark.nightly
