@@ -28,7 +28,7 @@ from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Data, Flag, Name, Number, Rows, Seconds, Text
 from pve_corosync.api.public_function import internal
 from pve_corosync.cluster.step_outcome import StepOutcome, StillRunning
-from pve_corosync.node import daemon, files, link_block, runs, systemd_timer, write_guard
+from pve_corosync.node import carrier_check, daemon, files, link_block, runs, systemd_timer, write_guard
 from pve_corosync.node import stage as staging
 from pve_corosync.node import step as step_executor
 from pve_corosync.node.runs import Phase, Txn, Txns
@@ -360,6 +360,17 @@ def step(txn: Txn, step: Data, writer: Text = "", phase: Phase = "") -> StepOutc
     written, if the run is not staged here.
     """
     return step_executor.execute_step(txn, step, writer, phase)
+
+
+@internal
+@public
+def give_up_step(txn: Txn, number: Number, wait: Seconds = 0) -> StepOutcome | StillRunning | None:
+    """End a running step with the code ``carrier-failed``. What it has written stays.
+
+    The arguments and the result are those of ``corosync.outcome``.
+    """
+    carrier_check.give_up_step(txn, number)
+    return outcome(txn, number, wait=wait)
 
 
 @internal

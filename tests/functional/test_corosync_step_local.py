@@ -96,6 +96,23 @@ def test_whoever_asks_for_an_outcome_learns_whether_the_step_is_under_way(staged
     assert told["missing"] and not told["ok"]
 
 
+def test_a_step_ends_when_the_master_gives_up_this_one_and_its_file_stays(staged):
+    give_up = staged.salt["corosync.give_up_step"]
+    entry = local(connected=(0, 3), deadline_s=60)
+    work = threading.Thread(target=lambda: staged.salt["corosync.step"]("run1", entry))
+    assert give_up("run0", 1) is None
+    work.start()
+    try:
+        while work.is_alive() and not staged.calls("corosync-cfgtool"):
+            time.sleep(0.05)
+        assert give_up("run1", 2, wait=0.5) == {"under_way": True}
+        outcome = give_up("run1", 1, wait=30)
+    finally:
+        work.join()
+    assert (outcome["ok"], outcome["code"]) == (False, "carrier-failed")
+    assert staged.local.read_text() == BOTH
+
+
 def test_a_reload_that_passed_by_is_repeated(staged):
     staged.daemon(lost_reloads=1)
     told = staged.salt["corosync.step"]("run1", local(deadline_s=6))

@@ -1,6 +1,5 @@
 """A network that fails during a run: the outage is ended first, and a fault in the nodes ends no wait."""
 
-import contextlib
 import itertools
 
 import pytest
@@ -18,6 +17,7 @@ from tests.support.failback_site import (
 )
 from tests.support.orchestration_states import load_states, run_states
 from tests.support.relapse import FAULTS
+from tests.support.second_fault import Fault, assert_served, list_name_networks, open_outage
 from tests.support.simulated_cluster import ARMED
 
 pytestmark = pytest.mark.slow
@@ -28,32 +28,6 @@ NAMES, RESTART, RENEWAL = "pve_node.names", "pve_node.restart_pve_cluster", "pve
 LONG_JOBS = [RESTART, "corosync.primary_gate", RENEWAL, "pvesr.run_all", "corosync.exit_facts"]
 
 
-class Fault:
-    """Strikes before a call of the master, given by its number or its function, and times the outage."""
-
-    def __init__(self, world, moment, strike):
-        self.has_struck = False
-        self.stalled_s = 0.0
-        self.calls_before = 0
-        await_job, sleep, numbers = world.nodes.await_job, world.nodes.sleep, itertools.count()
-
-        def strike_and_wait(names, function, *more):
-            if not self.has_struck and moment in (function, next(numbers)):
-                self.has_struck, self.calls_before = True, len(world.calls)
-                strike(world)
-                world.settle()
-            await_job(names, function, *more)
-
-        def sleep_and_measure(seconds):
-            for part in [1] * int(seconds) + [seconds % 1]:
-                self.stalled_s += part * (
-                    self.has_struck and not all(map(world.nodes.can_write, world.running))
-                )
-                sleep(part)
-
-        world.nodes.await_job, world.nodes.sleep = strike_and_wait, sleep_and_measure
-
-
 def break_carrier(kind):
     """Return a fault of the network that Corosync sends on."""
 
@@ -62,26 +36,6 @@ def break_carrier(kind):
         FAULTS[kind](world.sim, working[0] if working else "public")
 
     return strike
-
-
-@contextlib.contextmanager
-def open_outage():
-    """Three nodes that have lost their only link, and have two more networks."""
-    with open_site("guide, migration network", "bare") as world:
-        world.sim.dead.add("private")
-        world.settle()
-        yield world
-
-
-def list_name_networks(world):
-    return {world.sim.nets[address] for address in world.nodes.published().values()}
-
-
-def assert_served(world):
-    assert is_stable(world)
-    (network,) = list_name_networks(world)
-    assert world.sim.is_sound(network, "pve1", "pve2")
-    assert world.nodes.certified == world.nodes.published() and not world.nodes.abandoned_jobs
 
 
 @pytest.mark.parametrize(

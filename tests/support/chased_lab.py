@@ -21,7 +21,7 @@ ROUTER_TABLE = "inet chase"
 
 
 class Fault(NamedTuple):
-    kind: str  #: ``cut``, ``loss`` or ``size``
+    kind: str  #: ``cut``, ``loss`` or ``size``; on the public network also ``udp``, a loss that spares ping
     value: int  #: the percentage, or the largest size in bytes
     node: str | None  #: None for all nodes
 
@@ -100,6 +100,7 @@ class ChasedLab(Lab):
     def _inject_on_router(self, fault):
         """Hit only the paths between the nodes: a master that reaches no node can do nothing."""
         matches = {"loss": f"numgen random mod 100 < {fault.value}", "size": f"meta length gt {fault.value}"}
+        matches["udp"] = f"meta l4proto udp {matches['loss']}"
         hit = ", ".join(address(node, PUBLIC) for node in ([fault.node] if fault.node else self.nodes))
         rules = [f"ip {end} {MASTER_ADDRESS} accept" for end in ("saddr", "daddr")]
         for end in ("saddr", "daddr") if fault.node else ("saddr",):

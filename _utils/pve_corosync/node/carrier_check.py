@@ -13,6 +13,9 @@ from pve_corosync.cluster.step_outcome import CARRIER_FAILED
 from pve_corosync.node import daemon, files, ping, sampler, subprocesses, write_guard
 from pve_corosync.tools import corosync
 
+#: ``[run, number]`` of the last step that a master has given up.
+GIVEN_UP = f"{files.RUN_DIR}/given-up.json"
+
 
 class CarrierFailed(files.Failed):
     """A step hangs because its packets do not get through."""
@@ -23,25 +26,37 @@ class CarrierFailed(files.Failed):
         super().__init__(f"given up after {seconds:.0f} s: Corosync's packets do not reach all nodes")
 
 
+def give_up_step(txn: str, number: int) -> None:
+    """Have a step end at its next check, because its network has failed elsewhere."""
+    files.write_json(files.path(GIVEN_UP), [txn, number])
+
+
 @contextlib.contextmanager
-def watching_carrier(name: str, carrier: Mapping[str, str]) -> Iterator[None]:
-    """End the commands of a block if the carrier fails, or a guard stops the run.
+def watching_carrier(name: str, carrier: Mapping[str, str], txn: str = "", number: int = 0) -> Iterator[None]:
+    """End the commands of a block if the carrier fails, the master gives up, or a guard stops the run.
 
     :param name: this node. :param carrier: ``{node: address}``; empty if the step has none.
+    :param txn, number: the run and its step.
     """
+    began = time.monotonic()
+
+    def check_run() -> None:
+        write_guard.check_run()
+        if files.read_json(files.path(GIVEN_UP)) == [txn, number]:
+            raise CarrierFailed(time.monotonic() - began)
+
     if name not in carrier:
-        with subprocesses.interruptible(write_guard.check_run):
+        with subprocesses.interruptible(check_run):
             yield
         return
-    began = time.monotonic()
     due = began + CHECK_AFTER_S
 
     def check() -> None:
         nonlocal due
-        write_guard.check_run()
+        check_run()
         if time.monotonic() < due:
             return
-        with subprocesses.interruptible(write_guard.check_run):  # or its commands would call it again
+        with subprocesses.interruptible(check_run):  # or its commands would call it again
             last = _probe_carrier(name, carrier)
             if has_failed([*(row for row in samples if row.at < last.at), last], carrier):
                 raise CarrierFailed(time.monotonic() - began)

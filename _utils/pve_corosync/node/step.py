@@ -126,7 +126,7 @@ class StepExecutor:
             "restart": self.run_restart,
         }
         try:
-            with watching_carrier(self.node, self.step.get("carrier") or {}):
+            with watching_carrier(self.node, self.step.get("carrier") or {}, result["txn"], result["number"]):
                 acts[self.step["act"]]()
         except (OSError, files.Failed, OutputError) as exc:
             if code := getattr(exc, "code", None):

@@ -6,6 +6,7 @@ parts are in :mod:`.layout_run`.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import Any, cast
@@ -33,6 +34,7 @@ from pve_corosync.run.rollback import Rollback, build_rollback_request
 from pve_corosync.run.run import Outage, texts_by_node
 from pve_corosync.run.split_brain import Merge
 from pve_corosync.run.steady_links import await_steady_links
+from pve_corosync.run.step_monitor import StepMonitor
 from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.verification import step_effects
 
@@ -51,6 +53,7 @@ def apply(
     back: bool = True,
     confirm: float = 0,
     seen: Observation | None = None,
+    keep_facts: Callable[[Observation], None] = lambda observation: None,
     **about: Any,
 ) -> Report:
     """Take a cluster to a layout, and return the report.
@@ -60,6 +63,7 @@ def apply(
     :param back: roll back where the run ends with less quorum than it began with, or its writes stall.
     :param confirm: seconds in which the run is to be confirmed after its last step, or the nodes roll back.
     :param seen: what ``backend.gather`` returned a moment ago, if that is known: the first look is this.
+    :param keep_facts: gets the facts and measurements after a step that was given up, for the next layout.
     :param about: more for the first line of the journal.
     """
     run = LayoutRun(request, backend, jid, str(about.get("by") or ""))
@@ -71,7 +75,7 @@ def apply(
             result == "failed" and run.rounds and not rollback.has_stalled
         ):  # the decisions below need the loss
             run.observed = complete_facts(run.request, backend, run.observed)
-        if result == "failed" and not rollback.has_hurt_writes and run.has_lost_network():
+        if result == "failed" and not (run.outage or rollback.has_hurt_writes) and run.has_lost_network():
             result = _try_again(run, rollback)
         elif result == "failed" and _has_regained_etc_pve(run):
             result = _try_again(run, rollback, "planning-again/etc-pve")
@@ -86,6 +90,8 @@ def apply(
             _report_next(run)
         elif run.has_lost_carrier and (outage := find_outage(run.request, (run.observed, []))):
             run.add_findings(outage.finding, first=True)
+            if evidence := _reuse_evidence(run):
+                keep_facts(evidence)
         if is_success(result) and request.backup is not BackupPolicy.KEEP and not jid.endswith(LAST):
             write_guards.release_guards(backend, run.observed)
         run.result = result
@@ -180,7 +186,9 @@ def _try_again(run: LayoutRun, rollback: Rollback, reason: str = "planning-again
 
 def _explain(run: LayoutRun, failed: list[Finding]) -> None:
     """Put what happened, the state that the cluster is in now, and how to go on into the report."""
-    if failed and not step_effects.has_stalled(failed):  # else the cause is known, and HA's watchdog runs
+    if run.has_lost_carrier and run.is_hopeless(run.rounds[-1].step) and run.outage:
+        run.observed, run.stop_findings = run.outage.observation
+    elif failed and not step_effects.has_stalled(failed):  # else the cause is known, and HA's watchdog runs
         run.backend.report_progress(format_message("asking-state"))
         run.observed, findings = run.backend.gather()
         if run.has_lost_carrier:
@@ -236,6 +244,8 @@ def _change_nodes(run: LayoutRun, plan: Plan, rollback: Rollback, merge: Merge, 
         return failed
     if rollback.wanted:
         write_guards.arm_guards(run, plan, rollback.target, run.request.backup is BackupPolicy.KEEP)
+        monitor = StepMonitor(run.request, cast(MasterBackend, run.backend), run.txn, plan, run.observed)
+        run.check_step = monitor.check_step
     return _release_ha(run, plan, ha) or run.execute_steps(plan)
 
 

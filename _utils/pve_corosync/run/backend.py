@@ -93,6 +93,9 @@ class MasterBackend(RunBackend, Protocol):
     def machine_ids(self) -> Collection[str]:
         """The SMBIOS UUID and the MAC addresses of the master's machine."""
 
+    def observe(self, answers: dict[str, dict]) -> Observation:
+        """Return what :meth:`gather` does, from ``{node: return event}`` of ``corosync.facts``."""
+
     def gather_unlocked(self) -> Observation:
         """Like :meth:`gather`, for callers that hold no lock; the locks of dead runs are ignored.
 

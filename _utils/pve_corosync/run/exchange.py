@@ -38,15 +38,19 @@ def measure_doubtful(backend: NodeCaller, observed: Cluster, seen: Cluster) -> C
         name: {node: address for node, address in view.usage[name].addresses.items() if node in nodes}
         for name in list_doubtful(view)
     }
-    if not networks:
-        return observed
+    return measure_networks(backend, observed, networks) if networks else observed
+
+
+def measure_networks(backend: NodeCaller, observed: Cluster, networks: dict[str, dict[str, str]]) -> Cluster:
+    """Return the cluster with an exchange on some networks, given as ``{network: {node: address}}``."""
+    nodes = [name for name in observed.answered if any(name in row for row in networks.values())]
     first = zlib.crc32(backend.jid.encode())
     links = {
         name: {"port": PORTS[(first + index) % len(PORTS)], "addresses": addresses}
         for index, (name, addresses) in enumerate(networks.items())
     }
     call = {"txn": backend.jid or "status", "links": links, "seconds": WINDOW_S}
-    responses = backend.call_nodes([*nodes], "pve_probe.links", call, WINDOW_S + GRACE_S)
+    responses = backend.call_nodes(nodes, "pve_probe.links", call, WINDOW_S + GRACE_S)
     for node, response in responses.items():
         answer, _error = response_schemas.checked(response.get("return"), response_schemas.EXCHANGED)
         for name, result in (answer["links"] if answer else {}).items():

@@ -10,7 +10,7 @@ run chooses one (:mod:`.layout_choice`), and another if that fails.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -38,6 +38,9 @@ from pve_corosync.run.outage_monitor import OutageMonitor, find_outage, observe_
 from pve_corosync.run.progress_backend import ProgressBackend
 from pve_corosync.run.survey import Purpose, complete_facts, time_writes
 
+#: whether a run may go on with a request for another layout, given the latest facts.
+SwitchPolicy = Callable[[Request, Cluster], bool]
+
 
 def run_failover(
     request: Request,
@@ -46,6 +49,7 @@ def run_failover(
     command: str,
     replication_timeout: float | None = None,
     observation: Observation | None = None,
+    may_switch: SwitchPolicy | None = None,
     **journal_fields: Any,
 ) -> Report:
     """Move a cluster to a layout, run the phases that follow the link change, and return the report.
@@ -53,9 +57,12 @@ def run_failover(
     :param command: the command line that resumes the run if it stops.
     :param replication_timeout: seconds to wait for one replication job.
     :param observation: a fresh result of ``backend.gather`` to start from, if there is one.
+    :param may_switch: for a caller that has chosen the layout itself, and accepts another if that one fails.
     :param journal_fields: extra fields for the first line of the journal.
     """
-    run = FailoverRun(request, backend, screen, command, replication_timeout, observation, **journal_fields)
+    run = FailoverRun(
+        request, backend, screen, command, replication_timeout, observation, may_switch, **journal_fields
+    )
     return run.run_all()
 
 
@@ -70,6 +77,7 @@ class FailoverRun:
         command: str,
         replication_timeout: float | None = None,
         observation: Observation | None = None,
+        may_switch: SwitchPolicy | None = None,
         **journal_fields: Any,
     ):
         self.request = replace(request, backup=BackupPolicy.KEEP)
@@ -77,6 +85,7 @@ class FailoverRun:
         self.screen = screen
         self.command = command
         self.replication_timeout = replication_timeout
+        self.may_switch = may_switch
         self.journal_fields = journal_fields
         self.progress = ProgressBackend(backend, screen)
         self.facts = FactCache(self.progress)
@@ -213,7 +222,9 @@ class FailoverRun:
 
     def _examine_links(self, outcome: PhaseOutcome) -> PhaseOutcome:
         """Check the chosen layout again. This comes before the names move, so that they move once."""
-        if not self.request.chooses_layout or self.outcomes or outcome.report["result"] == "refused":
+        is_first_choice = self.request.chooses_layout and not self.outcomes
+        is_in_doubt = is_first_choice or outcome.has_failed
+        if not self._can_switch() or not is_in_doubt or outcome.report["result"] == "refused":
             return outcome
         observed, findings = self.facts.latest
         observed = complete_facts(self.request.with_effective_layout(observed), self.backend, observed)
@@ -236,16 +247,23 @@ class FailoverRun:
             return replace(outcome, has_relapsed=True, origin=write_guards.read_target(self.guard))
         return self._add_alternative(outcome, observation) if outcome.outage else outcome
 
+    def _can_switch(self) -> bool:
+        """Return whether the run may leave its layout. One that the operator has named stays."""
+        return bool(self.spare_txns) and (self.request.chooses_layout or self.may_switch is not None)
+
     def _add_alternative(self, outcome: PhaseOutcome, observation: Observation) -> PhaseOutcome:
         """Add a better layout if the run may choose one. It starts from the facts that it was chosen by."""
-        if not self.request.chooses_layout or not self.spare_txns:
+        if not self._can_switch():
             return outcome
         observed = observation[0]
         choice = choose_next_layout(
             self.request.with_effective_layout(observed), observed, outcome.has_failed
         )
-        if choice:
-            self.facts.record(observation)
+        if not choice:
+            return outcome
+        if self.may_switch and not self.may_switch(self.request.with_chosen_layout(choice.layout), observed):
+            return outcome
+        self.facts.record(observation)
         return replace(outcome, alternative=choice)
 
     # -- acting on the decision ------------------------------------------------------------------------------

@@ -12,8 +12,7 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import Report
 from pve_corosync.run import checks, followup_phases
 from pve_corosync.run.apply import LAST, apply
-from pve_corosync.run.backend import MasterBackend
-from pve_corosync.run.fact_cache import Freshness
+from pve_corosync.run.fact_cache import FactCache, Freshness
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -21,7 +20,8 @@ class PhaseInput:
     """The arguments of a phase."""
 
     request: Request
-    backend: MasterBackend
+    #: the run's backend, behind its shared facts.
+    backend: FactCache
     #: the name of the latest link change on the nodes.
     txn: str
     #: further arguments of a link change, see :func:`.apply.apply`.
@@ -59,7 +59,8 @@ class FailoverPhase:
 
 
 def _change_links(given: PhaseInput) -> Report:
-    report = apply(given.request, given.backend, given.txn, has_later_phases=True, **given.link_options)
+    options: dict[str, Any] = given.link_options | {"has_later_phases": True}
+    report = apply(given.request, given.backend, given.txn, keep_facts=given.backend.record, **options)
     if report["result"] == "already":
         # the later phases change what its findings describe; a link change with steps does this itself
         return report | {"before": report["findings"], "findings": []}

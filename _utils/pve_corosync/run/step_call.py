@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from pve_corosync.cluster.step_outcome import (
+    CARRIER_FAILED,
     StepError,
     StepResult,
+    decode_outcome,
     decode_result,
     is_still_running,
     is_success,
+    select_outcomes,
 )
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
@@ -24,6 +27,8 @@ SILENCE_S = 4.0
 RESTART_SILENCE_S = 10.0
 #: seconds that a polled node waits for a running step to end before it reports it as still running.
 POLL_WAIT_S = 3.0
+#: the same in the first poll of a step that may be given up, which only shows that the call was not lost.
+FIRST_POLL_WAIT_S = 0.1
 
 
 class StepCall:
@@ -50,13 +55,18 @@ class StepCall:
         self.running: set[str] = set()
         self.reported: set[str] = set()
 
-    def execute(self) -> dict[str, StepResult]:
-        """Return the results of the nodes that answered."""
+    def execute(self, is_hopeless: Callable[[], bool] | None = None) -> dict[str, StepResult]:
+        """Return the results of the nodes that answered.
+
+        :param is_hopeless: is asked between the polls. Once it says so, or one node gives the step up, all
+            nodes are told to end it. Without it, each node decides for itself.
+        """
         backend = self.backend
         settings = backend.settings
         number = self.step.number
         call = {"txn": self.txn, "step": self.step.to_dict(), "writer": self.writer, "phase": self.phase}
-        poll = {"txn": self.txn, "number": number, "phase": self.phase, "wait": POLL_WAIT_S}
+        poll = {"txn": self.txn, "number": number, "phase": self.phase}
+        poll_wait = FIRST_POLL_WAIT_S if is_hopeless else POLL_WAIT_S
         wait = compute_step_timeout(self.step, settings)
         end = backend.elapsed() + wait + settings["outcome_patience"]
         silence = RESTART_SILENCE_S if self.phase == "restart" else SILENCE_S
@@ -71,16 +81,43 @@ class StepCall:
             wait = max(0.1, min(POLL_WAIT_S + settings["gather_timeout"], end - polled_at))
             grace = settings["answer_grace"]
             backend.call_nodes(
-                pending, "corosync.outcome", poll, wait, on_response=self._handle_return, grace=grace
+                pending,
+                "corosync.outcome",
+                poll | {"wait": poll_wait},
+                wait,
+                on_response=self._handle_return,
+                grace=grace,
             )
             if self.running:
                 self._report_once(format_message("still-at-work", nodes=sorted(self.running)))
+            poll_wait = POLL_WAIT_S
+            if is_hopeless and self._must_give_up(is_hopeless):
+                is_hopeless = None
+                self._give_up()
             lost = [name for name in self._list_pending() if name in self.idle]
             if lost and end - backend.elapsed() > 1:
                 backend.call_nodes(lost, "corosync.step", call, SILENCE_S, on_response=self._handle_return)
             if self._list_pending() and backend.elapsed() - polled_at < 1:
                 backend.sleep(1)
         return self.results
+
+    def _must_give_up(self, is_hopeless: Callable[[], bool]) -> bool:
+        if not self.running:
+            return False
+        if any(outcome.get("code") == CARRIER_FAILED for outcome in select_outcomes(self.results).values()):
+            return True
+        return {*self.nodes} <= {*self.running, *self.results} and is_hopeless()
+
+    def _give_up(self) -> None:
+        """End the step where it still runs. A node with an earlier release waits for its deadline."""
+
+        def handle_outcome(name: str, event: dict) -> None:
+            if decode_outcome(event.get("return")):
+                self._handle_return(name, event)
+
+        call = {"txn": self.txn, "number": self.step.number, "wait": POLL_WAIT_S}
+        wait = POLL_WAIT_S + self.backend.settings["gather_timeout"]
+        self.backend.call_nodes(sorted(self.running), "corosync.give_up_step", call, wait, handle_outcome)
 
     def _report_once(self, text: str) -> None:
         """Write a line of progress, only once."""

@@ -42,6 +42,7 @@ from tests.support.simulated_cluster import SimulatedCluster
 from tests.support.simulated_machine import Clock, replace_everywhere, replaced
 from tests.support.simulated_minion import Minion, load_folder, set_dunders
 from tests.support.simulated_samples import SimulatedSampler
+from tests.support.simulated_steps import HangingSteps
 
 #: the functions of nodes by which a run changes the cluster.
 CHANGING = {"corosync.step", "pve_node.names", "pve_node.restart_pve_cluster", "pve_node.data_network"}
@@ -59,7 +60,7 @@ class Killed(BaseException):
     """The process of a run is gone: nothing that it does from here on has an effect."""
 
 
-class Nodes(SimulatedCluster):
+class Nodes(HangingSteps, SimulatedCluster):
     """Nodes whose steps fail as real ones do if a network fails during a run, and that hold locks."""
 
     def __init__(self, request, sim):
@@ -236,6 +237,7 @@ class World:
         self.pillar = pillar
         self.nodes = Nodes(build_request(load_config(pillar)), sim)
         self.nodes.on_step = lambda: self.is_on_node and self.on_change()
+        self.nodes.is_called_by_master = lambda: not self.is_on_node
         self.nodes.get_pillar = lambda: self.pillar
         self.cache = cache
         self.node_of = {row["minion"]: name for name, row in self.pillar["nodes"].items()}

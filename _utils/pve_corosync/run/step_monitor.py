@@ -1,0 +1,117 @@
+"""The master's check that gives up a step whose network has failed, if another network can serve.
+
+A node cannot decide that for a new link: its peers may not have loaded the link yet, and with a long token
+timeout a sound link needs half a minute for its membership. So time alone ends nothing here.
+"""
+
+from __future__ import annotations
+
+from pve_corosync import conf
+from pve_corosync.api.settings import build_facts_call
+from pve_corosync.cluster.busy_daemon import presume_busy_daemons
+from pve_corosync.cluster.cluster import Cluster, Pair
+from pve_corosync.cluster.networks import new_links, reach
+from pve_corosync.cluster.node import Burst
+from pve_corosync.cluster.run_locks import drop_dead_locks
+from pve_corosync.pillar.link_options import rank_links
+from pve_corosync.plan.plan import Plan, Step
+from pve_corosync.plan.request import Request
+from pve_corosync.run import exchange
+from pve_corosync.run.backend import MasterBackend, Observation
+from pve_corosync.run.layout_choice import choose_next_layout
+from pve_corosync.run.outage_monitor import find_outage
+from pve_corosync.run.run import Outage
+from pve_corosync.run.survey import complete_facts
+
+#: seconds for a node's tools. A daemon that forms a membership over a lossy link does not answer at all.
+FACTS_S = 1.5
+
+
+class StepMonitor:
+    """The check of one plan's steps.
+
+    :param txn: the run's name on the nodes. :param planned_from: the facts that the plan was made from.
+    """
+
+    def __init__(self, request: Request, backend: MasterBackend, txn: str, plan: Plan, planned_from: Cluster):
+        self.request = request
+        self.backend = backend
+        self.txn = txn
+        self.plan = plan
+        self.planned_from = planned_from
+
+    def check_step(self, step: Step) -> Outage | None:
+        """Return the outage if a step hangs because its network has failed, and another layout ends that.
+
+        Its facts are those of the nodes without this run's locks, so that the next plan can start from them.
+        """
+        number = self._find_link(step)
+        if number is None:
+            return None
+        observed, findings = self._gather()
+        if not self._has_begun(step, observed):
+            return None
+        network = step.links[number]
+        addresses = conf.parse(step.conf).links()[number]["addresses"]
+        addresses = {name: addresses[name] for name in self.request.nodes}
+        is_new = number in step.add
+        lost = self._find_lost_pings(observed, number, addresses) if is_new else {}
+        observed = presume_busy_daemons(new_links.record_lost_pings(observed, addresses, lost))
+        is_busy = any(observed.node(name).is_unresponsive for name in addresses)
+        if is_busy or (not lost and self._carries_packets(observed, network)):
+            measured = exchange.measure_networks(self.backend, observed, {network: addresses})
+            observed = presume_busy_daemons(measured)
+        if not self._has_failed(observed, network, may_still_connect=is_new and not lost):
+            return None
+        observed = complete_facts(self.request, self.backend, observed)
+        if not choose_next_layout(self.request, observed, has_failed=True):
+            return None
+        return find_outage(self.request, (observed, findings))
+
+    def _view(self, observed: Cluster) -> reach.NetworkView:
+        return reach.view_networks(self.request.view(observed))
+
+    def _find_link(self, step: Step) -> int | None:
+        """Return the link that a step relies on; None for a step of which the nodes are the only judges."""
+        if step.act == "restart" or step.trial or (step.carrier and self.plan.path == "planned"):
+            return None
+        options = {number: link["options"] for number, link in conf.parse(step.conf).links().items()}
+        known = self._view(self.planned_from)
+        usable = known.pairs.keys() - known.cut.keys()
+        return next((number for number in rank_links(options) if step.links[number] in usable), None)
+
+    def _gather(self) -> Observation:
+        """Gather the facts once; ``backend.gather`` would wait for the daemons that do not answer."""
+        settings = self.backend.settings
+        call = build_facts_call(settings) | {"timeout": FACTS_S}
+        nodes = [*self.planned_from.answered]
+        answers = self.backend.call_nodes(nodes, "corosync.facts", call, settings["gather_timeout"])
+        observed, findings = self.backend.observe(answers)
+        return drop_dead_locks(observed, {self.txn})[0], findings
+
+    def _has_begun(self, step: Step, observed: Cluster) -> bool:
+        """Return whether all nodes answer, and none has yet to write its local file."""
+        if not observed.answered.keys() >= {*self.request.nodes}:
+            return False
+        versions = {observed.node(name).copies["local"].version for name in step.nodes or self.request.nodes}
+        return step.act != "local" or versions == {step.version}
+
+    def _find_lost_pings(
+        self, observed: Cluster, number: int, addresses: dict[str, str]
+    ) -> dict[Pair, Burst]:
+        """Leave out the pairs that had the link before the run, whose counters include earlier faults."""
+        lost = new_links.find_lost_pings(observed, number, addresses)
+        old = {name for name in addresses if number in self.planned_from.node(name).running}
+        return {pair: pings for pair, pings in lost.items() if not old.issuperset(pair)}
+
+    def _carries_packets(self, observed: Cluster, network: str) -> bool:
+        view = self._view(observed)
+        pairs = view.pairs[network]
+        return any(view.has_sign_of_life(network, pair) or view.measure(network, pair) for pair in pairs)
+
+    def _has_failed(self, observed: Cluster, network: str, may_still_connect: bool) -> bool:
+        """Return whether a network is clearly worse than the plan knew."""
+        view = self._view(observed)
+        if network in view.cut and not may_still_connect:
+            return True
+        return view.quality(network).is_worth_leaving_for(self._view(self.planned_from).quality(network))

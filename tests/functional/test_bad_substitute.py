@@ -1,0 +1,161 @@
+"""A step on a network that has failed is given up within seconds, but only for evidence and a better one."""
+
+import pytest
+
+from tests.support.failback_site import FAILOVER, list_codes, open_site, run
+from tests.support.orchestration_states import load_states, run_states
+from tests.support.second_fault import Fault, assert_served, list_name_networks, open_outage
+
+pytestmark = pytest.mark.slow
+
+STEP, GIVE_UP = "corosync.step", "corosync.give_up_step"
+VIA_PUBLIC = "avoid-private-via-public"
+#: seconds from the start of step 1 until writes pass. Its deadline alone is longer.
+LIMIT_S = 19
+
+
+def lose(*filters, node=None):
+    def strike(world, network):
+        world.sim.lose(network, 30, node)
+        for name in filters:
+            setattr(world.sim, name, {network})
+
+    return strike
+
+
+FAULTS = {
+    "cut": lambda world, network: world.sim.dead.add(network),
+    "loss": lose(),
+    "loss of UDP": lose("spared_echoes"),
+    "loss that only knet sees": lose("spared_echoes", "spared_exchanges"),
+    "loss behind a firewall": lose("no_echo", "no_test_ports"),
+    "one bad cable": lose(node="pve2"),
+    "one pair is cut": lambda world, network: world.sim.dead.add((network, "pve2", "pve3")),
+}
+CALLERS = {
+    "operator": lambda world: run(world, FAILOVER)["retcode"] == 0,
+    "orchestration": lambda world: all(row["result"] for row in run_states(load_states(world, {}))),
+}
+
+
+def find_substitute(world):
+    """Return the network of the link that the planned step 1 adds."""
+    step = next(data for _tag, data in world.events if data.get("event") == "planned")["steps"][0]
+    return step["links"][str(step["add"][0])]
+
+
+def break_substitute(world, kind):
+    return Fault(world, STEP, lambda world: FAULTS[kind](world, find_substitute(world)))
+
+
+def list_events(world):
+    return [data.get("event") for _tag, data in world.events]
+
+
+@pytest.mark.parametrize(
+    ("kind", "caller"), [*((kind, "operator") for kind in FAULTS), ("loss of UDP", "orchestration")]
+)
+def test_the_same_run_takes_the_next_layout_from_the_facts_that_ended_the_step(kind, caller):
+    with open_outage() as world:
+        fault = break_substitute(world, kind)
+        assert CALLERS[caller](world)
+        assert_served(world)
+        assert find_substitute(world) not in list_name_networks(world) and fault.stalled_s <= LIMIT_S
+        later = world.called[world.called.index(GIVE_UP) :]
+        assert "corosync.facts" not in later[: later.index(STEP)]
+
+
+@pytest.mark.parametrize("kind", ["cut", "loss of UDP"])
+def test_the_watch_goes_on_in_one_run_and_remembers_the_layout_that_it_reached(kind):
+    with open_outage() as world:
+        world.pillar["watch"] = {"failover": "auto"}
+        fault = break_substitute(world, kind)
+        report = world.run("corosync.watch_look")
+        assert report["retcode"] == 0 and fault.stalled_s <= LIMIT_S
+        assert_served(world)
+        first, second = (layout for layout, _skipped in world.watch_runs)
+        assert first != second and second in report["summary"]
+        world.run("corosync.watch_look")
+        assert len(world.watch_runs) == 2
+
+
+def test_a_watch_that_was_paused_meanwhile_takes_no_other_layout():
+    def strike(world):
+        world.sim.dead.add(find_substitute(world))
+        world.run("corosync.watch", pause=600)
+
+    with open_outage() as world:
+        world.pillar["watch"] = {"failover": "auto"}
+        Fault(world, STEP, strike)
+        assert world.run("corosync.watch_look")["retcode"] == 1 and len(world.watch_runs) == 1
+
+
+def test_a_watch_with_a_named_layout_takes_no_other():
+    with open_site("guide, migration network") as world:
+        world.pillar["watch"] = {"failover": "degraded"}
+        world.sim.dead.add("private")
+        world.settle()
+        break_substitute(world, "cut")
+        assert world.run("corosync.watch_look")["retcode"] == 1
+        assert world.watch_runs == [("degraded", [])]
+
+
+@pytest.mark.parametrize("kind", ["cut", "loss"])
+def test_a_named_layout_stays_and_the_run_soon_names_the_failover(kind):
+    with open_outage() as world:
+        fault = break_substitute(world, kind)
+        report = run(world, f"{FAILOVER} {VIA_PUBLIC}")
+        assert (report["retcode"], report["layout"]) == (1, VIA_PUBLIC) and fault.stalled_s <= 10
+        assert list_codes(report).count("run-outage") == 1 and list_events(world).count("planned") == 1
+        assert world.follow(report["verdict"]["command"])["retcode"] == 0
+        assert_served(world)
+
+
+@pytest.mark.parametrize("kind", ["cut", "loss"])
+def test_without_another_network_the_step_waits_for_its_deadline(kind):
+    with open_site() as world:
+        world.sim.dead.add("private")
+        world.settle()
+        fault = break_substitute(world, kind)
+        assert run(world, FAILOVER)["retcode"] == 1
+        assert GIVE_UP not in world.called and fault.stalled_s >= world.steps[0]["deadline_s"]
+
+
+HARMLESS = {
+    "a long token timeout": lambda world: None,
+    "a limit on echoes": lambda world: world.sim.limit_echoes(find_substitute(world)),
+    "slow disks": lambda world: world.sim.slow_down(*world.running),
+    "a Corosync that pauses": lambda world: world.sim.keep_pausing("pve2", world.nodes.elapsed),
+    "a node dies": lambda world: world.power_off("pve2"),
+}
+
+
+@pytest.mark.parametrize("name", HARMLESS)
+def test_a_slow_step_on_a_sound_network_is_not_given_up(name):
+    with open_outage() as world:
+        world.nodes.membership_s = 28
+        fault = Fault(world, "corosync.outcome", HARMLESS[name])
+        run(world, FAILOVER)
+        assert fault.has_struck and GIVE_UP not in world.called
+        assert list_events(world).count("planned") == 1
+
+
+def test_a_node_with_an_earlier_release_waits_for_the_deadline_and_the_run_goes_on():
+    with open_outage() as world:
+        world.nodes.returns[GIVE_UP, "pve2"] = f"'{GIVE_UP}' is not available."
+        fault = break_substitute(world, "loss")
+        assert run(world, FAILOVER)["retcode"] == 0
+        assert_served(world)
+        assert fault.stalled_s >= world.steps[0]["deadline_s"] and world.called.count(GIVE_UP) == 1
+
+
+def test_a_step_on_a_network_with_known_loss_is_given_up_once_that_is_much_worse():
+    with open_outage() as world:
+        world.sim.lose("public", 6)
+        world.nodes.membership_s = 6
+        fault = Fault(world, "corosync.outcome", lambda world: None)
+        command = f"{FAILOVER} {VIA_PUBLIC} force=network-unstable"
+        run(world, command)
+        assert fault.has_struck and GIVE_UP not in world.called
+        fault = Fault(world, STEP, lambda world: world.sim.lose("public", 40))
+        assert "run-outage" in list_codes(run(world, command)) and fault.stalled_s <= 10
