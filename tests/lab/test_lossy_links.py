@@ -9,6 +9,7 @@ from links import version
 from phases import codes, heal, run
 
 from lab.cluster import MASTER, Lab, wait_for
+from lab.network import address
 from lab.seed import MORE_PILLAR
 from lab.stability import StabilityMonitor
 
@@ -131,6 +132,36 @@ def test_the_watch_leaves_a_short_fault_and_a_pause_alone(lab):
         heal(lab)
     watch = succeed(lab, "corosync.watch")["watch"]
     assert watch["armed"] and watch["failovers"] == 0 and version(lab, "pve1") == before
+
+
+@pytest.mark.parametrize("in_outage", [False, True])
+def test_the_watch_lifts_the_timers_from_the_last_link_and_restores_them(lab, in_outage):
+    def has_timers():
+        return "knet_ping_interval" in lab.read("pve1", "/etc/pve/corosync.conf")
+
+    write_pillar(lab, watch={"failover": "nominal", "healthy_for": 10})
+    lab.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)
+    lab.salt("-t", "200", "pve*", "state.apply", "corosync.watch", timeout=300, check=True)
+    failures = read_stats(lab, "down_count")["pve1", 0]
+    lab.cut("third")
+    if in_outage:  # link 0 never reaches its count
+        for _ in range(8):
+            interrupt(lab, "vrack", 1)
+            time.sleep(14)
+            if not has_timers():
+                break
+        assert not has_timers()
+    wait_for(lambda: not has_timers(), 60, every=1, what="the watch to lift the timers")
+    lab.heal("third")
+    wait_for(has_timers, 180, every=1, what="the watch to restore the timers")
+    wait_for(lambda: run(lab, "corosync.status")[0] == 0, 90, every=5, what="a healthy cluster")
+    assert list_slow_links(lab) == {0} and succeed(lab, "corosync.watch")["watch"]["failovers"] == 0
+    assert in_outage or read_stats(lab, "down_count")["pve1", 0] == failures
+
+
+def test_a_node_reports_its_route_to_the_master(lab):
+    facts = run(lab, "corosync.status")[1]["observed"]["nodes"]["pve1"]
+    assert facts["master_source"] == address("pve1", "public")
 
 
 def test_a_node_is_rebooted(lab):

@@ -270,7 +270,7 @@ PERIOD = {
 }
 #: facts as ``corosync.facts`` returns them; what could not be read is None there.
 _FACTS = {
-    "node minion pillar refused disk disk_folder gateway": text,
+    "node minion pillar refused disk disk_folder gateway master_source": text,
     "time": number,
     "corosync": {"version state": text, "encrypts": flag},
     "local cluster_file": COPY,

@@ -456,6 +456,9 @@ def unchecked(case: Diagnosis) -> Conclusion | None:
     if not bad:
         return None
     if [*bad] == [checklist.OPTIONS]:
+        without_key = case.observed.toward(replace(layout, leaves_lossy_links=False), case.skip)
+        if checklist.passed(checklist.checklist(without_key, [checklist.OPTIONS])):
+            return case.conclude("pillar-changed", "changed/timers", case.apply_command(case.active_layout))
         notes = [format_message("changed/what", what=bad[checklist.OPTIONS])]
         return case.conclude("pillar-changed", "changed", case.apply_command(case.active_layout), notes)
     text = case.format_message("open", why="; ".join(f"{item}: {seen}" for item, seen in bad.items()))

@@ -9,6 +9,7 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.commands import Console
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.receives import put_receives_first
 from pve_corosync.diagnosis.status import compare_layouts, conclude_status
@@ -46,7 +47,7 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
         in_force, differences = compare_layouts(request.config.layouts, wanted, observed, skip)
         report |= {"wanted": wanted, "in_force": in_force}
         report["networks"] = state_rows.list_network_states(observed.toward(request.layout, skip))
-        findings += differences
+        findings += [_name_console_command(item, request.console) for item in differences]
         conclusion = local_step.diagnose_pending_nodes(request, observed) or verdict.of_request(
             request, observed, findings, on_node=request.console
         )
@@ -60,6 +61,14 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
     report["state"] = state_rows.list_node_states(observed)
     report["matrix"] = state_rows.build_link_matrix(observed)
     return add_failure_finding(report | conclude_status(conclusion, findings, report["state"], skip))
+
+
+def _name_console_command(item: Finding, console: Console) -> Finding:
+    """Return a finding; that of the last working link with a command that needs no master."""
+    if item["code"] != "link-no-fallback" or "command" not in item:
+        return item
+    command = console.command(item["command"].removeprefix("salt-run "))
+    return item | {"command": command, "remedy": command}
 
 
 def _describe_local_node(facts: dict) -> Report:

@@ -190,6 +190,7 @@ edit/names | {cluster} has quorum, and the pillar {changes}. It also moves the n
 edit/add | adds link {link} on {new}
 edit/remove | removes link {link} on {old}
 edit/move | moves link {link} from {old} to {new}
+changed/timers | {cluster} has quorum, but leave_lossy_links is not in effect: it is new, or a link was down. To set its timers now:
 changed/what | Not as in the pillar: {what}
 open | {cluster} has quorum, but its checklist fails: {why}. Run the same command again to finish:
 away | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between all nodes{time}. Fail back to {layout}:

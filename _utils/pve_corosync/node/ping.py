@@ -82,6 +82,17 @@ def ping_briefly(
     return results
 
 
+def find_source(address: str) -> str:
+    """Return this node's address on the route to an IP address; "" without one. No packet is sent."""
+    if not ip.parse(address) or ip.unusable(address):
+        return ""
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    with contextlib.suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as sock:
+        sock.connect((address, 0))
+        return ip.canonical(sock.getsockname()[0])
+    return ""
+
+
 def list_unlinked(node: Node, networks: Iterable[dict[str, str]]) -> list[dict[str, str]]:
     """Return the networks on which a node has an address and a peer, but runs no link."""
     linked = {addresses.get(node.name) for addresses in node.running.values()}

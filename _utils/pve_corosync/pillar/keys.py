@@ -59,7 +59,7 @@ priority | option | | 1 | the highest wins
 ping_interval | option | | corosync's own | only together with `ping_timeout`
 ping_timeout | option | | corosync's own | only together with `ping_interval`
 ping_precision | option | | 64 | pings in the latency average; existing links get the default at a change
-pong_count | option | | 2 | at most the token timeout / 200 ms
+pong_count | option | | 2 | without `ping_timeout`, at most the token timeout / 200 ms
 transport | option | | `udp` | sctp is deprecated
 port | option | | 5405 + link number | one below 1024 is not tested before the link is used
 

@@ -96,7 +96,7 @@ def _explain_choice(cluster: Cluster, first: str, spares: list[str]) -> Iterator
 def _check_master(cluster: Cluster, first: str, has_second_link: bool) -> Iterator[Finding]:
     """Yield a finding if the master is cut off together with the preferred link, or with the node names."""
     usage = find_usage(cluster)
-    routes = [name for name, row in usage.items() if getattr(row, "master", False)]
+    routes = [name for name, row in usage.items() if row.master]
     for network in dict.fromkeys([first, cluster.layout.primary]):
         if any(name == network or substitutes.find_shared_cards(cluster, name, network) for name in routes):
             keeps_quorum = has_second_link or network != first

@@ -14,6 +14,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.report import Protection, Report
 from pve_corosync.rules.votes import advise_faster_membership
+from pve_corosync.watch.timer_price import check_unattended_timers
 
 #: the usual seconds from the watch's decision to its reload, and from that to the first write.
 DECISION_S = 2
@@ -32,6 +33,7 @@ def add_protection(report: Report, config: ClusterConfig, observed: Cluster) -> 
     findings = [*report["findings"], *assessment.check_time()]
     if verdict["kind"] == "healthy":
         findings += assessment.recommend()
+        findings += check_unattended_timers(assessment.cluster, bool(config.watch and config.watch.failover))
     return report | {"protection": assessment.describe(), "findings": ordered(findings)}
 
 
@@ -56,9 +58,7 @@ class _Assessment:
         working = [name for name in working if name not in view.unstable]
         self.is_redundant = len(working) > 1 and not report["verdict"]["next"]["lost"]
         self.is_watched = report["watch"]["state"] == "armed"
-        self.cuts_master = not self.is_redundant and any(
-            getattr(view.usage[name], "master", False) for name in working
-        )
+        self.cuts_master = not self.is_redundant and any(view.usage[name].master for name in working)
 
     @property
     def level(self) -> str:

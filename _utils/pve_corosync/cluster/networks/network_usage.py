@@ -30,6 +30,7 @@ class Usage:
     storages: set[str] = field(default_factory=set)  #: those with a server on it, or behind its gateway
     iscsi_storages: set[str] = field(default_factory=set)  #: those of them that may have a second path
     arbiter: bool = False
+    master: bool = False  #: a minion reaches its master over it. That makes no network "used".
 
     @property
     def has_movable_users(self) -> bool:
@@ -61,6 +62,9 @@ def find_usage(cluster: Cluster) -> dict[str, Usage]:
         _add_links(networks, node)
         _add_names_and_data(networks, node)
         _add_servers(networks, node)
+        if node.master_source in node.own:
+            for usage in networks.find_on(node, node.own[node.master_source][0]):
+                usage.master = True
     return networks.usage
 
 
@@ -163,7 +167,7 @@ class _Networks:
         for address, (interface, with_prefix) in node.own.items():
             if ip.is_in(address, subnet) and not ip.unusable(address):
                 name = ip.network(subnet if "/" in subnet else with_prefix)
-                if interface != "lo" and (same_interface := self._find_on(node, interface)):
+                if interface != "lo" and (same_interface := self.find_on(node, interface)):
                     return same_interface  # a second address of one interface
                 usage = self.usage.setdefault(name, Usage(name))
                 usage.addresses[node.name] = address
@@ -180,9 +184,9 @@ class _Networks:
             if subnets:
                 networks += self.find_in(node, subnets[0])
             else:
-                networks += self._find_on(node, _get_route(node, server))
+                networks += self.find_on(node, _get_route(node, server))
         return networks
 
-    def _find_on(self, node: Node, interface: str) -> list[Usage]:
+    def find_on(self, node: Node, interface: str) -> list[Usage]:
         own = {address for address, (name, _row) in node.own.items() if name == interface}
         return [row for row in self.usage.values() if row.addresses.get(node.name) in own]
