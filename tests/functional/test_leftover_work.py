@@ -67,6 +67,15 @@ def test_a_job_that_never_ends_does_not_keep_the_names_on_the_failed_network(fun
         assert (world.nodes.clock - scene.cut_at > LEFTOVER_S) == is_awaited
 
 
+def test_a_node_that_misses_some_calls_still_counts_as_busy():
+    with open_scene("rebuild") as scene:
+        nodes, count = scene.world.nodes, itertools.count(1)
+        list_jobs = nodes.saltutil_running
+        nodes.saltutil_running = lambda name: ... if name == "pve2" and next(count) % 3 else list_jobs(name)
+        scene.play("pvecm.add", let_watch_check, after_effect=True)
+        assert not nodes.overlaps and list_name_networks(scene.world) == {"public"}
+
+
 def test_a_rebuild_that_is_repeated_after_ctrl_c_waits_for_its_join():
     with open_scene("rebuild") as scene:
         world, await_job_end = scene.world, scene.world.nodes.await_job_end

@@ -4,6 +4,7 @@ import contextlib
 import itertools
 
 from tests.support.failback_site import is_stable, open_site
+from tests.support.simulated_waits import EXCLUSIVE
 
 
 class Fault:
@@ -49,4 +50,5 @@ def assert_served(world):
     assert is_stable(world)
     (network,) = list_name_networks(world)
     assert world.sim.is_sound(network, "pve1", "pve2")
-    assert world.nodes.certified == world.nodes.published() and not world.nodes.abandoned_jobs
+    assert world.nodes.certified == world.nodes.published() and not world.nodes.overlaps
+    assert not [job for job in world.nodes.abandoned_jobs if job.function in EXCLUSIVE]

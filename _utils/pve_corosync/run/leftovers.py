@@ -23,6 +23,8 @@ BOOT_ID_CALL = ("corosync.ready_facts", {"brief": True})
 #: seconds after which nobody waits for the reboot of a node that has never stopped responding.
 BEGINS_S = 60
 PAUSE_S = 1.0
+#: a busy node may miss a call, which does not show that its work has ended.
+ATTEMPTS = 5
 
 
 class Job(NamedTuple):
@@ -92,4 +94,9 @@ def _await_reboot(backend: MasterBackend, node: str, boot: str) -> list[str]:
 
 
 def _ask_nodes(backend: MasterBackend, nodes: Sequence[str], function: str, kwarg: dict) -> dict[str, Any]:
-    return phases.values(list(nodes), backend.call_nodes(nodes, function, kwarg, WAIT_S))[0]
+    """Return ``{node: answer}``, without the nodes that have missed :data:`ATTEMPTS` calls in a row."""
+    answers: dict[str, Any] = {}
+    for _ in range(ATTEMPTS):
+        if missing := [node for node in nodes if node not in answers]:
+            answers |= phases.values(missing, backend.call_nodes(missing, function, kwarg, WAIT_S))[0]
+    return answers
