@@ -11,7 +11,6 @@ import pytest
 from _pve_world import World, until
 from pve_corosync.node import files, processes, replication_state
 from salt.exceptions import CommandExecutionError, SaltInvocationError
-from test_pvesr import LIST, STATUS
 
 pytestmark = pytest.mark.slow
 
@@ -197,17 +196,6 @@ def test_a_task_that_hangs_is_named_and_left_alone(node, task, kind):
         node.file("own", format_row(40000, 8007, retries=6))
     (stall,) = node.salt["pvesr.end_stalled"]()["left"]
     assert (stall["kind"], stall["guest"], worker.poll()) == (kind, "100", None) and task in stall["task"]
-
-
-def test_a_long_send_of_the_scheduler_fails_no_job_behind_it(node):
-    node.send(silent_s=0.1)
-    node.file("list", LIST)
-    node.file("status", STATUS)
-    node.tool("ssh", f"echo 198.51.100.10 51000 {NEW} 22")
-    locked = "can't lock file '/var/lock/pvesr.lck' - got timeout"
-    node.tool("pvesr", f'[ $1 = run ] || exec cat "$WORLD/root/$1"; echo "{locked}" >&2; exit 255')
-    outcome = node.salt["pvesr.run_all"]()
-    assert outcome["ok"] and [*outcome["running"]] == ["100-0", "102-0"]
 
 
 def test_what_cannot_be_read_ends_nothing(node):

@@ -23,7 +23,7 @@ def strand_send(site, **changes):
     nodes = site.backend
     common = {"pid": 7, "guest": "100", "job": "100-0", "volume": "tank:vm-100-disk-0", "task": ""}
     common |= {"seconds": 60, "cause": "unanswered"}
-    stalls = {
+    stalls = {name: [] for name in site.nodes} | {
         name: [common | {"kind": kind, "peer": peer, "address": nodes.published()[peer]} | changes]
         for name, kind, peer in (("pve1", "send", "pve2"), ("pve2", "receive", "pve1"))
     }
@@ -91,7 +91,8 @@ def test_a_run_gives_up_the_send_to_a_node_that_is_off():
         stalls = strand_send(site)
         site.world.power_off("pve2")
         site.world.settle()
-        assert not site.type("salt-run corosync.failback skip=pve2")["retcode"] and not stalls["pve1"]
+        report = site.type("salt-run corosync.failback skip=pve2")
+        assert not report["retcode"] and not stalls["pve1"], report["findings"]
 
 
 def test_a_failover_on_the_consoles_frees_both_ends(site):
