@@ -10,6 +10,7 @@ from _corosync_world import VRACK, conf, step
 from _pve_world import put
 from _steps import BOTH, digest, local
 from pve_corosync.api.settings import parse_settings
+from pve_corosync.node import cluster_file, files
 from pve_corosync.node.step import GRACE_S
 
 from lab.patience import patient
@@ -69,6 +70,21 @@ def test_what_is_late_is_told_before_the_runner_gives_up(staged):
         "run1", step(2, "restart", BOTH, 6, deadline_s=1), "pve1", phase="restart"
     )
     assert told["ok"] is False and "did not end within 4 s, and goes on" in told["error"], told
+
+
+@pytest.mark.parametrize(("is_armed", "limit_s"), [(False, 45), (True, 32)])
+def test_a_hanging_write_leaves_time_for_a_failover_while_ha_is_armed(staged, monkeypatch, is_armed, limit_s):
+    timeouts = []
+
+    def hang(_text, timeout, **_how):
+        timeouts.append(timeout)
+        raise files.Failed("no answer")
+
+    monkeypatch.setattr(cluster_file, "write", hang)
+    if is_armed:
+        (staged.root / "run/watchdog-mux.active").mkdir(parents=True)
+    assert not staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, deadline_s=30), "pve1")["ok"]
+    assert limit_s - 10 < timeouts[0] <= limit_s
 
 
 def test_cluster_the_others_wait_for_it(staged):

@@ -30,6 +30,7 @@ from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun, build_single_step_plan
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import LinkEnds, Plan
+from pve_corosync.plan.steps import PVE_DEADLINE_S, SHORTEST_DEADLINE_S
 from pve_corosync.results import Result, is_success
 from pve_corosync.run import write_guards
 from pve_corosync.run.apply import BACK
@@ -218,9 +219,24 @@ def _stage_and_execute(run: NodeRun, plan: Plan, nodes: Sequence[str], merge: Me
         if plan.path == "planned" and not run.jid.endswith(BACK):
             moves_names = run.keep_backup or run.names is not NameScope.NONE
             write_guards.arm_guards(run, plan, Rollback(run).target, moves_names)
-        return run.execute_steps(plan, earlier_steps)
+        return run.execute_steps(_limit_deadlines(run, plan), earlier_steps)
     finally:
         run.give_back(nodes)
+
+
+def _limit_deadlines(run: NodeRun, plan: Plan) -> Plan:
+    """Return a plan whose steps leave time for a failover while HA is armed.
+
+    No master ends a step here for a fault that this node cannot see. A planned change keeps quorum, so its
+    steps can do without the time for pmxcfs to rejoin.
+    """
+    if plan.path != "planned" or not any(node.armed for node in run.observed.answered.values()):
+        return plan
+    rejoin_s = PVE_DEADLINE_S - SHORTEST_DEADLINE_S
+    steps = [
+        replace(step, deadline_s=max(SHORTEST_DEADLINE_S, step.deadline_s - rejoin_s)) for step in plan.steps
+    ]
+    return replace(plan, steps=steps)
 
 
 def _preview_plan(run: NodeRun, plan: Plan) -> Result:

@@ -31,6 +31,7 @@ from pve_corosync.node import (
     write_guard,
 )
 from pve_corosync.node.carrier_check import watching_carrier
+from pve_corosync.node.facts import is_watchdog_open
 from pve_corosync.node.trial import TRIAL_S, run_trial
 from pve_corosync.node.wait import MAX_DEADLINE, wait
 from pve_corosync.tools.corosync import OutputError
@@ -47,6 +48,8 @@ POLL_S = 0.03
 #: the outcome reports this. The runner polls for the outcome for 33 s after the deadline (``api``:
 #: step_margin, outcome_patience); the final checks and the journal of a failed step take up to 14 s of that.
 GRACE_S = 15.0
+#: the same for a write while HA is armed: a failover must still fit into its 60 s.
+ARMED_GRACE_S = 2.0
 #: seconds for a new link to connect, before a step that may block links counts as stuck.
 CONNECT_S = 1.5
 BUSY_DAEMON_S = 0.5
@@ -358,7 +361,7 @@ class StepExecutor:
         written = cluster_file.write(
             self.step["conf"],
             wait=max(0.0, self.remaining()),
-            timeout=self.remaining() + self.grace(),
+            timeout=self.remaining() + (ARMED_GRACE_S if is_watchdog_open() else self.grace()),
             known=sorted(self.may_replace),
         )
         self.record_time("write")

@@ -244,8 +244,9 @@ def _change_nodes(run: LayoutRun, plan: Plan, rollback: Rollback, merge: Merge, 
         return failed
     if rollback.wanted:
         write_guards.arm_guards(run, plan, rollback.target, run.request.backup is BackupPolicy.KEEP)
-        monitor = StepMonitor(run.request, cast(MasterBackend, run.backend), run.txn, plan, run.observed)
-        run.check_step = monitor.check_step
+    monitor = StepMonitor(run.request, cast(MasterBackend, run.backend), run.txn, plan, run.observed)
+    # a rollback has no other layout to go to, so only a node gives up its steps
+    run.check_step = monitor.check_step if rollback.wanted else lambda _step: None
     return _release_ha(run, plan, ha) or run.execute_steps(plan)
 
 
