@@ -5,7 +5,6 @@ import pytest
 from tests.support.failback_site import FAILOVER, list_codes, open_site, run
 from tests.support.orchestration_states import load_states, run_states
 from tests.support.second_fault import Fault, assert_served, list_name_networks, open_outage
-from tests.support.simulated_cluster import ARMED
 
 pytestmark = pytest.mark.slow
 
@@ -165,7 +164,7 @@ def test_a_step_on_a_network_with_known_loss_is_given_up_once_that_is_much_worse
 @pytest.mark.parametrize(("is_armed", "deadline_s"), [(False, 30), (True, 20)])
 def test_a_planned_step_on_a_node_leaves_time_for_a_failover_while_ha_is_armed(is_armed, deadline_s):
     with open_site() as world:
-        if is_armed:
-            world.nodes.ha = dict.fromkeys(world.running, ARMED)
+        for daemon in world.sim.daemons.values():
+            daemon.ha = {"armed": is_armed, "configured": is_armed}
         assert run(world, "salt-call corosync.apply degraded")["retcode"] == 0
         assert {step["deadline_s"] for step in world.steps} == {deadline_s}
