@@ -16,7 +16,7 @@ from pve_corosync.watch import check
 from pve_corosync.watch.store import WatchStore
 
 from tests.support.incidents.world import CALL_S, COMMAND_S, Master
-from tests.support.simulated_cluster import member
+from tests.support.simulated_cluster import ARMED, member
 
 POLICY = {"failover": "degraded", "hold": 2, "home": "auto"}
 CHECK = "corosync.watch_facts"
@@ -104,7 +104,9 @@ def test_the_end_of_a_pause_is_looked_at(world):
     assert count_down(world) == 86400
 
 
-@pytest.mark.parametrize("words", [{"pause": -1}, {"pause": "long"}, {"resume": "maybe"}, {"puase": 3}])
+@pytest.mark.parametrize(
+    "words", [{"pause": -1}, {"pause": "long"}, {"pause": "8d"}, {"resume": "maybe"}, {"puase": 3}]
+)
 def test_wrong_words_are_refused(world, words):
     assert watch(world, **words)["retcode"] == 2
 
@@ -410,6 +412,31 @@ def test_of_two_masters_one_moves_the_cluster(world, tmp_path, call, first, seco
     before_call(world, call, look_from_other_master)
     results.append(look(world)["result"])
     assert results == [first, second] and len(world.watch_runs) == 1
+
+
+@pytest.mark.slow
+def test_a_pause_holds_for_one_master_and_the_other_one_fails_back(world, tmp_path):
+    world.sim.dead.add("vrack")
+    look(world)
+    watch(world, pause=3600)
+    world.sim.dead.clear()
+    assert look(world)["result"] == "watch-paused"
+    world.cache = str(tmp_path)
+    look(world)
+    world.nodes.sleep(600)
+    assert look(world)["result"] == "watch-home"
+
+
+@pytest.mark.slow
+def test_a_run_finishes_in_spite_of_a_pause_and_touches_neither_ha_nor_the_daemons(world):
+    daemons = world.sim.daemons.values()
+    for daemon in daemons:
+        daemon.ha = ARMED
+    starts = [daemon.starts for daemon in daemons]
+    world.sim.dead.add("vrack")
+    before_call(world, "corosync.step", lambda: watch(world, pause=3600))
+    assert look(world)["steps"]["way"]["retcode"] == 0 and look(world)["result"] == "watch-paused"
+    assert [daemon.starts for daemon in daemons] == starts and world.nodes.ha_done == []
 
 
 def test_the_failover_plans_from_the_last_check(world):

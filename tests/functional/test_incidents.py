@@ -25,6 +25,9 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a skipped node has kept its name on a network that fails": """home lab/3/generated:
+        the pillar wants degraded; the pillar skips pve3; operator; lan loses 30 %; failover;
+        the pillar skips no node; the watch checks""",
     "a failback without a node keeps the link of a dead substitute": """
         guide, migration network/3/bare/routed=public/uncabled=public: pve1 goes off; add_ring bulk;
         operator; bulk fails; private fails after change 1; hasty operator; operator; private returns;

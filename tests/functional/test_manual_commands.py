@@ -319,6 +319,17 @@ def play_confirmation(operator):
     assert not any(world.nodes.ready.values()) and operator.read_links() == ["private", "public"]
 
 
+@situation(LINKS, "The price")
+def play_last_link(operator):
+    for line in ("salt-run corosync.apply", "salt-call --local corosync.apply"):
+        world = operator.start("recommended/2/generated")
+        world.pillar["leave_lossy_links"] = True
+        operator.run("salt-run corosync.apply")
+        operator.cut("ring1")
+        operator.type(line, "reached", on=["pve1"])
+        assert not any("pong_count" in daemon.text for daemon in world.sim.daemons.values())
+
+
 @situation(LINKS, "Other cases")
 def play_other_edits(operator):
     world = operator.start()

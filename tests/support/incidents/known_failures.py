@@ -52,13 +52,6 @@ KNOWN_FAILURES = {
         "That node could not rejoin unaided after the change, so the watch leaves it to the operator.",
         seeds=(298,),
     ),
-    "a skipped node has kept its name on a network that fails": KnownFailure(
-        """home lab/3/generated: the pillar wants degraded; the pillar skips pve3; operator; lan loses 30 %;
-        failover; the pillar skips no node; the watch checks""",
-        "watch: it did not end this: stability: names of pve1-pve3 is on the unstable lan, "
-        "though cable is sound",
-        "The watch starts no run to the layout that is active. Status names that run.",
-    ),
     "a failover is repeated by a name whose network was renumbered, and interrupted": KnownFailure(
         """recommended/2/old: ring1 fails; ring0 fails; operator; renumber ring0 unapplied; ring0 returns;
         Ctrl-C after change 2; the last command is repeated""",
