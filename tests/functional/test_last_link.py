@@ -367,3 +367,11 @@ def test_under_an_armed_watch_the_key_costs_nothing_but_its_stated_price(seed):
     incident = key_comparison.draw_incident(seed)
     off, on = (key_comparison.measure_gap(incident, has_key) for has_key in (False, True))
     assert on <= off + key_comparison.TOLERANCE_S, incident
+
+
+@vary("fallback", "just down", "down, and a node is off")
+def test_timers_that_are_still_there_at_the_first_fault_go_before_the_second(fallback):
+    setup = "minimum/3/generated"
+    delay_s = key_comparison.FALLBACKS[fallback][0]
+    incident = key_comparison.Incident(fallback, "short faults", setup, delay_s, fault_s=4, percent=0, mtu=0)
+    assert key_comparison.measure_gap(incident, has_key=True) < 15

@@ -151,16 +151,17 @@ def try_last_link(lab, is_on, runs):
                 time.sleep(PERIOD_S - seconds)
             bench.await_writes()
             longest[seconds] = max(monitor.find_longest_gap(node, since) for node in lab.nodes)
+            print(f"{seconds} s, {'on' if is_on else 'off'}: {longest[seconds]:.1f} s", flush=True)
+    print(lab.salt_run("corosync.journal").stdout, flush=True)
+    lab.heal(fallback)
+    wait_for(lambda: all(map(lab.connected, lab.nodes)), 60, what="all links to connect")
     return longest
 
 
 def print_last_link(suite, runs):
-    """Each half has a lab of its own: the first one's faults would count against the link in the second."""
-    times = {}
-    for is_on in (True, False):
-        with Lab(f"lossy{os.getpid()}", suite=suite, nodes=3, networks=3) as lab:
-            lab.wait_minions()
-            times[is_on] = try_last_link(lab, is_on, runs)
+    with Lab(f"lossy{os.getpid()}", suite=suite, nodes=3, networks=3) as lab:
+        lab.wait_minions()
+        times = {is_on: try_last_link(lab, is_on, runs) for is_on in (True, False)}
     print(f"\n{suite}, three nodes, {LAST_LINK}; the longest time without a write in {runs} faults")
     print(f"\n{'fault':<6} {'off':>8} {'on':>8} {'allowed':>8}")
     for seconds in FAULTS_S:

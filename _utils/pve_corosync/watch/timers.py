@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
+from pve_corosync.cluster import ha
 from pve_corosync.cluster.networks import stability
 from pve_corosync.cluster.networks.samples import FRESH_S
 from pve_corosync.cluster.pauses import list_just_paused
@@ -29,6 +30,8 @@ from pve_corosync.watch.watched_cluster import Fault, WatchedCluster
 
 #: the longest ``hold`` for a fallback that has failed. Lifting the timers in vain costs only reloads.
 MAX_HOLD_S = 5
+#: no event says that a link has begun to count its pongs. While HA's watchdog runs, it is checked this often.
+RETURN_S = 2
 #: the answers of a check that saw too little for any change.
 UNCLEAR = (*BLIND, "watch-paused", "watch-busy")
 LIFT, RESTORE = "watch-lift-timers", "watch-restore-timers"
@@ -53,6 +56,8 @@ def decide_timers(
         if decision.layout:
             state = replace(state, goal=before.goal, blamed=before.blamed)
         decision = own
+    elif timers.suspect and decision.do == "nothing" and state.lost and now < state.lost + ha.FENCE_AFTER:
+        decision = replace(decision, do="wait", again_in=RETURN_S)
     return decision, replace(state, timers=timers)
 
 
@@ -154,15 +159,19 @@ class _TimerCheck:
     def _lift(self, exposed: list[int], state: TimerState) -> tuple[Decision | None, TimerState]:
         """Decide on links that have the timers, and no fallback."""
         view = self.seen.view
-        numbers = [number for number in exposed if self._is_worth_lifting(number)]
-        others = self._list_networks(self.running.links.keys() - self.sound - {*numbers})
+        others = self._list_networks(self.running.links.keys() - self.sound - {*exposed})
         failed = {name: pairs for name, pairs in (view.unstable | view.cut).items() if name in others}
-        if not numbers or not failed:  # no event says when a link begins to count its pongs
-            return None, replace(state, due=self.now if self.seen.diagnosis.separated_pairs else None)
+        if not failed:
+            return None, state
         hold = min(self.policy.hold, MAX_HOLD_S)
         fault = Fault("backup", failed)
         suspect, left = suspicion.judge_fault(self.kept.suspect, self.seen, fault, hold, self.now)
+        numbers = [number for number in exposed if self._is_worth_lifting(number)]
+        if not numbers and not self.seen.diagnosis.separated_pairs:
+            return None, state
         state = replace(state, suspect=suspect, due=self.now + left)
+        if not numbers:
+            return None, state
         cause = self.seen.describe(failed)
         if left:
             why = found("watch-second-look", words={"cause": cause})
@@ -176,6 +185,8 @@ class _TimerCheck:
         addresses = view.current[view.running[0]][number].addresses
         if apart := self.seen.diagnosis.separated_pairs:
             return all(addresses in view.carries[pair] for pair in apart)
+        if all(number in view.connected[pair] for pair in view.pairs):
+            return True
         is_lossy = not self.seen.view.unstable.keys().isdisjoint(self._list_networks([number]))
         return not is_lossy and any(addresses in view.carries[pair] for pair in view.pairs)
 
