@@ -57,7 +57,7 @@ def run_failover(
     :param command: the command line that resumes the run if it stops.
     :param replication_timeout: seconds to wait for one replication job.
     :param observation: a fresh result of ``backend.gather`` to start from, if there is one.
-    :param may_switch: for a caller that has chosen the layout itself, and accepts another if that one fails.
+    :param may_switch: for a caller that has chosen the layout itself, and accepts another if its links fail.
     :param journal_fields: extra fields for the first line of the journal.
     """
     run = FailoverRun(
@@ -245,7 +245,9 @@ class FailoverRun:
             or write_guards.has_guarded_network_failed(self.request, self.facts.observed, self.guard)
         ):
             return replace(outcome, has_relapsed=True, origin=write_guards.read_target(self.guard))
-        return self._add_alternative(outcome, observation) if outcome.outage else outcome
+        if outcome.outage and self.request.chooses_layout:
+            return self._add_alternative(outcome, observation)
+        return outcome
 
     def _can_switch(self) -> bool:
         """Return whether the run may leave its layout. One that the operator has named stays."""
