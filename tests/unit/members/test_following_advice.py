@@ -7,6 +7,7 @@ import collections
 import random
 
 import pytest
+from pve_corosync.verification.receives import check_receives
 
 from tests.support.guest_cluster import GuestCluster, disk, format_sections, get_storage
 from tests.support.guest_commands import ATTACH, list_commands, type_command
@@ -129,7 +130,9 @@ def recover(cluster, vmid, seen, force="", to=None):
         options["to"] = compare_copies(cluster, vmid)
     report = cluster.type("recover", vmid, test=True, **options)
     if not follow(cluster, report, seen) and not report["retcode"]:
-        for line, _node in list_commands(" ".join(cluster.type("recover", vmid, **options).get("next", ()))):
+        report = cluster.type("recover", vmid, **options)
+        assert report["retcode"] or not cluster.list_receives(vmid, report["node"])
+        for line, _node in list_commands(" ".join(report.get("next", ()))):
             type_command(cluster, line)
 
 
@@ -146,6 +149,8 @@ def play(seed):
     for vmid in cluster.configs:
         recover(cluster, vmid, seen)
     cluster.wait(60)
+    for item in check_receives(cluster.gather()[0]):  # status, after HA's own moves
+        assert type_command(cluster, item["command"]) == ""
     cluster.expire_receives()
 
     assert not cluster.rolled_back
