@@ -244,7 +244,7 @@ def test_a_master_in_use_keeps_what_is_its_own(boot):
     for path, lines in edits.items():
         append(lab, path, "\n".join(lines[2:]) + "\n")
     type_line(lab, call(lab, setup)["next"][0].partition(": ")[2])
-    assert run(lab, "corosync.status")[0] == 0
+    type_line(lab, PROBE)
     assert lab.read("pve1", BEACONS) == OWN_BEACONS
     assert "From Git" not in lab.exec("pve1", ["cat", "/etc/motd"]).stdout
 

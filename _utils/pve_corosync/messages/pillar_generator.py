@@ -28,7 +28,7 @@ protect-link | the second link is on {network}, {why}
     -> check that it shares no switch with the first; you can name another network in the pillar
 protect-why/only | the only network of all nodes that does not use the cards of {first}
 protect-why/used | which does not use the cards of {first}, and which the nodes already use between them. {others:and} would do, too
-protect-why/ranked | which does not use the cards of {first}; the default route is preferred, and storage is avoided. {others:and} would do, too
+protect-why/ranked | which does not use the cards of {first}, and is the likeliest to connect the nodes. {others:and} would do, too
 protect-public | {network} is a PUBLIC network. Corosync encrypts its traffic, and highstate closes its ports to all but the nodes
     -> if your provider has a firewall, allow UDP 5405-5444 between the nodes
 protect-no-network | a failure of {network} still costs quorum: no independent network can have a second link

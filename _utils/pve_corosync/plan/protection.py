@@ -33,9 +33,7 @@ def plan_protection(config: ClusterConfig, cluster: Cluster) -> ProtectionPlan:
     first, *others = (link for _number, link in sorted(layout.links.items()))
     spares = [name for name in list_second_links(cluster) if not _is_exposed(cluster, name)]
     if spares:
-        link: dict[str, Any] = {"network": spares[0]}
-        if link_options.from_conf(first.options).get("priority") == 0:  # the default would take the traffic
-            link["priority"] = 0
+        link = {"network": spares[0]}
         plan.keys["layouts"] = {layout.name: {"links": {find_free_number(cluster): link}}}
         plan.findings += _explain_choice(cluster, first.network, spares)
     elif not others:
@@ -70,9 +68,14 @@ def list_second_links(cluster: Cluster) -> list[str]:
         both = cluster.links | {find_free_number(cluster): Link(network, addresses)}
         goal = cluster.toward(replace(layout, links=both), cluster.skip)
         # the rules find one card for both, or an address that is not there
-        if all(item["severity"] == "info" for item in all_rules.found_by(links.RULES, goal)):
+        if _list_link_faults(goal) <= _list_link_faults(cluster):
             networks.append(network)
     return networks
+
+
+def _list_link_faults(cluster: Cluster) -> set[str]:
+    findings = all_rules.found_by(links.RULES, cluster)
+    return {f"{item['code']} {item['data']}" for item in findings if item["severity"] != "info"}
 
 
 def _is_public(cluster: Cluster, network: str) -> bool:

@@ -1,0 +1,80 @@
+"""What ``protect=True`` writes into a generated pillar, and what it says it cannot protect."""
+
+import functools
+import re
+from unittest import mock
+
+import pytest
+import yaml
+from pve_corosync import pillar_generator
+from pve_corosync.pillar.config import load_config
+
+from tests.support import simulation
+
+NETWORKS = {"nic0": "10.0.0.{}", "nic1": "10.1.0.{}", "nic0.7": "10.7.0.{}", "wan": "198.51.100.{}"}
+format_yaml = functools.partial(yaml.safe_dump, sort_keys=False)
+
+
+def generate(links, spares, protect=True, master=None, edit=("", "")):
+    """Return the pillar of a cluster whose networks are named like their interfaces."""
+    networks = {name: NETWORKS[name] for name in [*links, *spares]}
+    with mock.patch.dict(simulation.NETS, networks, clear=True):
+        sim = simulation.Sim(dict(enumerate(links)), ["pve1", "pve2"])
+        sim.interfaces = {name: name for name in networks}
+        nodes = sim.observed()["nodes"]
+    for facts in nodes.values():
+        for copy in ("local", "cluster_file"):
+            facts[copy]["text"] = facts[copy]["text"].replace(*edit)
+        if master:
+            facts["master_source"] = facts["addresses"][master][0].partition("/")[0]
+    return pillar_generator.adopt(nodes, "pve*", protect)
+
+
+def list_codes(generated):
+    return [item["code"].removeprefix("protect-") for item in generated.findings]
+
+
+@pytest.mark.parametrize(
+    ("links", "spares", "protected", "codes"),
+    [
+        (["nic0"], ["nic1"], ["nic0", "nic1"], ["link"]),
+        (["nic0"], ["nic0.7", "wan"], ["nic0", "wan"], ["link", "public"]),
+        (["nic0"], ["nic1", "wan"], ["nic0", "wan"], ["link", "public"]),
+        (["nic0", "nic1"], ["wan"], ["nic0", "nic1"], []),
+        (["nic0"], [], ["nic0"], ["no-network"]),
+        (["nic0"], ["nic0.7"], ["nic0"], ["no-network"]),
+        (["nic0", "nic0.7"], [], ["nic0", "nic0.7"], ["no-network"]),
+    ],
+)
+def test_the_second_link_is_independent_of_the_first(links, spares, protected, codes):
+    generated = generate(links, spares)
+    config = load_config(generated.pillar)
+    layout = config.get_layout()
+    assert [link.network for link in layout.links.values()] == protected
+    assert (layout.leaves_lossy_links, config.watch.failover) == (len(protected) > 1, "auto")
+    assert list_codes(generated) == codes
+
+
+@pytest.mark.parametrize(("links", "spares"), [(["nic0"], ["wan"]), (["nic0", "nic1"], []), (["nic0"], [])])
+def test_without_the_option_the_same_keys_are_comments(links, spares):
+    text = generate(links, spares, protect=False).format_file(format_yaml)
+    config = load_config(yaml.safe_load(text)["corosync"])
+    assert len(config.get_layout().links) == len(links) and not config.watch
+    uncommented = re.sub(r"(?m)^( +)# (?!failback)", r"\1", text)
+    assert yaml.safe_load(uncommented)["corosync"] == generate(links, spares).pillar
+
+
+@pytest.mark.parametrize(("master", "is_cut_off"), [("nic0", True), ("nic0.7", True), ("nic1", False)])
+def test_a_master_behind_the_first_network_is_named(master, is_cut_off):
+    assert ("master" in list_codes(generate(["nic0"], ["nic0.7", "nic1"], master=master))) == is_cut_off
+
+
+def test_an_unencrypted_cluster_gets_no_public_link():
+    assert list_codes(generate(["nic0"], ["wan"], edit=("secauth: on", "secauth: off"))) == ["no-network"]
+
+
+def test_a_warning_on_the_first_link_rules_out_no_network():
+    generated = generate(
+        ["nic0"], ["nic1"], edit=("linknumber: 0", "linknumber: 0\n    knet_link_priority: 0")
+    )
+    assert list_codes(generated) == ["link"]
