@@ -31,7 +31,8 @@ def booted(request, tmp_path_factory):
             groups.setdefault(parameters["file"], {})
     data = [{"before": before, "cases": cases, "addresses": ADDRESSES} for before, cases in groups.items()]
     program = Path(__file__).with_name("_bonds_node.py")
-    results = debian_vm.run_program(program, data, tmp_path_factory.mktemp("vm"), timeout=900)
+    scratch = tmp_path_factory.mktemp("vm")
+    results = debian_vm.run_program(debian_vm.NETWORK, program, data, scratch, timeout=900)
     return dict(zip(groups, results, strict=True))
 
 

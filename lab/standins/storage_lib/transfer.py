@@ -57,10 +57,9 @@ def import_volume(volume: str, _format: str, source: str, *words: str) -> None:
     base = dict(zip(words[::2], words[1::2])).get("-base")
     stream = None if source == "-" else _accept_sender()
     dataset = _name_dataset(volume)
-    path = zfs.locate(dataset)
-    if base and not zfs.locate(f"{dataset}@{base}").exists():
+    if base and not _exists(f"{dataset}@{base}"):
         raise Failure(f"base snapshot '{dataset}@{base}' doesn't exist")
-    if not base and (path.exists() or path in zfs.list_receives(path.parent)):
+    if not base and _exists(dataset):
         raise Failure(f"volume '{dataset}' already exists")
     try:
         _run(["zfs", "recv", "-F", "-x", "encryption", "--", dataset], stream)
@@ -69,6 +68,11 @@ def import_volume(volume: str, _format: str, source: str, *words: str) -> None:
         subprocess.run(["zfs", *cleanup], check=False)
         raise
     print(f"successfully imported '{volume}'")
+
+
+def _exists(dataset: str) -> bool:
+    command = ["zfs", "list", "-H", "-o", "name", dataset]
+    return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False).returncode == 0
 
 
 def _name_dataset(volume: str) -> str:
