@@ -3,7 +3,7 @@
 import os
 import sys
 from importlib.abc import MetaPathFinder
-from importlib.machinery import PathFinder
+from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
 
 KINDS = ("modules", "states", "runners", "beacons", "grains", "output", "wrapper", "utils")
@@ -20,15 +20,15 @@ class Core(MetaPathFinder):
     :param folder: the folder in which the package lies.
     """
 
-    def __init__(self, folder):
+    def __init__(self, folder: str):
         self.folder = folder
 
-    def find_spec(self, fullname, path=None, target=None):
+    def find_spec(self, fullname: str, path: object = None, target: object = None) -> ModuleSpec | None:
         """Return where the package is, None for any other name (importlib.abc.MetaPathFinder)."""
         return PathFinder.find_spec(fullname, [self.folder]) if fullname == CORE and path is None else None
 
 
-def loader_dirs():
+def loader_dirs() -> dict[str, list[str]]:
     """Return the folders Salt's loader searches, by loader type; works for wheels and editable installs."""
     here = Path(__file__).parent
     # a wheel has the code in the folder for ``file_roots``, an editable install at the top of its checkout
