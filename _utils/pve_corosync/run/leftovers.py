@@ -27,7 +27,7 @@ PAUSE_S = 1.0
 ATTEMPTS = 5
 
 
-class Job(NamedTuple):
+class SaltJob(NamedTuple):
     """A Salt job that a node is working on."""
 
     node: str
@@ -62,14 +62,16 @@ def _await_jobs(backend: MasterBackend, nodes: Sequence[str]) -> list[str]:
     return _describe_jobs(jobs)
 
 
-def _list_jobs(backend: MasterBackend, nodes: Sequence[str]) -> set[Job]:
+def _list_jobs(backend: MasterBackend, nodes: Sequence[str]) -> set[SaltJob]:
     running = _ask_nodes(backend, nodes, "saltutil.running", {})
     # the function of a compound job is a list
-    jobs = {Job(node, str(row.get("fun")), row.get("jid")) for node, rows in running.items() for row in rows}
+    jobs = {
+        SaltJob(node, str(row.get("fun")), row.get("jid")) for node, rows in running.items() for row in rows
+    }
     return {job for job in jobs if is_awaited(job.function)}
 
 
-def _describe_jobs(jobs: set[Job]) -> list[str]:
+def _describe_jobs(jobs: set[SaltJob]) -> list[str]:
     return sorted({format_message("leftover/job", node=job.node, function=job.function) for job in jobs})
 
 

@@ -9,7 +9,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.run import Run
-from pve_corosync.verification.stalls import report_tasks
+from pve_corosync.verification.stalls import report_ended, report_tasks
 
 #: seconds for a node to watch its transfers, to ask their peers, and for ZFS to let go.
 WAIT_S = 90.0
@@ -52,7 +52,7 @@ def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) 
             continue
         jobs["ended"].update(stall["job"] for stall in outcome["ended"])
         jobs["retried"].update(outcome["retried"])
-        run.add_findings(*(found("replication-ended", node=node, **stall) for stall in outcome["ended"]))
+        run.add_findings(*(report_ended(node, stall) for stall in outcome["ended"]))
         if run.request.console:  # a master's run has them from its exit checklist
             run.add_findings(*report_tasks(node, outcome["left"]))
     for node, error in errors.items():

@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection
 from typing import Any
 
 from pve_corosync.node import files, subprocesses
+from pve_corosync.tools.salt_errors import matches_no_minion
 
 #: seconds for a minion's answer to a quick question, and for a sync or a state.
 ANSWER_S = 10
@@ -67,7 +68,7 @@ class SaltCli:
         beside = os.path.join(os.path.dirname(sys.argv[0]), name)
         program = beside if os.path.isfile(beside) else name
         done = subprocesses.run([program, f"--config-dir={self.folder}", "--out=json", *arguments], 2 * JOB_S)
-        if done.out.startswith("No minions matched"):
+        if matches_no_minion(done.out):
             return {}
         try:
             return json.loads(done.out.encode("latin-1"))

@@ -23,6 +23,11 @@ def classify_error(text: str) -> SaltError | None:
     return "bad-arguments" if text.startswith("Passed invalid arguments") else None
 
 
+def matches_no_minion(output: str) -> bool:
+    """Return whether the command ``salt`` has found no minion for its target."""
+    return output.startswith("No minions matched")
+
+
 def strip_prefix(text: str) -> str:
     """Return the message of a CommandExecutionError without the word that Salt puts in front of it."""
     return text.removeprefix("ERROR: ")

@@ -40,6 +40,18 @@ def describe_hanging_job(node: Node, stall: Stall) -> str:
     )
 
 
+def report_ended(node: str, stall: Stall) -> Finding:
+    """Return the finding on a replication that a node has ended."""
+    return found(
+        "replication-ended",
+        node=node,
+        job=stall["job"],
+        kind=stall["kind"],
+        address=stall["address"],
+        seconds=stall["seconds"],
+    )
+
+
 def report_tasks(node: str, stalls: Iterable[Stall]) -> list[Finding]:
     """Return a warning for each migration and backup among a node's stalls. Nothing ends these."""
     return [found("task-hangs", stall["kind"], node=node, **stall) for stall in stalls if stall["task"]]

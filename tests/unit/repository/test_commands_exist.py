@@ -8,7 +8,7 @@ from tests.support.printed_commands import FIELD, FILES, FOLDERS, REPO, SIDES, e
 
 #: what is no function: files, packages, keys, beacons
 NO_FUNCTION = {
-    "corosync": {"conf", "json", "key", "service", "py"},
+    "corosync": {"conf", "json", "key", "service", "py", "sls"},
     "pvesr": {"pm"},
 }
 RUN = re.compile(r"salt-run (?:-\S+ )*([a-z_]+)\.([a-z_]+)\b")

@@ -22,7 +22,7 @@ PARSERS = ("tools", "conf", "cluster/compat.py", "adapters/salt_pillar.py", "ada
 #: codes that contain a space; reports and journals have them, so they are never reworded
 CODES = {
     *("broken off", "not true", "under way"),  # results
-    *("primary network", "backup link", "exit checklist", "quorum device"),  # phases
+    *("primary network", "backup link", "exit checklist", "quorum device", "link timers"),  # phases
     "going back",  # an event
     *("links connected", "cluster file system"),  # items of the checklist
     *("reboot begins", "maintenance begins", "maintenance ended", "the layout is active"),  # events
