@@ -27,29 +27,39 @@ class SimulatedSampler:
 
         :param facts: those of the node, if they are known.
         """
+        return self._take_samples([at], facts)[0]
+
+    def list_samples(self, seconds):
+        """Return the samples of some seconds in which no fault begins or ends."""
+        return self._take_samples(range(int(seconds) + 1))
+
+    def _take_samples(self, times, facts=None):
         sim, name = self.sim, self.name
         group = sim.find_partition(name)
         facts = facts or sim.facts(name, group)
         # the others wait behind the first lost message
-        self.retransmits += group[:1] == [name] and sim.is_resending(name)
-        links = {
-            peer: {number: row | self._ping(peer, number, row["connected"]) for number, row in rows.items()}
-            for peer, rows in facts["links"].items()
-        }
-        known = {"runtime": facts["runtime"], "pauses": facts.get("pauses"), "links": links}
-        return Sample(at, Node(name, known), self.retransmits)
+        is_resending = group[:1] == [name] and sim.is_resending(name)
+        answering = {peer: sim.list_answering(name, peer) for peer, rows in facts["links"].items() if rows}
+        samples = []
+        for at in times:
+            self.retransmits += is_resending
+            links = {
+                peer: {
+                    n: row | self._ping(peer, n, row["connected"], n in answering[peer])
+                    for n, row in rows.items()
+                }
+                for peer, rows in facts["links"].items()
+            }
+            known = {"runtime": facts["runtime"], "pauses": facts.get("pauses"), "links": links}
+            samples.append(Sample(at, Node(name, known), self.retransmits))
+        return samples
 
-    def list_samples(self, seconds):
-        """Return the samples of some seconds in which no fault begins or ends."""
-        facts = self.sim.facts(self.name, self.sim.find_partition(self.name))
-        return [self.take_sample(at, facts) for at in range(int(seconds) + 1)]
-
-    def _ping(self, peer, number, is_connected):
+    def _ping(self, peer, number, is_connected, is_answering):
         sim, name = self.sim, self.name
         network = sim.nets.get(sim.daemons[name].links[number].get(name))
         counts = self.counters[peer, number, network]
         passes = (1 - sim.loss(network, name, peer) / 100) ** 2
-        is_returned = number in sim.list_answering(name, peer) and self.rng.random() < passes
+        is_returned = is_answering and self.rng.random() < passes
         counts["pings"] += 1
         counts["late"] += is_returned
         if peer not in sim.list_pausing(PAUSE_S):
