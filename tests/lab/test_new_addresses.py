@@ -7,12 +7,28 @@ from links import addresses, healthy
 from phases import typed
 
 from lab.cluster import MASTER, Lab, wait_for
+from lab.consoles import type_in_turn
+from lab.runbook import commands
 from lab.seed import MORE_PILLAR
 
 pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.main_release]
 
 
-def test_one_edit_and_one_command_move_the_cluster_to_its_new_subnet(lab_prefix):
+def move_from_master(lab):
+    return typed(lab, "Addresses have changed", 0)
+
+
+def move_from_consoles(lab):
+    pillar = lab.salt_run("--out=json", "pillar.show_pillar", lab.minion("pve1"), check=True).stdout
+    for node in lab.nodes:
+        lab.exec(node, ["mkdir", "-p", "/srv/pillar"], check=True)
+        lab.write(node, "/srv/pillar/corosync.sls", pillar)
+        lab.write(node, "/srv/pillar/top.sls", "base: {'*': [corosync]}")
+    return type_in_turn(lab, commands("Addresses have changed")[1].split())[lab.nodes[-1]]
+
+
+@pytest.mark.parametrize("move", [move_from_master, move_from_consoles])
+def test_one_edit_and_one_command_move_the_cluster_to_its_new_subnet(lab_prefix, move):
     with Lab(f"{lab_prefix}-moved") as lab:
         lab.wait_minions()
         new = {node: f"10.77.0.{node[-1]}" for node in lab.nodes}
@@ -25,7 +41,7 @@ def test_one_edit_and_one_command_move_the_cluster_to_its_new_subnet(lab_prefix)
         nodes = {node: {"addresses": {"vrack": address}} for node, address in new.items()}
         lab.write(MASTER, MORE_PILLAR, json.dumps({"corosync": {"nodes": nodes}}))
 
-        code, screen = typed(lab, "Addresses have changed", 0)
+        code, screen = move(lab)
         assert code == 0, screen
         healthy(lab)
         assert addresses(lab) == {0: {*new.values()}}

@@ -28,6 +28,7 @@ from pve_corosync.cluster import compat
 from pve_corosync.cluster.networks import blame, carrier
 from pve_corosync.cluster.networks.samples import collect_evidence, count_lost_pings
 from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.step_outcome import CARRIER_FAILED, WRITES_STALLED, make_outcome
 from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.commands import Console
@@ -310,6 +311,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         return getattr(self, function.replace(".", "_"))(name, *args, **kwarg)
 
     # ---- those of a run on the master
+
+    def observe(self, answers):
+        return decode_cluster(self.request.minions, answers)
 
     def gather_unlocked(self):
         return self.gather()

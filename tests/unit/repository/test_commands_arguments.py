@@ -76,6 +76,8 @@ def call(folder, name, words):
     if not function:
         module, _, attribute = name.partition(".")
         where = "salt.runners" if folder == "_runners" else "salt.modules"
+        if module == "corosync_master":  # only the package has it
+            where = "saltext.pve_corosync.modules"
         loaded = vars(importlib.import_module(f"{where}.{OF_SALT.get(module, module)}"))
         names = {alias: name for name, alias in loaded.get("__func_alias__", {}).items()}
         function = loaded[names.get(attribute, attribute)]

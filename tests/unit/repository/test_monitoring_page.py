@@ -5,7 +5,7 @@ import pathlib
 import re
 
 import yaml
-from pve_corosync.history import journal
+from pve_corosync.history import journal, leftovers
 
 from tests.support.source_trees import nodes
 
@@ -22,6 +22,8 @@ def name_of(node):
         return node.value
     if isinstance(node, ast.Name) and node.id == "OUTAGE":
         return journal.OUTAGE
+    if isinstance(node, ast.Name) and node.id in ("REBOOT_BEGINS", "REBOOTED"):
+        return getattr(leftovers, node.id)
     if isinstance(node, ast.JoinedStr):
         parts = [
             part.value if isinstance(part, ast.Constant) else HOLES[ast.unparse(part.value)]
