@@ -8,6 +8,7 @@ import yaml
 from pve_corosync import render
 from pve_corosync.adapters import cluster_store, salt_config
 from pve_corosync.node import files
+from pve_corosync.pillar import lossy_links
 from pve_corosync.setup import deployment, entry
 from salt.utils.immutabletypes import freeze
 
@@ -33,6 +34,7 @@ class ImitatedMaster:
         self.folder = str(root / "etc")
         self.facts = answers(simulation.Sim({0: "vrack"}, ["pve1", "pve2"]).observed())
         self.matched = dict.fromkeys(self.facts, True)
+        self.calls = []
         self.in_git = []
         self.other_clusters = []
         self.failing_starts = 0
@@ -79,7 +81,8 @@ class ImitatedMaster:
     def ask(self, *_call):
         return self.matched
 
-    def call(self, minions, function, *_arguments):
+    def call(self, minions, function, *arguments):
+        self.calls.append((function, *arguments[:2]))
         self.is_synced |= function == "saltutil.sync_all"
         return {minion: self._answer(minion, function) for minion in minions}
 
@@ -209,6 +212,14 @@ def test_the_reactors_of_an_installation_by_hand_stay_as_they_are(master):
     assert master.read_options()["reactor"] == without_rebuild
 
 
+def test_the_copy_takes_the_place_of_the_package_in_the_main_file(master):
+    package = "extras-3.10/saltext/pve_corosync/sls"
+    master.write({"etc/master": ROOTS.replace("own", f"own, HERE/{package}")})
+    master.write({f"{package}/_runners/corosync.py": ""})
+    master.type()
+    assert master.read_options()["file_roots"]["base"] == [f"{master.root}/own", f"{master.root}/{SERVED}"]
+
+
 def test_an_extended_reactor_is_not_added_again(master):
     extended = {tag: [*names, "salt://own.sls"] for tag, names in REACTORS[0].items()}
     master.write({"etc/master": yaml.safe_dump({"reactor": [extended]})})
@@ -291,6 +302,19 @@ def test_a_target_without_nodes_or_with_other_machines_is_refused(master, matche
 @pytest.mark.parametrize("arguments", [{"tgt": None}, {"test": "Ture"}, {"protect": "maybe"}])
 def test_a_wrong_argument_is_refused(master, arguments):
     assert master.refuse(**arguments)["code"] == "argument-bad"
+
+
+def test_the_removal_lifts_the_timers_once_the_watch_cannot_set_them_again(master):
+    master.facts = answers(simulation.Sim({0: "vrack", 1: "public"}, ["pve1", "pve2"]).observed())
+    master.type(protect=True)
+    for facts in master.facts.values():
+        facts["runtime"]["interfaces"] = {"0": lossy_links.TIMERS}
+        facts["manages_firewall"] = True
+    report = master.type("remove")
+    unwatch, lift = (call[1:] for call in master.calls if call[0] == "state.apply")
+    assert "corosync.watch" in unwatch[0]
+    assert lift == ("corosync.links", 'pillar={"corosync": {"leave_lossy_links": false}}')
+    assert [(item["code"], item["data"]["link"]) for item in report["findings"]] == [("setup-link-stays", 1)]
 
 
 def test_the_removal_needs_every_node_and_every_cluster(master):
