@@ -48,7 +48,7 @@ def end_receive(receiver: Process) -> None:
 
     :raises files.Failed: a process is still there.
     """
-    log.warning("ending %s", " ".join(receiver.read_argv()))
+    log.info("ending %s", " ".join(receiver.read_argv()))
     receiver.send_signal(signal.SIGSTOP)  # it must start no further child
     family = [receiver, *receiver.list_descendants()]
     for process in family:
@@ -66,7 +66,7 @@ def end_send(job: Process) -> None:
     attempt = find_transfers().get(job)
     senders = [process for process in job.list_descendants() if process.list_sockets()]
     for process in senders:
-        log.warning("ending %s", " ".join(process.read_argv()))
+        log.info("ending %s", " ".join(process.read_argv()))
         process.send_signal(signal.SIGKILL)
 
     def find_obstacle() -> str:
