@@ -6,7 +6,7 @@ protection/master | one link, whose network the master needs too; a cut stops wr
 protection/watch | one link and the watch; a cut stops writes for about {seconds} s
 protection/second-link | a second link; a cut stops writes for about {seconds} s, and packet loss stalls them until a failover
 protection/lossy-links | a second link, also against packet loss; a cut stops writes for about {seconds} s
-protection/spare | {network} could be a second link (docs/protection.md)
+protection/spare | to avoid that, add a second link: `{link}: {{network: {network}}}` in corosync:layouts:{layout}:links
 protection/missing | HA also needs {parts:and}
 protection-part/link | a second link that works
 protection-part/leave_lossy_links | leave_lossy_links in effect
