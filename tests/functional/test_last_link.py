@@ -369,6 +369,12 @@ def test_under_an_armed_watch_the_key_costs_nothing_but_its_stated_price(seed):
     assert on <= off + key_comparison.TOLERANCE_S, incident
 
 
+def test_a_network_that_passes_the_packet_size_is_not_left_for_a_lossy_one():
+    incident = key_comparison.draw_incident(19)
+    assert (incident.fallback, incident.fault, incident.mtu) == ("lossy", "large packets are dropped", 1280)
+    assert key_comparison.measure_gap(incident, has_key=True) <= 1
+
+
 @vary("fallback", "just down", "down, and a node is off")
 def test_timers_that_are_still_there_at_the_first_fault_go_before_the_second(fallback):
     setup = "minimum/3/generated"

@@ -13,6 +13,8 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks import flapping, paths, traffic
 from pve_corosync.cluster.networks.blame import Culprit, Evidence, find_culprit
 from pve_corosync.cluster.node import Burst, Node, PingCount
+from pve_corosync.pillar.keys import KNET_MTU
+from pve_corosync.texts import parse_integer
 from pve_corosync.tools.packets import MTU_ROUNDS, SIZES
 
 #: the share of lost packets from which a path is unstable. Totem resends a lost token only after 0.7 s, and
@@ -356,6 +358,8 @@ def is_disturbing(cluster: Cluster, node: Node, ends: Mapping[str, str]) -> bool
     measured = _measure_packets(cluster, ends) or Quality()
     if not measured.limit or measured.limit < LOW_MTU or replace(measured, limit=None).is_unstable:
         return measured.is_unstable
+    if fixed := parse_integer(node.conf.totem.get(KNET_MTU)):  # it replaces the discovery
+        return fixed >= _get_lost_size(measured.limit)
     rows = [row for links in node.measured.values() for row in links.values() if row.get("connected")]
     payload = min((row["mtu"] for row in rows if row.get("mtu")), default=SIZES[0])
     return payload + KNET_OVERHEAD >= _get_lost_size(measured.limit)

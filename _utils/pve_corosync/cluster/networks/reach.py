@@ -24,6 +24,7 @@ from pve_corosync.cluster.networks.quality import (
     Quality,
     blame_down_link,
     combine,
+    is_disturbing,
     list_disturbing_paths,
     measure_path,
 )
@@ -258,7 +259,19 @@ class NetworkView:
             is_complete = self.usage[other].addresses.keys() >= self.cluster.members.keys()
             is_used = self.usage[network].connects_nodes
             return is_complete and is_used and substitutes.can_replace(self.cluster, other, network)
+        if self.quality(other).is_unstable and self._passes_corosync(network):
+            return False
         return self.quality(network).is_worth_leaving_for(self.quality(other))
+
+    def _passes_corosync(self, network: str) -> bool:
+        """Return whether an unstable network has a link, and drops only packets larger than Corosync's."""
+        if not self.usage[network].links or not self.quality(network).limit or network in self.disturbing:
+            return False
+        return not any(
+            is_disturbing(self.cluster, self.cluster.node(name), self.get_ends(network, pair))
+            for pair in self.unstable[network]
+            for name in pair
+        )
 
     def _are_servers_cut_off(self, usage: Usage) -> bool:
         """Return whether a network that is down between the nodes is down toward its servers, too.
