@@ -262,16 +262,27 @@ def one_process(watched, monkeypatch):
     return world
 
 
-@pytest.mark.parametrize("fault", FAULTS)
-@pytest.mark.parametrize("job", ["corosync.step", "pve_certs.update"])
-def test_the_next_check_follows_a_failover_that_its_substitute_has_stopped(one_process, job, fault):
-    world = one_process
+def lose_substitute_before(world, job, fault):
+    """Return the report of a check whose failover loses its new network."""
     strike_before(
         world,
         lambda function: function == job and is_connected(world),
         lambda: FAULTS[fault](world.sim, world.sim.rank_connected("pve1", "pve2")[0]),
     )
-    assert_next_check_ends_it(world, world.run("corosync.watch_look"))
+    return world.run("corosync.watch_look")
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_the_same_check_leaves_a_substitute_that_fails_during_a_step(one_process, fault):
+    world = one_process
+    assert lose_substitute_before(world, "corosync.step", fault)["retcode"] == 0
+    assert len(world.sim.dead) == 2 if fault == "cut" else world.sim.losses
+    assert is_stable(world)
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_the_next_check_follows_a_failover_that_its_substitute_has_stopped(one_process, fault):
+    assert_next_check_ends_it(one_process, lose_substitute_before(one_process, "pve_certs.update", fault))
 
 
 @pytest.mark.parametrize("fault", FAULTS)
