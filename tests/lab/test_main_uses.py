@@ -165,7 +165,9 @@ def test_failover_rebuild_and_return(lab):
     heal(lab)
     (edit,) = read_yaml("Return by the pillar")
     edit = edit.replace("failback_after: 600", "failback_after: 0")
-    lab.write(MASTER, PILLAR_FILE, lab.read(MASTER, PILLAR_FILE).replace("\ncorosync:\n", f"\ncorosync:\n{edit}"))
+    lab.write(
+        MASTER, PILLAR_FILE, lab.read(MASTER, PILLAR_FILE).replace("\ncorosync:\n", f"\ncorosync:\n{edit}")
+    )
     nodes = type_highstate(lab, highstate)
     assert sum(bool(layout_state(rows)["changes"]) for rows in nodes.values()) == 1
     assert all(map(changes, nodes.values()))
