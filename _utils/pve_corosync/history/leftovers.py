@@ -9,7 +9,7 @@ from pve_corosync.history.journal import DISPLACED, OUTAGE
 
 #: seconds for which such work may go on: a join waits for quorum, and a server takes minutes to reboot.
 LEFTOVER_S = 600
-#: the events before a node is told to reboot, and after it has answered with a new boot ID.
+#: the events before the call that reboots a node, and after it has answered with a new boot ID.
 REBOOT_BEGINS = "reboot begins"
 REBOOTED = "rebooted"
 

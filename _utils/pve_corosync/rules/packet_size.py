@@ -152,7 +152,7 @@ class PacketSize:
 
 
 def check_packet_size(cluster: Cluster) -> Iterator[Finding]:
-    """Every Corosync knows ``knet_mtu``, every link carries packets of that size, and it can be set now."""
+    """Every Corosync knows ``knet_mtu``, every link passes packets of that size, and it can be set now."""
     size = PacketSize(cluster, cluster.layout)
     if not size.wanted:
         return

@@ -59,7 +59,7 @@ class StepCall:
         """Return the results of the nodes that answered.
 
         :param is_hopeless: is asked between the polls. Once it says so, or one node gives the step up, all
-            nodes are told to end it. Without it, each node decides for itself.
+            nodes are asked to end it. Without it, each node decides for itself.
         """
         backend = self.backend
         settings = backend.settings

@@ -180,7 +180,7 @@ class _TimerCheck:
         return self._change(self._describe(LIFT, numbers, cause=cause), goals, state)
 
     def _is_worth_lifting(self, number: int) -> bool:
-        """Return whether a link carries, or would join the nodes. A lossy one is taken back only for that."""
+        """Return whether a link is up, or would join the nodes. A lossy one is taken back only for that."""
         view = self.seen.view.topology
         addresses = view.current[view.running[0]][number].addresses
         if apart := self.seen.diagnosis.separated_pairs:
