@@ -10,7 +10,7 @@ import pytest
 from _corosync_world import PUBLIC, VRACK, conf, step
 from pve_corosync import conf as corosync_conf
 from pve_corosync.api.settings import FACTS_MARGIN_S, FACTS_S, compute_facts_timeout, parse_settings
-from pve_corosync.node import files, subprocesses
+from pve_corosync.node import files, subprocesses, transfers
 from pve_corosync.tools import system
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -523,3 +523,21 @@ def test_a_node_that_loses_packets_pings_the_peers_that_are_online(node, monkeyp
     monkeypatch.setattr("pve_corosync.node.ping._ping", lambda *_: True)
     monkeypatch.setattr("pve_corosync.node.ping.BRIEF_S", 10)
     assert node.salt["corosync.facts"]().get("pings") == pings
+
+
+def test_a_receive_endangers_only_a_guest_of_this_node(node, monkeypatch):
+    ids = {"200": {"node": files.host()}, "201": {"node": files.host()}, "300": {"node": "other"}}
+    node.file("etc/pve/.vmlist", json.dumps({"ids": ids}))
+    kinds = {"200": "receive", "201": "send", "300": "receive", "999": "receive"}
+    running = [{"guest": vmid, "kind": kind} for vmid, kind in kinds.items()]
+    monkeypatch.setattr(transfers, "list_transfers", lambda: running)
+    node.tool("cat", 'case "$1" in *.vmlist) sleep 2;; esac; exec /bin/cat "$@"')  # a busy node
+    facts = node.salt["corosync.facts"]()
+    assert (facts["receiving_guests"], facts["problems"]) == (["200"], [])
+
+
+def test_a_receive_for_a_guest_of_unknown_place_is_a_problem(node, monkeypatch):
+    (node.root / "etc/pve/.vmlist").mkdir()
+    monkeypatch.setattr(transfers, "list_transfers", lambda: [{"guest": "200", "kind": "receive"}])
+    (problem,) = node.salt["corosync.facts"]()["problems"]
+    assert ".vmlist" in problem and "200" in problem

@@ -7,7 +7,7 @@ import pytest
 from _pve_world import World
 from pve_corosync.diagnosis import verdict
 from pve_corosync.messages import MESSAGES
-from pve_corosync.node import files, storages
+from pve_corosync.node import files
 from pve_corosync.run.checks import verify_layout
 from pve_corosync.run.guest_disks import add_missing_disks
 from pve_corosync.tools import storage
@@ -210,15 +210,6 @@ def test_half_an_increment_is_seen_at_its_base_snapshot(node, base, clones, is_r
 def test_half_a_first_copy_is_no_disk(node):
     set_rows(node, format_row("vm-200-disk-0", 4096, inconsistent=1), format_row("vm-200-disk-1"))
     assert [*read_tank(node)] == [SECOND]
-
-
-def test_a_receive_endangers_only_a_guest_of_this_node(node, monkeypatch):
-    monkeypatch.setattr(files, "root", lambda: str(node.root))
-    ids = {"200": {"node": files.host()}, "201": {"node": files.host()}, "300": {"node": "other"}}
-    node.file("etc/pve/.vmlist", json.dumps({"ids": ids}))
-    kinds = {"200": "receive", "201": "send", "300": "receive", "999": "receive"}
-    transfers = [{"guest": vmid, "kind": kind} for vmid, kind in kinds.items()]
-    assert storages.list_receiving_guests(transfers, timeout=30) == ["200"]
 
 
 def test_pools_that_could_be_imported_are_only_listed(node):

@@ -72,8 +72,9 @@ PVE_FILES = {
     "resources": "ha/resources.cfg",
     "manager": "ha/manager_status",
 }
-#: only a node itself reads this file in /etc/pve.
+#: only a node itself reads these files in /etc/pve.
 CLUSTER_FW = "firewall/cluster.fw"
+VMLIST = ".vmlist"
 #: rows of what this project stores on a node, with the form of the keys that are facts.
 RECORDS: dict[str, dict[str, Any]] = {
     "busy": {"txn! by!": response_schemas.text, "since! until!": response_schemas.number},

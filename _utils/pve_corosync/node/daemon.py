@@ -38,7 +38,12 @@ def query(*keys: str, timeout: float = TIMEOUT) -> dict[str, subprocesses.Result
         "mount": etc_pve_client.look_command(),
     }
     commands = {key: pmxcfs_commands.get(key) or shlex.split(command_lines[key]) for key in keys}
-    names = [*node_facts.PVE_FILES.values(), *external_servers.PVE_FILES, node_facts.CLUSTER_FW]
+    names = [
+        *node_facts.PVE_FILES.values(),
+        *external_servers.PVE_FILES,
+        node_facts.CLUSTER_FW,
+        node_facts.VMLIST,
+    ]
     request = {"do": "read", "names": names, "base": files.path(etc_pve.BASE)}
     return subprocesses.run_all(commands, timeout=timeout, data={"pve": json.dumps(request).encode()})
 

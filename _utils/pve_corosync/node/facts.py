@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import grp
+import json
 import os
 import pwd
 import time
@@ -14,7 +15,7 @@ from pve_corosync import addresses as ip
 from pve_corosync import conf
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.compat import COMBINES_CALLS
-from pve_corosync.cluster.facts import CLUSTER_FW
+from pve_corosync.cluster.facts import CLUSTER_FW, VMLIST
 from pve_corosync.cluster.networks import external_servers, flapping
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import (
@@ -99,8 +100,7 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         report["transfers"] = running
     if interrupted := replication_state.list_interrupted_jobs():
         report["interrupted_jobs"] = interrupted
-    if node.mounted and (guests := storages.list_receiving_guests(running, timeout=1.0)):
-        report["receiving_guests"] = guests
+    _add_receiving_guests(report, rows[VMLIST])
     if storages.has_disks_in_doubt():
         report["disks_in_doubt"] = True
     if node.conf.qdevice and not os.path.isdir(files.path(qdevice.STORE)):
@@ -136,6 +136,23 @@ def _add_open_vswitch(report: dict[str, Any], ip_text: str) -> None:
         switches = bonds.parse_switches(subprocesses.output(bonds.OVS_COMMAND, timeout=1.0))
         report["cards"] = corosync.ip_cards(ip_text, switches.uplinks)
         report["bonds"] |= switches.bonds
+
+
+def _add_receiving_guests(report: dict[str, Any], vmlist: node_facts.Row) -> None:
+    """Add this node's own guests into whose disks it receives, or a problem if that is not known."""
+    vmids = sorted({row["guest"] for row in report.get("transfers", ()) if row["kind"] == "receive"})
+    if not vmids:
+        return
+    try:
+        guests = json.loads(vmlist.text).get("ids", {})
+    except ValueError:
+        report["problems"].append(
+            f"/etc/pve/{VMLIST} cannot be read, so it is not known whether guest {', '.join(vmids)} runs"
+            " on a disk that still receives a replication"
+        )
+        return
+    if own := [vmid for vmid in vmids if guests.get(vmid, {}).get("node") == files.host()]:
+        report["receiving_guests"] = own
 
 
 def _count_flaps(node: Node) -> dict[str, dict[int, int]]:
@@ -207,7 +224,7 @@ def _to_row(result: subprocesses.Result) -> node_facts.Row:
 def _build_pve_rows(result: subprocesses.Result, timeout: float) -> dict[str, node_facts.Row]:
     """Return the rows read from ``/etc/pve``. If the child process hung, every row is an error."""
     Row = node_facts.Row
-    names = node_facts.PVE_FILES | {name: name for name in (*external_servers.PVE_FILES, CLUSTER_FW)}
+    names = node_facts.PVE_FILES | {name: name for name in (*external_servers.PVE_FILES, CLUSTER_FW, VMLIST)}
     try:
         answer = etc_pve_client.answered(result, timeout)
     except etc_pve_client.NoAnswer as exc:

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import json
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
-from pve_corosync.node import etc_pve_client, files, subprocesses
+from pve_corosync.node import files, subprocesses
 from pve_corosync.tools import storage, zfs
-from pve_corosync.tools.transfers import Transfer
 
 #: Seconds for ``pvesm status``. They suffice for one server that is down.
 TIMEOUT = 15.0
@@ -162,18 +160,6 @@ def _list_folder(path: str) -> list[str]:
         return os.listdir(path)
     except (FileNotFoundError, NotADirectoryError):
         return []
-
-
-def list_receiving_guests(transfers: Iterable[Transfer], timeout: float) -> list[str]:
-    """Return this node's own guests into whose disks it receives; none if ``/etc/pve`` does not say."""
-    vmids = sorted({row["guest"] for row in transfers if row["kind"] == "receive"})
-    if not vmids:
-        return []
-    try:
-        guests = json.loads(etc_pve_client.read([".vmlist"], timeout)[".vmlist"] or "{}").get("ids", {})
-    except (etc_pve_client.NoAnswer, ValueError):
-        return []
-    return [vmid for vmid in vmids if guests.get(vmid, {}).get("node") == files.host()]
 
 
 def has_disks_in_doubt() -> bool:
