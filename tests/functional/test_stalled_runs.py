@@ -151,3 +151,13 @@ def test_a_failed_job_has_the_cause_from_its_log_and_its_next_try(site):
     site.backend.jobs["pve1"] = {"100-0": JOB | failure | {"next_sync": "2026-11-23_09:45:07"}}
     (item,) = (row for row in site.type("salt-run corosync.verify")["checklist"] if not row["ok"])
     assert "dataset is busy" in item["seen"] and "09:45:07" in item["seen"]
+
+
+def test_a_receive_under_its_guest_has_one_command(site):
+    strand_send(site, cause="orphaned")["pve1"].clear()
+    report_facts = site.backend.report_facts
+    more = {"pve2": {"receiving_guests": ["100"]}}
+    site.backend.report_facts = lambda name: report_facts(name) | more.get(name, {})
+    for report in (site.status(), site.type("salt-run corosync.verify")):
+        assert report["retcode"] and report["findings"][0]["command"].endswith("pvesr.end_receives 100")
+        assert "corosync.replicate" not in "\n".join(render.format_report(report))

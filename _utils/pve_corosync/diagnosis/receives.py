@@ -33,7 +33,7 @@ def put_receives_first(verdict: Verdict, receives: list[Finding], console: Conso
         notes.append(verdict["text"])
     if consoles := result.pop("on", None):
         notes.append(format_message("receiving/consoles", nodes=consoles))
-    if verdict["command"]:
+    if verdict["command"] and all(item["command"] != verdict["command"] for item in receives):
         notes.append(f"  {verdict['command']}")
     result["text"] = format_message("receiving/first", text=first["text"])
     result["command"] = first["command"]

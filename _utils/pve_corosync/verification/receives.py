@@ -21,9 +21,12 @@ def check_receives(cluster: Cluster, console: commands.Console | None = None) ->
     findings = []
     for name, node in cluster.answered.items():
         if guests := node.receiving_guests:
-            call = f"pvesr.end_receives {','.join(guests)}"
-            command = (
-                console.command(call, [name]) if console else commands.salt([cluster.get_minion(name)], call)
-            )
+            command = format_end_receives(cluster, name, console)
             findings.append(found("guest-disks-receiving", command=command, node=name, guests=guests))
     return findings
+
+
+def format_end_receives(cluster: Cluster, node: str, console: commands.Console | None = None) -> str:
+    """Return the command that ends the receives into the disks of a node's own guests."""
+    call = f"pvesr.end_receives {','.join(cluster.node(node).receiving_guests)}"
+    return console.command(call, [node]) if console else commands.salt([cluster.get_minion(node)], call)

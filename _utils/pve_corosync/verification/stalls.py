@@ -12,6 +12,7 @@ from pve_corosync.cluster.stalls import Stall
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.tools.transfers import REPLICATION
+from pve_corosync.verification.receives import format_end_receives
 
 
 def check_stalls(cluster: Cluster) -> list[Finding]:
@@ -20,7 +21,8 @@ def check_stalls(cluster: Cluster) -> list[Finding]:
     for name, node in cluster.members.items():
         for stall in list_hanging_jobs(node):
             words = {"what": describe_hanging_job(node, stall)}
-            command = _choose_command(cluster)
+            is_under_guest = stall["kind"] == "receive" and stall["guest"] in node.receiving_guests
+            command = format_end_receives(cluster, name) if is_under_guest else _choose_command(cluster)
             findings.append(found("replication-hangs", command=command, words=words, node=name, **stall))
         findings += report_tasks(name, node.stalls)
     return findings
