@@ -161,3 +161,12 @@ def test_a_receive_under_its_guest_has_one_command(site):
     for report in (site.status(), site.type("salt-run corosync.verify")):
         assert report["retcode"] and report["findings"][0]["command"].endswith("pvesr.end_receives 100")
         assert "corosync.replicate" not in "\n".join(render.format_report(report))
+
+
+def test_the_checklist_says_if_a_node_could_not_check_its_transfers(site):
+    site.backend.jobs["pve1"] = {"100-0": JOB | {"state": "SYNCING"}}
+    report_exit = site.backend.corosync_exit_facts
+    unread = {"stalls": None, "problems": {"stalls": "ss: no answer"}}
+    site.backend.corosync_exit_facts = lambda name, primary: report_exit(name, primary) | unread
+    items = {row["item"]: row for row in site.type("salt-run corosync.verify")["checklist"]}
+    assert items["replication"]["ok"] and "ss: no answer" in items["replication"]["seen"]

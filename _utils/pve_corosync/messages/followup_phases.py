@@ -141,6 +141,7 @@ stall/send/others | job {job} to {peer} hangs, and holds up {waiting}: {why}
 stall/receive | the receive of job {job} hangs, and keeps {volume} busy: {why}
 stall/unanswered | no answer from {address} for {seconds} s
 stall/orphaned | its other end at {address} is gone
+stall/unknown | it is not known whether a transfer hangs on {node}: {error}
 job-failure | {cause}; next try at {time}
 job-failure/pending | {cause}; next try within a minute
 job-failure/ended | its send was ended

@@ -447,7 +447,11 @@ def _remarkable_jobs(world: World) -> str:
             elif row["enabled"] and row["last_sync"] is None:
                 new.append(where)
     rows = {"still running": busy, "waiting for the first run": new}
-    return "; ".join([f"{text}: {', '.join(names)}" for text, names in rows.items() if names] + lost)
+    remarks = [f"{text}: {', '.join(names)}" for text, names in rows.items() if names] + lost
+    for node in world.here:
+        if error := node.exit.get("problems", {}).get("stalls"):
+            remarks.append(format_message("stall/unknown", node=node.name, error=error))
+    return "; ".join(remarks)
 
 
 def _lost(world: World, job: dict[str, Any]) -> bool:
