@@ -45,7 +45,7 @@ replication-ended | {node} has ended the {kind} of job {job}, after {seconds} s 
 replication-unfreed | a replication may still hang on {node}: {error}
     -> salt {minion} pvesr.end_stalled
 task-hangs/migration | the migration of guest {guest} from {node} has had no answer from {address} for {seconds} s. It holds the guest's lock `migrate`, which also stops its replication
-    -> it goes on after the repair, or fails by itself. Before you stop it, see how far it got; on {node}: pvenode task log '{task}'
+    -> it goes on after the repair, or fails by itself; if it fails or is stopped, its target can keep a `pvesm import` and half a volume for two hours. Before you stop it, see how far it got; on {node}: pvenode task log '{task}'
 task-hangs/backup | a backup runs on {node}, and the server {address} has not answered for {seconds} s. It holds /var/run/vzdump.lock and its guest's lock `backup`, and a VM's writes may wait for it
     -> on {node}: pvenode task log '{task}'; to give it up: pvesh delete '/nodes/{node}/tasks/{task}'
 replication-held | the replication jobs are left to their schedule: HA is armed, and they share Corosync's last link
