@@ -253,13 +253,17 @@ def test_the_failover_after_the_lift_leaves_no_edit_pending(site):
     assert site.backend.reached["pve1"]["base"]["leaves_lossy_links"]
 
 
-@on_minimum
-@pytest.mark.parametrize("is_edited", [False, True])
-def test_the_watch_repeats_the_active_layout_only_without_an_edit(site, is_edited):
-    """The name of pve3 is on the network that fails, against the layout."""
+def misplace_name(site):
+    """Put the name of pve3 on ring0, against the layout."""
     for daemon in site.sim.daemons.values():
         daemon.hosts["pve3"] = site.pillar["nodes"]["pve3"]["addresses"]["ring0"]
     site.sim.daemons["pve3"].published = daemon.hosts["pve3"]
+
+
+@on_minimum
+@pytest.mark.parametrize("is_edited", [False, True])
+def test_the_watch_repeats_the_active_layout_only_without_an_edit(site, is_edited):
+    misplace_name(site)
     if is_edited:
         site.pillar["token"] = 5000
     set_down(site, "ring0")
@@ -268,6 +272,19 @@ def test_the_watch_repeats_the_active_layout_only_without_an_edit(site, is_edite
     if not is_edited:
         assert (result, site.traffic()["names"]) == ("watch-go-on", "lan")
         assert run(site, "watch")["watch"]["failovers"] == 0
+
+
+@on_minimum
+def test_a_repeat_that_has_failed_applies_no_later_edit(site):
+    misplace_name(site)
+    set_down(site, "ring0")
+    site.backend.returns["corosync.exit_facts", "pve2"] = "No space left on device"
+    assert list_findings(run(site, "watch_look"), "watch-refused")
+    site.backend.returns.clear()
+    site.pillar["token"] = 5000
+    set_down(site)
+    check(site, 60)
+    assert not any("5000" in line for line in read_file(site))
 
 
 def test_the_hold_counts_from_the_fault_of_the_last_link(site):

@@ -188,9 +188,14 @@ class Situation:
         """Return the case without what the day or the pillar has outdated."""
         goal = self.state.goal
         goal = goal if goal and self._may_move_to(goal.layout) else None
+        if goal and goal.kind == "repeat" and self._is_edited(goal.layout):
+            goal = None
         failovers = self.state.list_recent_failovers(self.now)
         unstable = [at for at in self.state.unstable if at in failovers]
         return self.keep(failovers=failovers, unstable=unstable, goal=goal)
+
+    def _is_edited(self, layout: str) -> bool:
+        return layout == self.home and Layouts(self.layouts, self.home).is_edited
 
     def _may_move_to(self, layout: str) -> bool:
         if self.may_choose:
@@ -242,9 +247,7 @@ class Situation:
 
         While writes work, it does not follow on the watch's own run to that layout.
         """
-        if not self.layout or self.seen.chosen_layout != self.layout:
-            return False
-        if self.layout == self.home and Layouts(self.layouts, self.home).is_edited:
+        if not self.layout or self.seen.chosen_layout != self.layout or self._is_edited(self.layout):
             return False
         if fault.kind == "quorum":
             return True
