@@ -356,10 +356,12 @@ def is_disturbing(cluster: Cluster, node: Node, ends: Mapping[str, str]) -> bool
     knet cuts messages by the lowest MTU of its connected links, and finds a new one only after minutes.
     """
     measured = _measure_packets(cluster, ends) or Quality()
-    if not measured.limit or measured.limit < LOW_MTU or replace(measured, limit=None).is_unstable:
+    if not measured.limit or replace(measured, limit=None).is_unstable:
         return measured.is_unstable
     if fixed := parse_integer(node.conf.totem.get(KNET_MTU)):  # it replaces the discovery
         return fixed >= _get_lost_size(measured.limit)
+    if measured.limit < LOW_MTU:
+        return True
     rows = [row for links in node.measured.values() for row in links.values() if row.get("connected")]
     payload = min((row["mtu"] for row in rows if row.get("mtu")), default=SIZES[0])
     return payload + KNET_OVERHEAD >= _get_lost_size(measured.limit)
