@@ -184,6 +184,30 @@ def test_the_size_is_also_lowered_if(narrow, twist):
     assert read_size(narrow) == 1400 and narrow.sim.nets[narrow.sim.daemons["pve1"].published] == "public"
 
 
+@pytest.mark.parametrize("way", ["failover", "consoles"])
+def test_a_layout_without_a_fixed_size_drops_it_in_the_first_step(narrow, way):
+    narrow.pillar["layouts"]["degraded"]["knet_mtu"] = 0
+    set_down(narrow, "private")
+    fail_over(narrow, way)
+    assert can_write(narrow) and narrow.traffic()["names"] == "public"
+
+
+def test_the_size_is_lowered_for_a_link_that_was_optional(narrow):
+    narrow.pillar["layouts"]["nominal"]["links"][1] = {"network": "public", "optional": True}
+    run(narrow, "apply")
+    run(narrow, "failover degraded")
+    assert read_size(narrow) == 1400
+
+
+def test_a_limit_above_a_small_size_is_no_reason_to_move_to_a_lossy_network(site):
+    site.pillar |= {"knet_mtu": 1000, "watch": {"failover": "auto"}}
+    run(site, "apply")
+    site.sim.drop_large("private", 1200)
+    site.sim.lose("public", 30)
+    run(site, "watch_look")
+    assert site.links() == ["private"] and can_write(site)
+
+
 def test_a_size_that_the_spare_carries_stays(site):
     site.pillar["knet_mtu"] = 1450
     run(site, "apply")

@@ -219,7 +219,8 @@ class Sim(Networks, PongCounts, Stalls):
     def network_seconds(self, name):
         """How long a write of a node takes for faults of the networks."""
         seconds = 0
-        group = self.find_partition(name) if self.losses or self.size_limits else ()
+        may_be_narrow = (self.mtus or self.reported_mtus) and "knet_mtu" in self.daemons[name].text
+        group = self.find_partition(name) if self.losses or self.size_limits or may_be_narrow else ()
         for one, two in itertools.permutations(group, 2):
             nets = self.rank_connected(one, two)
             if "link_mode: active" in self.daemons[one].text:  # the first copy that arrives counts

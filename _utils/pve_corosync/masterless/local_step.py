@@ -58,6 +58,9 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
     node's files and daemon, which were the same on all nodes before the outage, and raises their version by
     one. A reachable node with a higher version has done its step: its file is adopted unchanged if it keeps
     every link that runs here. Otherwise the new version exceeds all versions seen.
+
+    Only a measurement can make the files differ, as in ``knet_mtu``. The links still connect, and the rest
+    of the run gives all nodes one file.
     """
     nodes = dict(observed.answered)
     name = request.node_name

@@ -32,8 +32,8 @@ DISCOVERED_MTU = 576
 
 
 def is_lowering(old: str | None, new: str | None) -> bool:
-    """Return whether a change of ``knet_mtu`` replaces a fixed size by a smaller one."""
-    return 0 < (parse_integer(new) or 0) < (parse_integer(old) or 0)
+    """Return whether a change of ``knet_mtu`` replaces a fixed size by a smaller one, or by discovery."""
+    return new is not None and (parse_integer(new) or 0) < (parse_integer(old) or 0)
 
 
 def is_raising(old: str | None, new: str | None) -> bool:
@@ -57,8 +57,12 @@ class PacketSize:
         if not size or not self.is_rescue():
             return size
         untested = quality.LOW_MTU if reach.view_networks(self.cluster).is_outage else size
-        added = [link for link in self._list_needed() if self.is_added(link)]
-        return min([size, *(self.measure_limit(link) or untested for link in added)])
+        for link in self._list_needed():
+            if self.is_added(link):
+                size = min(size, self.measure_limit(link) or untested)
+            elif self.is_failover:  # it may have run as an optional link, which need not pass the size
+                size = min(size, self.measure_limit(link) or size)
+        return size
 
     def fit_layout(self) -> Layout:
         """Return the layout with the result of :meth:`choose`."""
