@@ -205,6 +205,12 @@ def test_a_hidden_edit_is_reported_until_setup_runs_again(master, edit):
     assert "dev" in options["file_roots"] or "site/*" in options["reactor"][0]
 
 
+def test_a_hidden_reactor_file_that_cannot_be_read_does_not_break_status(master):
+    master.type()
+    master.write({"etc/master": "reactor: HERE/missing"})
+    assert [item["code"] for item in salt_config.check_drop_in(master.read_options())] == ["setup-outdated"]
+
+
 def test_the_reactors_of_an_installation_by_hand_stay_as_they_are(master):
     without_rebuild = [row for row in REACTORS if "corosync/*/rebuild/*" not in row]
     master.write({"etc/master.d/pve-corosync.conf": yaml.safe_dump({"reactor": without_rebuild})})

@@ -59,7 +59,7 @@ def check_drop_in(opts: Mapping[str, Any]) -> list[Finding]:
         files = MasterFiles(opts)
     except (OSError, RunError):  # Salt reports what it cannot read
         return []
-    with contextlib.suppress(RunError):
+    with contextlib.suppress(OSError, RunError):
         if files.build_drop_in() == present:
             return []
     return [found("setup-outdated", path=str(path))]
