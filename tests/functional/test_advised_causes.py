@@ -3,6 +3,7 @@
 import pytest
 from pve_corosync.messages import format_message
 
+from tests.support.failback_site import FAILOVER, list_codes, open_site, run
 from tests.support.network_designs import Design, build_site
 
 pytestmark = pytest.mark.slow
@@ -84,3 +85,13 @@ def test_highstate_names_a_node_that_was_removed_by_hand(site, fault):
         result = site.world.highstate(name)["corosync.ring_layout"]
         assert (result["result"], result["changes"]) == (name != "pve3", {})
         assert "corosync:nodes:pve3" in result["comment"] and "systemctl" not in result["comment"]
+
+
+def test_a_failover_that_stops_after_the_links_names_the_member_that_the_pillar_lacks():
+    with open_site() as world:
+        del world.pillar["nodes"]["pve3"]
+        world.sim.dead.add("private")
+        world.settle()
+        report = run(world, FAILOVER)
+        assert report["retcode"] == 1 and world.sim.has_quorum("pve1")
+        assert list_codes(report)[0] == "node-not-in-pillar"

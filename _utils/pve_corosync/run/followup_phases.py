@@ -21,6 +21,7 @@ from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.report import Changes, Report, normalize_report
 from pve_corosync.results import Result
+from pve_corosync.rules import nodes as node_rules
 from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Outage, Run
@@ -123,6 +124,8 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
     observed, findings = run.gather()
     observed = _wait_for_links(run, observed)
     if run.refused([*findings, *_check_links(run.request, observed)]):
+        # only the steps that restore quorum do without a member that the pillar lacks
+        run.add_findings(*node_rules.members(run.request.view(observed)), first=True)
         return "refused"
     call = describe_name_move(run.request)
     every = run.request.nodes  # a pmxcfs publishes what its name leads to at its start
