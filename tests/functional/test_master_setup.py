@@ -323,6 +323,18 @@ def test_the_removal_lifts_the_timers_once_the_watch_cannot_set_them_again(maste
     assert [(item["code"], item["data"]["link"]) for item in report["findings"]] == [("setup-link-stays", 1)]
 
 
+def test_the_removal_is_refused_while_the_timers_keep_a_link_out(master):
+    sim = simulation.Sim({0: "vrack", 1: "public"}, ["pve1", "pve2"])
+    master.facts = answers(sim.observed())
+    master.type(protect=True)
+    sim.dead = {"vrack"}
+    master.facts = answers(sim.observed())
+    for facts in master.facts.values():
+        facts["runtime"]["interfaces"] = {"0": lossy_links.TIMERS}
+    assert master.refuse("remove")["data"] == {"cluster": "prod", "link": 0}
+    assert "state.apply" not in [call[0] for call in master.calls]
+
+
 def test_the_removal_needs_every_node_and_every_cluster(master):
     master.type()
     master.other_clusters = ["test"]

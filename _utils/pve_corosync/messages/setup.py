@@ -96,6 +96,8 @@ setup-in-use/absent | {nodes:and} of cluster {cluster} did not answer, and would
     -> repeat the command with all nodes
 setup-in-use/layout | cluster {cluster} lacks quorum, or does not run the pillar's layout
     -> first do what status says: {salt-run:corosync.status}
+setup-in-use/down | link {link} of cluster {cluster} is down or lossy; without the timers of leave_lossy_links, writes could stall
+    -> first do what status says: {salt-run:corosync.status}
 setup-in-use/timers | {minion} has the timers of leave_lossy_links, and removing them needs its pillar
     -> put `corosync` back into the pillar's top file, then: salt {minion} saltutil.refresh_pillar
 setup-in-use/others | this master also manages {clusters:and}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import shlex
 from collections.abc import Iterator
@@ -62,6 +63,9 @@ class Removal(MasterChange):
             has_edit = is_timed and not is_active(cluster, cluster.layout)
             if find_pin(config, cluster) or has_edit or not is_quorate:
                 raise RunError(found("setup-in-use", "layout", cluster=name))
+            # it may be lossy: without its timers Corosync would return to it, and writes would stall
+            if links := _list_down_timed_links(cluster):
+                raise RunError(found("setup-in-use", "down", cluster=name, link=links[0]))
             has_timers |= is_timed
             self.findings += _check_ports(cluster)
         for minion, answer in answers.items():
@@ -111,6 +115,18 @@ class Removal(MasterChange):
     def _delete(self, path: Path) -> None:
         if self.announce(format_message("setup/delete", path=str(path))):
             path.unlink()
+
+
+def _list_down_timed_links(cluster: Cluster) -> list[int]:
+    """Return the links that have the timers, and were not seen connected between all running nodes."""
+    running = [node for node in cluster.answered.values() if node.runs]
+    down = {
+        number
+        for node, peer in itertools.permutations(running, 2)
+        for number in node.slow_links
+        if not node.seen(peer.name, number)
+    }
+    return sorted(down)
 
 
 def _check_ports(cluster: Cluster) -> Iterator[Finding]:

@@ -57,7 +57,8 @@ def remove(tgt: str | None = None, test: bool = False) -> "Report":
     Undo the setup, and remove the watch, the timers of ``leave_lossy_links``, the firewall rules and the
     metrics from the nodes. The links stay, and so does each file that you have edited.
 
-    It is refused while a node is offline, a cluster is failed over, or your own top file names the states.
+    It is refused while a node is offline, a cluster is failed over, a link with these timers is down, or your
+    own top file names the states.
 
     tgt
         The minions of all nodes that this master manages, as for ``setup``.
