@@ -33,6 +33,7 @@ MAIN = "/etc/salt/master"
 DROP_IN = "/etc/salt/master.d/zz-pve-corosync.conf"
 PILLAR = "/srv/pillar/corosync.sls"
 BEACONS = "/etc/salt/minion.d/beacons.conf"
+LIST_FOREIGN_FILES = "find /var/cache/salt/master ! -user salt"
 COMMIT = "git init -qb master && git add . && git -c user.name=a -c user.email=a@lab.internal commit -qm a"
 OWN_SETTINGS = """
 file_roots:
@@ -187,10 +188,11 @@ def test_from_git_as_the_user_salt_with_a_rebuild_and_the_removal(boot, tmp_path
     type_line(lab, f"cd /root/source && {COMMIT}")
     type_pip(lab, PIP, "git+file:///root/source", PIP_FIND_LINKS="/root/build")
     bare = read_master(lab)
+    foreign = type_line(lab, LIST_FOREIGN_FILES)  # the master itself keeps a key for root
     assert PILLAR in type_line(lab, f"{SETUP} test=True")
     assert read_master(lab) == bare
     protect(lab)
-    assert not type_line(lab, "find /var/cache/salt/master ! -user salt")
+    assert type_line(lab, LIST_FOREIGN_FILES) == foreign
     survive_cut_without_package(lab)
 
     type_pip(lab, PIP)
