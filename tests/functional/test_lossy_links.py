@@ -142,6 +142,21 @@ def test_loss_that_corosync_has_left_needs_only_a_repair(site, percent, node):
     assert all(row["writable"] for row in status["state"])
 
 
+@pytest.mark.parametrize("node", [None, "pve2"])
+def test_the_key_is_not_turned_off_while_it_keeps_a_lossy_link_out(site, node):
+    site.sim.lose("ring0", 30, node)
+    site.pillar[KEY] = False
+    report = site.type("salt-run corosync.apply")
+    assert report["result"] == "refused" and find(report, "network-unstable")["severity"] == "error"
+    for name in site.nodes:
+        site.world.highstate(name)
+    assert list_slow(site) == ["ring0"] and not site.sim.is_disturbed("pve1")
+    site.sim.losses.clear()
+    site.backend.sleep(300)
+    run(site, "apply")
+    assert list_slow(site) == []
+
+
 def test_the_same_holds_with_link_mode_active(plain):
     for daemon in plain.sim.daemons.values():
         daemon.cluster = daemon.local.replace("link_mode: passive", "link_mode: active")

@@ -115,7 +115,28 @@ def _would_stall_writes(view: reach.NetworkView, network: str, pairs: list[Pair]
     on_network = {number for number, link in view.cluster.links.items() if link.network == network}
     if _carries_traffic(view, network):  # and does no harm, as it drops only jumbo frames
         pairs = [pair for pair in pairs if not view.linked[network].get(pair)]
-    return can_write and any(topology.find_preferred_link(pair) in on_network for pair in pairs)
+    is_preferred = any(topology.find_preferred_link(pair) in on_network for pair in pairs)
+    return can_write and (is_preferred or _would_readmit(view, network))
+
+
+def _would_readmit(view: reach.NetworkView, network: str) -> bool:
+    """Return whether only its timers keep Corosync off a lossy link, and the layout takes them away."""
+    links = view.cluster.links
+    ranked = rank_links({number: link.options for number, link in links.items()})
+    fallbacks = {view.topology.find_preferred_link(pair) for pair in view.bypassed.get(network, ())}
+    return any(
+        links[number].network == network and _loses_timers(view, number)
+        for fallback in fallbacks
+        if fallback is not None
+        for number in ranked[: ranked.index(fallback)]
+    )
+
+
+def _loses_timers(view: reach.NetworkView, number: int) -> bool:
+    """Return whether a link is slow to return now, and not so in the layout."""
+    topology = view.topology
+    is_slow = any(number in topology.members[name].slow_links for name in topology.running)
+    return is_slow and not is_slow_to_return(goal_links(view.cluster.layout)[number][1])
 
 
 def _would_spoil_traffic(view: reach.NetworkView, network: str) -> bool:
@@ -145,11 +166,9 @@ def _stays_bypassed(view: reach.NetworkView, network: str) -> bool:
     if network not in view.bypassed:
         return False
     topology = view.topology
-    goal = goal_links(view.cluster.layout)
     numbers = [number for number, link in view.cluster.links.items() if link.network == network]
     for name, number in itertools.product(topology.running, numbers):
-        loses_timers = number in topology.members[name].slow_links and not is_slow_to_return(goal[number][1])
-        if loses_timers or topology.current[name].get(number) != topology.goal[number]:
+        if _loses_timers(view, number) or topology.current[name].get(number) != topology.goal[number]:
             return False
     return True
 
