@@ -1,5 +1,6 @@
 """One node of ``simulation.py``: its files, and what its Corosync runs. It has a parser of its own."""
 
+import functools
 import hashlib
 import math
 import re
@@ -53,11 +54,13 @@ def votes_of(text):
 AT_START = re.compile(r"^  (?:cluster_name|transport): .*\n", re.M)
 
 
+@functools.lru_cache
 def version_of(text):
     """The version of a file, also of one that corosync refuses."""
     return int(re.search(r"^\s*config_version: (\d+)$", text, re.M).group(1))
 
 
+@functools.lru_cache
 def name_of(text):
     """The cluster's name in a file."""
     return re.search(r"^\s*cluster_name: (\S+)$", text, re.M).group(1)
@@ -81,16 +84,21 @@ def read_return_s(options):
     return (pongs + 1) * read_ping_timers(options, 2)[0] / 1000 if pongs > 2 else 0
 
 
+@functools.lru_cache
+def read_accepted_version(text):
+    """The version of a file; None of one that corosync refuses."""
+    try:
+        return read(text)[0]
+    except Unreadable:
+        return None
+
+
 def file_facts(text):
     """Facts of a file; None of one that is not there."""
     if text is None:
         return None
-    try:
-        version = read(text)[0]
-    except Unreadable:
-        version = None
     return {
-        "version": version,
+        "version": read_accepted_version(text),
         "sha256": hashlib.sha256(text.encode("latin-1")).hexdigest(),
         "text": text,
     }

@@ -287,17 +287,18 @@ class Sim(Networks, PongCounts, Stalls):
             return set()
         left, right = ours.links, theirs.links
         found = set()
-        for n in set(left) & set(right):
+        silent = self.muted | self.shunned
+        for n in left.keys() & right.keys():
             same = (ours.ports[n], ours.transport(n)) == (theirs.ports[n], theirs.transport(n))
             if not same or ours.ports[n] in self.blocked:
                 continue
-            ends = [(links[n].get(one), links[n].get(two)) for links in (left, right)]
-            if (
-                ends[0] == ends[1]
-                and None not in ends[0]
-                and all(self.alive(self.nets[end], one, two) for end in ends[0])
-                and not any((self.nets[ends[0][0]], name) in self.muted | self.shunned for name in (one, two))
-            ):
+            ends = left[n].get(one), left[n].get(two)
+            if None in ends or ends != (right[n].get(one), right[n].get(two)):
+                continue
+            near, far = self.nets[ends[0]], self.nets[ends[1]]
+            if (near, one) in silent or (near, two) in silent:
+                continue
+            if self.alive(near, one, two) and (far == near or self.alive(far, one, two)):
                 found.add(n)
         return found
 

@@ -8,6 +8,7 @@ text but the files', whose bytes count: a text reaches the operator's terminal.
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Callable
 from typing import Any
@@ -88,20 +89,26 @@ def shaped(form: Any, value: Any, place: str = "") -> Any:
     return result
 
 
+@functools.cache
+def _index_keys(entries: tuple[str, ...]) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the required and the optional keys of a form, each with the entry that names it."""
+    words = {word: entry for entry in entries for word in entry.split()}
+    required = {word[:-1]: entry for word, entry in words.items() if word.endswith("!")}
+    return required, {word: entry for word, entry in words.items() if not word.endswith("!")}
+
+
 def _with_fixed_keys(form: dict[str, Any], value: dict, place: str) -> dict:
-    forms = {}
-    for names, inner in form.items():
-        forms.update(dict.fromkeys(names.split(), inner))
+    required, optional = _index_keys(tuple(form))
     result = {}
     for name, item in value.items():
         here = f"{place}.{name}".lstrip(".")
-        if f"{name}!" in forms:
-            result[name] = shaped(forms[f"{name}!"], item, here)
-        elif name in forms:
-            result[name] = None if item is None else shaped(forms[name], item, here)
+        if name in required:
+            result[name] = shaped(form[required[name]], item, here)
+        elif name in optional:
+            result[name] = None if item is None else shaped(form[optional[name]], item, here)
         else:
             result |= plain({name: item}, here)
-    for name in (name[:-1] for name in forms if name.endswith("!")):
+    for name in required:
         if name not in value:
             raise BadAnswer(f"{place}.{name}".lstrip("."), None, "a value, which is missing")
     return result
