@@ -10,6 +10,7 @@ from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis import status
+from pve_corosync.node.peers import Peers
 from pve_corosync.pillar.config import parse_pillar
 
 pytestmark = pytest.mark.slow
@@ -115,6 +116,17 @@ def test_ssh_does_without_a_host_key_file_that_pve_does_not_keep(pair):
     assert pair.call("corosync.observe")["silent"] == []
     line = pair.one.calls("ssh ")[0]
     assert "KnownHostsFile" not in line and "HostKeyAlias=pve2" in line
+
+
+def test_a_run_that_begins_while_pve_cluster_restarts_finds_the_host_keys_later(pair, monkeypatch):
+    mounted = pair.call("corosync.facts")
+    monkeypatch.setattr("pve_corosync.node.files.root", lambda: str(pair.one.root))
+    peers = Peers({"pve2": "pve2"}, {"vrack": {"pve2": "10.66.0.2"}})
+    (pair.one.pve / "local").unlink()
+    peers.facts(pair.call("corosync.facts"))
+    pair.one.mount()
+    peers.facts(mounted)
+    assert ["nodes/pve2/ssh_known_hosts" in line for line in pair.one.calls("ssh ")] == [False, True]
 
 
 def test_a_dead_link_is_tried_last(pair):

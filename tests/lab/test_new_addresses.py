@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.main_release]
 
 
 def move_from_master(lab):
-    return typed(lab, "Addresses have changed", 0)
+    return [typed(lab, "Addresses have changed", 0)]
 
 
 def move_from_consoles(lab):
@@ -24,7 +24,7 @@ def move_from_consoles(lab):
         lab.exec(node, ["mkdir", "-p", "/srv/pillar"], check=True)
         lab.write(node, "/srv/pillar/corosync.sls", pillar)
         lab.write(node, "/srv/pillar/top.sls", "base: {'*': [corosync]}")
-    return type_in_turn(lab, commands("Addresses have changed")[1].split())[lab.nodes[-1]]
+    return type_in_turn(lab, commands("Addresses have changed")[1].split()).values()
 
 
 @pytest.mark.parametrize("move", [move_from_master, move_from_consoles])
@@ -41,8 +41,8 @@ def test_one_edit_and_one_command_move_the_cluster_to_its_new_subnet(lab_prefix,
         nodes = {node: {"addresses": {"vrack": address}} for node, address in new.items()}
         lab.write(MASTER, MORE_PILLAR, json.dumps({"corosync": {"nodes": nodes}}))
 
-        code, screen = move(lab)
-        assert code == 0, screen
+        for code, screen in move(lab):
+            assert code == 0 and "name-astray" not in screen, screen
         healthy(lab)
         assert addresses(lab) == {0: {*new.values()}}
         members = json.loads(lab.read("pve1", "/etc/pve/.members"))["nodelist"]

@@ -23,7 +23,7 @@ from pve_corosync.verification.acceptance import check_layout
 PEER_TIMEOUT_S = 600.0
 NAMES, CERTIFICATES, SERVICES = PHASES = ("move_primary", "update_certs", "reload_services")
 #: findings of the link change that are outdated once names have moved; the checklist has their state now.
-MOVED_CODES = ("name-not-primary", "names-differ", "datacenter-network-elsewhere")
+MOVED_CODES = ("name-astray", "name-not-primary", "names-differ", "datacenter-network-elsewhere")
 
 
 def move_names(run: NodeRun, links_result: Result, asks_peers: bool) -> Result:

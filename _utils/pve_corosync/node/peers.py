@@ -97,6 +97,8 @@ class Peers:
 
         :param own: this node's facts. :param names: nodes to ask; default all.
         """
+        if self._known_hosts is None and Node("", own).mounted:
+            del self._known_hosts
         asked = self._each(self.minions if names is None else names, lambda name: self._facts(name, own))
         return {name: facts for name, facts in asked.items() if facts}
 
@@ -140,16 +142,17 @@ class Peers:
             return dict(zip(names, pool.map(work, names)))
 
     @functools.cached_property
-    def _known_hosts(self) -> set[str]:
+    def _known_hosts(self) -> set[str] | None:
         """The nodes for which PVE keeps a host key file of its own; pve-cluster before 8.0.6 does not.
 
-        Read once, in a child process, since ``/etc/pve`` can hang. Where it is not mounted there is no file.
+        Read once, in a child process, since ``/etc/pve`` can hang. None if it hangs or is not mounted,
+        as while pve-cluster restarts; :meth:`facts` has it read again once that is over.
         """
         paths = {peer: f"nodes/{peer}/ssh_known_hosts" for peer in self.minions}
         try:
             texts = etc_pve_client.read(paths.values(), READ_TIMEOUT)
         except etc_pve_client.NoAnswer:
-            return set()
+            return None
         return {peer for peer, path in paths.items() if texts[path] is not None}
 
     def _run_command(
@@ -174,7 +177,7 @@ class Peers:
 
         :param command: words without blanks or anything that a shell reads.
         """
-        known = name in self._known_hosts
+        known = name in (self._known_hosts or ())
         first, *line = ssh.ssh_command(
             name, address, command, known_hosts=known, connect_timeout=CONNECT_TIMEOUT
         )
