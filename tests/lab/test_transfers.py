@@ -2,6 +2,7 @@
 
 import json
 import re
+import time
 
 import pytest
 from phases import PUBLIC, VRACK, arm_ha, codes, failing, logins, orchestrate, run
@@ -40,6 +41,12 @@ def cut_send(lab):
     start_send(lab)
     lab.stop_switch("vrack")
     wait_for(lambda: not any(map(lab.quorate, lab.nodes)), 40, what="the nodes to lose quorum")
+
+
+def pause_reader(lab):
+    """Have the send wait, as for a slow disk."""
+    reader = lab.exec("pve1", ["pgrep", "-x", "cstream"], check=True).stdout.strip()
+    lab.exec("pve1", ["kill", "-STOP", reader], check=True)
 
 
 def is_busy(lab):
@@ -115,7 +122,12 @@ def test_status_fails_for_both_ends_and_its_command_frees_them(cluster):
 
 def lose_sender(lab):
     """Let the source lose power during a send, and boot it again. The receiver hears nothing of that."""
-    cut_send(lab)
+    start_send(lab)
+    # a receiver with a packet in flight would repeat it after the boot, and be reset
+    pause_reader(lab)
+    time.sleep(2)
+    lab.stop_switch("vrack")
+    wait_for(lambda: not lab.quorate("pve2"), 40, what="pve2 to lose quorum")
     lab.crash("pve1")
     lab.boot("pve1")
     lab.heal()
@@ -176,8 +188,7 @@ def test_a_planned_move_spares_a_slow_send_and_one_that_waits_for_a_disk(cluster
     code, report = run(cluster, "corosync.failover")
     assert code == 0 and "replication-running" in codes(report, "warning") and not failing(report)
 
-    reader = cluster.exec("pve1", ["pgrep", "-x", "cstream"], check=True).stdout.strip()
-    cluster.exec("pve1", ["kill", "-STOP", reader], check=True)
+    pause_reader(cluster)
     nothing = {"ended": [], "left": [], "retried": []}
     for _ in range(2):  # the first call waits until the silence is long enough
         assert cluster.call("pve*", "pvesr.end_stalled") == dict.fromkeys(cluster.nodes, nothing)
