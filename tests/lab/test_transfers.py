@@ -191,5 +191,5 @@ def test_a_planned_move_spares_a_slow_send_and_one_that_waits_for_a_disk(cluster
     pause_reader(cluster)
     nothing = {"ended": [], "left": [], "retried": []}
     for _ in range(2):  # the first call waits until the silence is long enough
-        assert cluster.call("pve*", "pvesr.end_stalled") == dict.fromkeys(cluster.nodes, nothing)
+        assert cluster.call("-t", "60", "pve*", "pvesr.end_stalled") == dict.fromkeys(cluster.nodes, nothing)
     assert list_receivers(cluster) == receivers
