@@ -53,6 +53,17 @@ def test_a_reinstalled_node_joins_again_and_guests_stay(lab):
     lab.reset(force=True)
 
 
+def test_a_join_that_costs_its_member_quorum_leaves_no_lock(lab):
+    """The reload ends ``pvecm expected``, so ``pvecm addnode`` cannot release its lock."""
+    reinstall(lab, "pve2")
+    wait_for(lambda: not lab.quorate("pve1"), 30, what="pve1 to lose quorum")
+    lab.exec("pve1", ["pvecm", "expected", "1"], check=True)
+    code, said = typed(lab, "One node unreachable", 3)
+    assert code == 0, said
+    assert "file-corosync_conf" not in lab.exec("pve1", ["ls", "/etc/pve/priv/lock"], check=True).stdout
+    lab.reset(force=True)
+
+
 def test_the_survivor_of_two_nodes_gets_quorum_though_its_file_has_expected_votes(lab):
     """Typed as soon as the other node is off: Corosync sees it still."""
     path = "/etc/pve/corosync.conf"

@@ -67,6 +67,9 @@ class MemberFunctions:
     def pvecm_guests(self, name):
         return self.guests
 
+    def pvecm_release_lock(self, name):
+        return True
+
     def pvesr_list(self, name):
         return self.jobs.get(name, {})
 

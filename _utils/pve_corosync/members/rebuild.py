@@ -244,6 +244,7 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
     request = run.request
     settings = run.settings
     address = phases.wanted_primary(request.layout)[node]
+    _release_join_lock(run, node)
     text = format_message("members-have", address=address, node=node)
     run.run_on_node(node, text, "pve_node.restart_pve_cluster", {"address": address})
     text = format_message("certificates/node", node=node)
@@ -258,6 +259,15 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
     _use_quorum_device(run, node)
     _check_disks(run, node)
     return _verify(run, node, result)
+
+
+def _release_join_lock(run: Procedure, node: str) -> None:
+    """Release the lock of the cluster file, which would stop a failover or failback for 120 s.
+
+    ``pvecm addnode`` leaves it if the new file costs its member quorum, as after ``pvecm expected``.
+    An error is ignored: the lock then expires, and a run that meets it says so.
+    """
+    run.ask([name for name in run.request.nodes if name != node], "pvecm.release_lock", {}, WAIT)
 
 
 def _check_disks(run: Procedure, node: str) -> None:

@@ -20,7 +20,6 @@ from pve_corosync.node import (
     cluster_file,
     daemon,
     etc_pve_client,
-    etc_pve_lock,
     files,
     link_block,
     runs,
@@ -347,10 +346,9 @@ class StepExecutor:
         A writer that was given up keeps the lock of the cluster file for 120 s. Only its node can free it.
         """
         end = time.monotonic() + min(FREE_LOCK_S, self.remaining())
-        cleanup = {"do": "clean_up", "lock_file": files.path(etc_pve_lock.PVECM_LOCK)}
         while sent_files.read() and (left := end - time.monotonic()) > 0:
             try:
-                etc_pve_client.ask(cleanup, left)
+                etc_pve_client.clean_up(left)
                 break
             except etc_pve_client.NoAnswer:  # if the lock stays, the writer names it
                 time.sleep(0.25)

@@ -24,7 +24,7 @@ from pve_corosync.cluster.networks import write_guard
 from pve_corosync.cluster.networks.samples import FAILED_AFTER_S
 from pve_corosync.cluster.step_outcome import WRITES_STALLED
 from pve_corosync.conf import ConfError
-from pve_corosync.node import etc_pve_client, etc_pve_lock, files, link_block, runs, sampler
+from pve_corosync.node import etc_pve_client, files, link_block, runs, sampler
 from pve_corosync.node.systemd_timer import GUARD, ROLLBACK
 
 log = logging.getLogger(__name__)
@@ -173,15 +173,14 @@ class Guard:
                 self.unwritten_since = self.unwritten_since or time.monotonic()
                 if _succeeds(etc_pve_client.write_samples, 1):
                     self.unwritten_since = None
-        cleanup = {"do": "clean_up", "lock_file": files.path(etc_pve_lock.PVECM_LOCK)}
-        while self.record.get("failed") and not _succeeds(etc_pve_client.ask, cleanup):
+        while self.record.get("failed") and not _succeeds(etc_pve_client.clean_up):
             time.sleep(PAUSE_S)
 
 
-def _succeeds(send: Callable[..., object], request: object) -> bool:
+def _succeeds(send: Callable[..., object], *args: object) -> bool:
     """Wait for ``/etc/pve`` as long as it takes, and return whether it has carried out a request."""
     with contextlib.suppress(etc_pve_client.NoAnswer):
-        send(request, write_guard.LIFETIME_S)
+        send(*args, write_guard.LIFETIME_S)
         return True
     return False
 
