@@ -126,7 +126,7 @@ def test_an_upgrade_in_an_outage_needs_no_restart_and_the_failback_follows(earli
     policy(lab, home="ask")
     lab.cut("vrack")
     in_force(lab, DEGRADED, 180)
-    acted(lab, "failover")
+    acted(lab, "failover", "go-on")  # the earlier release may need a second try
     started, failovers = daemons(lab), [row["jid"] for row in runs(lab, "degraded")]
     old_code = code_digest(lab)
 
