@@ -349,6 +349,8 @@ def test_status_states_the_price_beforehand_with_a_command_for_the_console(site,
     status = site.status()
     tips = [item["data"] for item in list_findings(status, "timers-unattended")]
     assert [tip["cause"] for tip in tips] == causes and status["retcode"] == 0
+    for item in list_findings(status, "timers-unattended"):  # the screen shows only the remedy of a tip
+        assert "lan" in item["remedy"] and str(item["data"]["seconds"]) in item["remedy"]
     site.world.has_master = False
     set_down(site, "lan")
     for tip in tips:

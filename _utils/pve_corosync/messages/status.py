@@ -23,9 +23,9 @@ layout-no-fallback | leave_lossy_links has no effect: no link of layout {layout}
 link-unprotected | leave_lossy_links cannot protect link {link} ({network}), because it has its own {own:and}
     -> remove {options:and} from corosync:layouts:{layout}:links:{link}
 timers-unattended | if {fallbacks:and} {fallbacks:fails|fail}, no watch lifts the timers of leave_lossy_links: each short fault of {network} then stops writes for {seconds} s
-    -> arm the watch, or type on one node after such a failure: {console}
+    -> arm the watch: if {fallbacks:and} {fallbacks:fails|fail}, each short fault of {network} stops writes for {seconds} s, until you type on one node: {console}
 timers-unattended/master | if {fallbacks:and} {fallbacks:fails|fail}, the master is cut off and cannot lift the timers of leave_lossy_links: each short fault of {network} then stops writes for {seconds} s
-    -> after such a failure, type on one node's console: {console}
+    -> if {fallbacks:and} {fallbacks:fails|fail}, the master is cut off. Each short fault of {network} then stops writes for {seconds} s, until you type on one node: {console}
 layout-stale | layout {layout} does not help if {network} fails: it has no link on a network that can take over
     -> correct or remove corosync:layouts:{layout}; without it, a failover derives a layout
 layout-stale/names | layout {layout} does not help if {network} fails: it puts the node names on {network}
