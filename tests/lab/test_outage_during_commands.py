@@ -51,7 +51,7 @@ def cut_during(lab, command, has_begun, nodes):
 
 def test_a_cut_while_recover_waits_for_ha(lab):
     add_replicated_guest(lab, "pve2", "pve1")
-    lab.exec("pve2", ["rm", DISK], check=True)
+    lab.exec("pve2", ["zfs", "destroy", "-r", "rpool/data/vm-200-disk-0"], check=True)
     for node in lab.nodes:
         lab.write(node, "/etc/lab-ha", "needs-disks real-pace\n")
     lab.exec("pve1", ["ha-manager", "add", "vm:200", "--state", "started"], check=True)
