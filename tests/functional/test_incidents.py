@@ -199,6 +199,9 @@ MENDED = {
         the watch checks""",
     "one network is down, and the other drops large packets": """home lab, cable as link 1/3/generated:
         cable has jumbo frames; lan fails; cable drops packets above 1500 bytes; the watch checks""",
+    "a repaired link counts its pongs on a network that limits echoes": """rented/2/bare:
+        add_ring public; leave_lossy_links is on; operator; private passes 100 echoes a second;
+        private closes the test ports; private fails""",
 }
 
 

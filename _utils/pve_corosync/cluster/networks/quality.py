@@ -252,7 +252,7 @@ def list_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:
     """Return the results of both ends; only those of a UDP exchange if there was one.
 
     A filter may limit echoes. If it has stopped the exchange, or there was no time for one, lost echoes count
-    only if they are scattered, or Corosync confirms them.
+    only if they are scattered, or Corosync confirms them. A link that is counting its pongs confirms nothing.
     """
     rows = [cluster.node(name).bursts.get(ends[peer]) for name, peer in itertools.permutations(ends)]
     bursts = [row for row in rows if row and row["sent"]]
@@ -262,7 +262,18 @@ def list_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:
     is_final = is_filtered(cluster, ends) or any(cluster.node(name).lacks_exchange for name in ends)
     if not (is_doubtful and is_final):
         return bursts
-    return bursts if _has_failing_link(cluster, ends) and not _has_paused(cluster, ends) else []
+    is_excused = _has_paused(cluster, ends) or _is_returning(cluster, ends)
+    return bursts if _has_failing_link(cluster, ends) and not is_excused else []
+
+
+def _is_returning(cluster: Cluster, ends: Mapping[str, str]) -> bool:
+    """Return whether the link on a path answers its pings wherever it is not connected yet."""
+    waiting = [
+        node.is_counting(peer.name, number)
+        for node, peer, number in _list_link_ends(cluster, ends)
+        if not node.seen(peer.name, number)
+    ]
+    return bool(waiting) and all(waiting)
 
 
 def _has_paused(cluster: Cluster, ends: Mapping[str, str]) -> bool:
