@@ -202,6 +202,9 @@ MENDED = {
     "a repaired link counts its pongs on a network that limits echoes": """rented/2/bare:
         add_ring public; leave_lossy_links is on; operator; private passes 100 echoes a second;
         private closes the test ports; private fails""",
+    "an edit of the pillar needs no step during a failover": """recommended/2/generated:
+        leave_lossy_links is on; operator; bulk fails; operator; ring1 fails;
+        the last command is repeated; leave_lossy_links is off""",
 }
 
 
