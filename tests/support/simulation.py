@@ -249,8 +249,10 @@ class Sim(Networks, PongCounts, Stalls):
         if not self.mtus and not self.reported_mtus:
             return DEFAULT_MTU
         links = self.daemons[name].links
-        numbers = {n for peer in self.daemons if peer != name for n in self.up(name, peer)}
-        return min(self.get_route_mtu(self.nets[links[n][name]]) for n in numbers)
+        peers = [peer for peer in self.daemons if peer != name]
+        paths = [(self.nets[links[n][name]], name, peer) for peer in peers for n in self.up(name, peer)]
+        connected = [path for path in paths if not self.is_shown_down(*path)]
+        return min(self.get_route_mtu(net) for net, _, _ in connected or paths)
 
     def is_disturbed(self, name):
         """Whether the writes of a node stall or hang."""

@@ -80,4 +80,11 @@ KNOWN_FAILURES = {
         "No simulated reload gets through that loss. The fault is the same, so the next try waits 10 s.",
         seeds=(223, 349),
     ),
+    "jumbo frames get lost, and the only other link is down for its loss": KnownFailure(
+        """home lab, cable as link 1/2/generated: lan has jumbo frames; cable loses 40 %; operator;
+        lan drops packets above 1500 bytes; operator""",
+        "progress: salt-run corosync.failover avoid-lan-via-cable has just changed nothing, "
+        "and is named again",
+        "Writes hang on both networks, and no simulated reload gets through that loss.",
+    ),
 }
