@@ -205,6 +205,9 @@ MENDED = {
     "an edit of the pillar needs no step during a failover": """recommended/2/generated:
         leave_lossy_links is on; operator; bulk fails; operator; ring1 fails;
         the last command is repeated; leave_lossy_links is off""",
+    "the names follow a failover whose old network was renumbered": """rented, private migration/3/old:
+        add_ring public; operator; public fails on pve3; operator; pve3 goes off; renumber public;
+        the master is cut off; public returns on pve3; private fails; operator""",
 }
 
 
