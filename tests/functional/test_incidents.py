@@ -208,6 +208,10 @@ MENDED = {
     "the names follow a failover whose old network was renumbered": """rented, private migration/3/old:
         add_ring public; operator; public fails on pve3; operator; pve3 goes off; renumber public;
         the master is cut off; public returns on pve3; private fails; operator""",
+    "the request for the lock hangs on a console": """rented, private migration/2/generated:
+        add_ring public; operator; echoes are filtered; pve1 loses public, the network of its minion;
+        operator; public drops large packets; private fails; public returns on pve1;
+        the last command is repeated""",
 }
 
 

@@ -101,7 +101,7 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
     ):
         return run.ends("already", format_message("alone-already", version=plan.from_version), *plan.findings)
     try:
-        with run.backend.locked(run.request.layout.name):
+        with run.hold_locks():
             # no other run can change anything now
             run.observed, findings = run.backend.gather_when_idle()
             run.select_layout()

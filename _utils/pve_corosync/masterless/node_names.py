@@ -90,7 +90,7 @@ def _run_own_phase(run: NodeRun, phase: str) -> tuple[bool, list[Finding]]:
     request, backend = run.request, run.backend
     if phase == NAMES:
         try:
-            with backend.locked(request.layout.name):  # the renewal of a certificate takes that lock itself
+            with run.hold_locks():  # the renewal of a certificate takes that lock itself
                 report = followup_phases.move_primary(request, backend, services=False)
         except LockHeld as exc:
             return False, exc.findings

@@ -6,12 +6,14 @@ that needs every node to write its local file is refused, with the command for t
 
 from __future__ import annotations
 
+import contextlib
 import enum
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
 from pve_corosync.api.errors import RunError
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.cluster.node import Node
@@ -104,6 +106,8 @@ class NodeRun(LayoutRun):
         self.verdict: Verdict | None = None
         #: the run ended with this node among the quorate nodes, and changed no layout.
         self.joined = False
+        #: ``/etc/pve`` has not answered the last request for the cluster's lock, which is a write.
+        self.has_lock_hung = False
 
     @property
     def local_node(self) -> Node:
@@ -200,6 +204,24 @@ class NodeRun(LayoutRun):
             return True
         moves_names = bool(phases.movers(self.request.view(self.observed)))
         return self.degraded and moves_names and not self.starts_from_failover
+
+    @contextlib.contextmanager
+    def hold_locks(self) -> Iterator[None]:
+        """Hold the locks of this node and of the cluster, or raise :class:`LockHeld`."""
+        self.has_lock_hung = False
+        try:
+            with self.backend.locked(self.request.layout.name):
+                yield
+        except LockHeld as exc:
+            self.has_lock_hung = any(item["code"] == "pve-hung" for item in exc.findings)
+            raise
+
+    def report_state(self, observed: Cluster) -> None:
+        """Extend ``Run.report_state``: the mode of ``/etc/pve`` does not show a write that hangs."""
+        if self.has_lock_hung:
+            node = self.request.get_local_node(observed)
+            observed = observed.with_nodes(node.with_timed_write({"write_hangs": True}))
+        super().report_state(observed)
 
     def wait_for(self, **conditions: Any) -> list[str]:
         """Wait for conditions on this node, and return those that are still not met."""
