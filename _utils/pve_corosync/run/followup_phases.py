@@ -118,10 +118,12 @@ def phase(work: Callable[..., Result]) -> Callable[..., Report]:
 @phase
 def move_primary(run: Phase, test: bool = False, services: bool = True) -> Result:
     """Have the names resolve to the layout's primary network, and PVE's pmxcfs publish it, node by node."""
-    observed, findings = run.gather()
-    network = run.request.layout.primary
-    wanted = phases.wanted_primary(run.request.layout)
-    run.report["primary"] = {"network": network, "addresses": wanted}
+    try:
+        observed, findings = run.gather()  # it adapts the layout
+    finally:  # the report has this key after an outage, too
+        network = run.request.layout.primary
+        wanted = phases.wanted_primary(run.request.layout)
+        run.report["primary"] = {"network": network, "addresses": wanted}
     observed = _wait_for_links(run, observed)
     if run.refused([*findings, *_check_links(run.request, observed)]):
         # only the steps that restore quorum do without a member that the pillar lacks
