@@ -212,6 +212,9 @@ MENDED = {
         add_ring public; operator; echoes are filtered; pve1 loses public, the network of its minion;
         operator; public drops large packets; private fails; public returns on pve1;
         the last command is repeated""",
+    "links count their pongs from the same repair": """guide/4/generated:
+        add_ring public; leave_lossy_links is on; operator; public fails on pve2; private fails;
+        failover skip=pve2; public fails; private returns; highstate on pve2""",
 }
 
 

@@ -302,6 +302,7 @@ class World:
     def settle(self):
         """Let Corosync and pmxcfs do what they do by themselves after a change of the hardware."""
         self.nodes.count_failures()
+        self.sim.list_links(self.sim.up)  # a count of pongs begins and ends only when its link is looked at
         self.sim.ring += 1
         self.sim.settle()
         self.sim.sync_etc_pve()
