@@ -215,6 +215,12 @@ MENDED = {
     "links count their pongs from the same repair": """guide/4/generated:
         add_ring public; leave_lossy_links is on; operator; public fails on pve2; private fails;
         failover skip=pve2; public fails; private returns; highstate on pve2""",
+    "the timers keep a lossy link out, and no echo shows it": """home lab, cable as link 1/3/bare:
+        leave_lossy_links is on; operator; echoes are filtered; lan loses 40 % on pve3;
+        leave_lossy_links is off; apply""",
+    "work is announced on the fallback of such a link": """home lab, cable as link 1/3/bare:
+        leave_lossy_links is on; operator; echoes are filtered; lan loses 40 % on pve3;
+        work on cable is announced""",
 }
 
 

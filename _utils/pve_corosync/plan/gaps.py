@@ -10,6 +10,8 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import list_regained_networks, runs_links_of
 from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.cluster.networks import quality, reach
+from pve_corosync.conf.links import goal_links
+from pve_corosync.corosync_timers import is_slow_to_return
 from pve_corosync.findings import Finding
 from pve_corosync.plan.broken_pillar import is_pillar_broken
 from pve_corosync.plan.request import Request
@@ -96,11 +98,22 @@ def may_hide_loss(request: Request, observed: Cluster) -> bool:
     the first step may hang; see ``LayoutRun.has_lost_network``.
     """
     is_reached = runs_links_of(observed, request.layout) and not find_backup_links(observed, request.layout)
-    if quality.has_losses(observed) or is_reached:
+    if quality.has_losses(observed) or (is_reached and not _may_readmit_link(request, observed)):
         return False
     view = reach.view_networks(request.view(observed))
     has_doubtful_link = any(view.linked[name] for name in list_doubtful(view))
     return has_doubtful_link or bool(view.unheard and observed.with_quorum)
+
+
+def _may_readmit_link(request: Request, observed: Cluster) -> bool:
+    """Return whether the layout takes the timers from a link that is down; they may keep a lossy one out."""
+    quick = {n for n, (_, options) in goal_links(request.layout).items() if not is_slow_to_return(options)}
+    return any(
+        not node.seen(peer, number)
+        for node in observed.answered.values()
+        for number in quick.intersection(node.slow_links)
+        for peer in node.links
+    )
 
 
 def list_untested(request: Request, observed: Cluster, with_used: bool = False) -> list[str]:
