@@ -221,6 +221,11 @@ MENDED = {
     "work is announced on the fallback of such a link": """home lab, cable as link 1/3/bare:
         leave_lossy_links is on; operator; echoes are filtered; lan loses 40 % on pve3;
         work on cable is announced""",
+    "only a lossy network still reaches a node": """guide/3/old:
+        add_ring public; leave_lossy_links is on; operator; private loses 40 %; public fails on pve3""",
+    "both networks lose packets toward a node without quorum": """guide/4/old:
+        add_ring public; leave_lossy_links is on; operator; private loses 40 %; public loses 20 % on pve4;
+        public fails between pve1 and pve4""",
 }
 
 

@@ -85,14 +85,23 @@ def choose_start_file(
 
 def _would_stall(cluster: Cluster, name: str, peer: Node) -> bool:
     """Return whether a peer can write now, and would send to a node over an unstable path."""
-    if not quality.has_losses(cluster) or quality.list_disturbing_paths(cluster):
+    if not quality.has_losses(cluster) or quality.is_quorum_disturbed(cluster):
         return False
     usable = {}
     for number, addresses in peer.running.items():
         ends = {node: addresses.get(node, "") for node in (name, peer.name)}
-        if paths.check_path(cluster, ends) is not False and not paths.is_unanswered(cluster, ends):
+        is_down = addresses == cluster.node(name).running.get(number) and not peer.seen(name, number)
+        if _may_carry(cluster, ends, is_down):
             usable[number] = ends
     return any(_is_proven_unstable(cluster, peer, usable[n]) for n in traffic.choose_links(peer, [*usable]))
+
+
+def _may_carry(cluster: Cluster, ends: dict[str, str], is_link_down: bool) -> bool:
+    """Return whether a path may carry packets; one whose link is down at both ends needs a sign of life."""
+    has_answered = paths.check_path(cluster, ends)
+    if has_answered is False or paths.is_unanswered(cluster, ends):
+        return False
+    return bool(has_answered or not is_link_down or quality.list_bursts(cluster, ends))
 
 
 def _is_proven_unstable(cluster: Cluster, peer: Node, ends: dict[str, str]) -> bool:

@@ -110,8 +110,7 @@ def _would_stall_writes(view: reach.NetworkView, network: str, pairs: list[Pair]
         device_votes = min(node.quorum.get("qdevice_votes") or 0 for node in nodes)
         return all(node.quorate for node in nodes) and topology.has_majority(group, device_votes)
 
-    is_disturbed = bool(quality.list_disturbing_paths(view.cluster))
-    can_write = not is_disturbed and any(map(keeps_quorum, topology.partitions))
+    can_write = not quality.is_quorum_disturbed(view.cluster) and any(map(keeps_quorum, topology.partitions))
     on_network = {number for number, link in view.cluster.links.items() if link.network == network}
     if _carries_traffic(view, network):  # and does no harm, as it drops only jumbo frames
         pairs = [pair for pair in pairs if not view.linked[network].get(pair)]
@@ -120,12 +119,16 @@ def _would_stall_writes(view: reach.NetworkView, network: str, pairs: list[Pair]
 
 
 def _would_readmit(view: reach.NetworkView, network: str) -> bool:
-    """Return whether only its timers keep Corosync off a lossy link, and the layout takes them away."""
-    links = view.cluster.links
+    """Return whether the layout prefers a lossy link that is down, and has no timers that keep it out."""
+    cluster = view.cluster
+    if all(map(traffic.sends_on_all_links, cluster.members.values())):
+        return False
+    links, goal = cluster.links, goal_links(cluster.layout)
     ranked = rank_links({number: link.options for number, link in links.items()})
-    fallbacks = {view.topology.find_preferred_link(pair) for pair in view.bypassed.get(network, ())}
+    pairs = [pair for pair in view.unstable.get(network, ()) if {*pair} <= {*cluster.with_quorum}]
+    fallbacks = {view.topology.find_preferred_link(pair) for pair in pairs}
     return any(
-        links[number].network == network and _loses_timers(view, number)
+        links[number].network == network and not is_slow_to_return(goal[number][1])
         for fallback in fallbacks
         if fallback is not None
         for number in ranked[: ranked.index(fallback)]

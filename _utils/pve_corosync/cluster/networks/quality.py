@@ -200,6 +200,12 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
     return measured or stalled
 
 
+def is_quorum_disturbed(cluster: Cluster) -> bool:
+    """Return whether an unstable path stalls writes now. One to a node without quorum carries none."""
+    outsiders = {name for name, node in cluster.answered.items() if node.lost_quorum}
+    return any(map(outsiders.isdisjoint, list_disturbing_paths(cluster)))
+
+
 def _list_unblocked_links(cluster: Cluster, node: Node, peer: str) -> dict[int, dict[str, str]]:
     """Return ``{link: {node: address}}`` of the links to a peer that no guard blocks."""
     links = {n: {name: row.get(name, "") for name in (node.name, peer)} for n, row in node.running.items()}

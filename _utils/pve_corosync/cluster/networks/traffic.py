@@ -52,9 +52,14 @@ def find_detours(before: Node, after: Node) -> dict[str, list[int]]:
     return detours
 
 
+def sends_on_all_links(node: Node) -> bool:
+    """Return whether a node sends a copy of each packet on every link."""
+    return _get_link_mode(node) == "active"
+
+
 def withstands_loss(node: Node, number: int) -> bool:
     """Return whether a node would do without a link that loses packets, provided that another one works."""
-    return _get_link_mode(node) == "active" or number in node.slow_links
+    return sends_on_all_links(node) or number in node.slow_links
 
 
 def can_bypass(node: Node, peer: str, number: int) -> bool:
@@ -62,7 +67,7 @@ def can_bypass(node: Node, peer: str, number: int) -> bool:
 
     Either knet has given it up and is slow to take it back, or each packet is sent on all links.
     """
-    return _get_link_mode(node) == "active" or (number in node.slow_links and not node.seen(peer, number))
+    return sends_on_all_links(node) or (number in node.slow_links and not node.seen(peer, number))
 
 
 def list_usable(node: Node, peer: str, links: Collection[int], unstable: Collection[int]) -> list[int]:
