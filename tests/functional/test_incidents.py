@@ -226,6 +226,9 @@ MENDED = {
     "both networks lose packets toward a node without quorum": """guide/4/old:
         add_ring public; leave_lossy_links is on; operator; private loses 40 %; public loses 20 % on pve4;
         public fails between pve1 and pve4""",
+    "all disks are slow, and filters hide the network's quality": """home lab/3/generated:
+        lan passes 10 echoes a second; lan closes the test ports; all disks are slow; operator;
+        the nodes recover""",
 }
 
 

@@ -18,8 +18,11 @@ def has_unhealthy_node(state: list[dict], skip: Collection[str] = ()) -> bool:
     return not all(row["answers"] and row["quorate"] and row["writable"] for row in rows)
 
 
-def list_node_states(cluster: Cluster) -> list[dict]:
-    """Return one row a node that says what the cluster is in now; None is what could not be read."""
+def list_node_states(cluster: Cluster, has_stalled: bool = False) -> list[dict]:
+    """Return one row a node that says what the cluster is in now; None is what could not be read.
+
+    :param has_stalled: writes were disturbed a moment ago, so only a timed one shows that they pass.
+    """
     refusals = cluster.refusals
     disturbed = set[str]().union(*quality.list_disturbing_paths(cluster))
     has_paused = bool(pauses.list_just_paused(cluster))
@@ -53,7 +56,8 @@ def list_node_states(cluster: Cluster) -> list[dict]:
             )
             is_cut = any(map(writes.list_unheard_members, fellows))  # quorum outlasts that by some seconds
             # On a bad network, the write that stalls the others can still succeed on its own node.
-            is_in_doubt = (has_paused or is_cut or any(signs)) if node.write_hangs is None else all(signs)
+            has_reason = has_stalled or has_paused or is_cut or any(signs)
+            is_in_doubt = has_reason if node.write_hangs is None else all(signs)
             row["writable"] = None if is_in_doubt else True
         rows.append(row | ({"error": refusals[name].text} if name in refusals else {}))
     return rows
@@ -74,8 +78,8 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
     The state is ``up`` or ``DOWN`` if links use the network, ``ready`` if they could, ``NO ADDRESS`` if the
     node lacks its own there, ``?`` if it did not report its addresses, ``-`` if the pillar has none.
     Without a link it is ``DOWN`` if it reaches no other node, ``NO PORT`` on a bridge without one. With or
-    without a link it is ``UNSTABLE`` if the node loses packets there. An absent node has a row only if its
-    peers see a network down toward it.
+    without a link it is ``UNSTABLE`` if the node loses packets there, and ``?`` if only hanging writes
+    suggest that. An absent node has a row only if its peers see a network down toward it.
 
     :param cluster: seen from a layout.
     """
@@ -89,7 +93,8 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
                 view.pairs[network][pair] for net, pair in view.excused if net == network and name in pair
             }
             if view.is_unstable_at(network, name) and not _has_only_lost_echoes(cluster, node, addresses):
-                state = "UNSTABLE"
+                paths = [view.get_ends(network, pair) for pair in view.unstable[network]]
+                state = "?" if all(quality.is_only_suspected(cluster, ends) for ends in paths) else "UNSTABLE"
             elif excused and not any(name in pair for pair in view.cut.get(network, ())):
                 state = "up" if excused == {reach.NetworkState.UP} else "?"  # a pause has taken the link down
             elif numbers:

@@ -170,6 +170,13 @@ def _blame_hanging_writes(cluster: Cluster, node: Node, peer: str, number: int) 
     return find_culprit(evidence)
 
 
+def is_only_suspected(cluster: Cluster, ends: Mapping[str, str]) -> bool:
+    """Return whether nothing but hanging writes speaks against a path; slow disks look the same."""
+    has_sign = are_pings_lost(list_ping_counts(cluster, ends)) or _has_failing_link(cluster, ends)
+    is_resending = any(node.is_resending for node in cluster.answered.values())
+    return not (has_sign or is_resending or _measure_packets(cluster, ends))
+
+
 @lru_cache(maxsize=4)
 def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
     """Return ``{node: address}`` of the unstable paths that Corosync sends on.
