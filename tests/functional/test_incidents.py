@@ -229,6 +229,8 @@ MENDED = {
     "all disks are slow, and filters hide the network's quality": """home lab/3/generated:
         lan passes 10 echoes a second; lan closes the test ports; all disks are slow; operator;
         the nodes recover""",
+    "a node without quorum has a bad cable on its last network": """home lab, cable as link 0/3/bare:
+        leave_lossy_links is on; operator; cable loses 10 % on pve2; lan fails""",
 }
 
 

@@ -107,6 +107,7 @@ def _may_carry(cluster: Cluster, ends: dict[str, str], is_link_down: bool) -> bo
 def _is_proven_unstable(cluster: Cluster, peer: Node, ends: dict[str, str]) -> bool:
     """Lost echoes alone keep no node out: a provider may limit them."""
     is_proof = any(row.get("udp") or row["limit"] for row in quality.list_bursts(cluster, ends))
+    is_proof = is_proof or quality.is_loss_evident(cluster, ends)
     return is_proof and quality.is_disturbing(cluster, peer, ends)
 
 
