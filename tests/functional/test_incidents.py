@@ -231,6 +231,9 @@ MENDED = {
         the nodes recover""",
     "a node without quorum has a bad cable on its last network": """home lab, cable as link 0/3/bare:
         leave_lossy_links is on; operator; cable loses 10 % on pve2; lan fails""",
+    "a link connects by itself, and drops large packets": """home lab, cable as link 0/2/bare:
+        leave_lossy_links is on; operator; pve2 goes off; cable drops packets above 1450 bytes;
+        pve2 boots; highstate on pve2""",
 }
 
 

@@ -82,6 +82,7 @@ class Player(
         self.calm = node_faults.CalmJudge(world, sequence.uncabled)
         self.trap = None  # (event, changes until it happens)
         self.is_disturbed = False  # the trap has sprung in this event
+        self.is_untouched = False  # no command has had an effect since the hardware changed
         self.reports = []  # of the last command
         self.last = None  # the last command that changes something: (line, consoles, cluster if it succeeded)
         self.held_edits = set()  # the edits of the pillar that the operator leaves unapplied
@@ -94,6 +95,7 @@ class Player(
         world.on_effect = self._judge_effect
 
     def _judge_effect(self):
+        self.is_untouched = False
         self.calm.observe()
         # a step cannot know that a network has failed since the one before
         self.judge.check_harm(spares_quorum=not self.is_disturbed)
@@ -146,6 +148,8 @@ class Player(
         self.is_disturbed = False
         self.calm.begin_event()
         self.world.nodes.sleep(60)
+        if self.is_untouched:  # a link that has counted its pongs meanwhile is no command's doing
+            self.judge.accept_state()
         if reports := self.world.fire_timers():
             self.log("  the nodes roll back", reports)
         self.calm.check()
@@ -162,6 +166,7 @@ class Player(
 
     def _settle(self):
         self.world.settle()
+        self.is_untouched = True
         self.judge.accept_state()
         self.calm.observe()
 
