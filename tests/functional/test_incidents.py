@@ -234,6 +234,8 @@ MENDED = {
     "a link connects by itself, and drops large packets": """home lab, cable as link 0/2/bare:
         leave_lossy_links is on; operator; pve2 goes off; cable drops packets above 1450 bytes;
         pve2 boots; highstate on pve2""",
+    "the watch meets one of two nodes, and the other is skipped": """guide/2/generated:
+        pve1 goes off; the pillar skips pve1; the watch checks""",
 }
 
 

@@ -17,6 +17,8 @@ watch-paused | paused for {seconds:duration} more
     -> {salt-run:corosync.watch resume=True}
 watch-run-under-way | a run is under way on {nodes:and}
 watch-run-under-way/master | a run is under way on this master
+watch-silent/skipped | there is no quorum without {nodes:and}, which {nodes:is|are} skipped
+    -> {salt-run:corosync.status}
 watch-silent/upgrade | an upgrade of this project is under way on {nodes:and}: the watch checks again
     -> {salt-run:corosync.status}
 watch-silent | {nodes:and} {nodes:does|do} not answer: offline, or unreachable from the master

@@ -429,6 +429,9 @@ class Situation:
         if fault.kind == "backup":
             variant = "slight" if fault.networks.keys() <= self.seen.view.tolerated else ""
             return case._do_nothing("watch-backup-dead", variant, cause=self.seen.describe(fault.networks))
+        cluster = self.seen.view.cluster
+        if cluster.skip and all(node.lost_quorum for node in cluster.members.values()):
+            return case._do_nothing("watch-silent", "skipped", nodes=sorted(cluster.skip))
         return case._do_nothing("watch-healthy", layout=self.layout)
 
     # -- the failover layout is active
