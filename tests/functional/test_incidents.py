@@ -236,6 +236,9 @@ MENDED = {
         pve2 boots; highstate on pve2""",
     "the watch meets one of two nodes, and the other is skipped": """guide/2/generated:
         pve1 goes off; the pillar skips pve1; the watch checks""",
+    "a stopped node reaches only one of two members": """home lab, cable as link 1/3/generated:
+        leave_lossy_links is on; operator; pve2 goes off; cable fails; operator; the master is cut off;
+        lan fails between pve2 and pve3; pve2 boots""",
 }
 
 

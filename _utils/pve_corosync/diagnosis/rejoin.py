@@ -6,7 +6,7 @@ unresponsive daemon does not count as stopped, and is never started.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 
 from pve_corosync import conf
 from pve_corosync.cluster.cluster import Cluster, in_order, texts_of
@@ -80,7 +80,23 @@ def choose_start_file(
     ]
     if stalled := [other for other, node in quorate.items() if _would_stall(cluster, name, node)]:
         obstacles.append(format_message("no-start-unstable", node=name, nodes=stalled))
+    if cut := _list_cut_members(cluster, name, quorate.values()):
+        obstacles.append(format_message("no-start-cut", node=name, nodes=cut))
     return (None, obstacles) if obstacles else (file, [])
+
+
+def _list_cut_members(cluster: Cluster, name: str, quorate: Iterable[Node]) -> list[str]:
+    """Return the members that a node reaches on no link, if it reaches others: Totem would drop some node."""
+    is_cut = {
+        member: all(
+            paths.check_path(cluster, {end: addresses.get(end, "") for end in (name, member)}) is False
+            for addresses in peer.running.values()
+        )
+        for peer in quorate
+        for member, row in peer.nodelist.items()
+        if member != name and row.get("nodeid") in peer.members
+    }
+    return [] if all(is_cut.values()) else sorted(filter(is_cut.__getitem__, is_cut))
 
 
 def _would_stall(cluster: Cluster, name: str, peer: Node) -> bool:
