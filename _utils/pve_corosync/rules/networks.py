@@ -8,7 +8,7 @@ from typing import Any
 
 from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.cluster import Cluster, Pair
-from pve_corosync.cluster.layouts.active_layout import list_regained_networks
+from pve_corosync.cluster.layouts.active_layout import list_regained_networks, list_replaced_networks
 from pve_corosync.cluster.networks import quality, reach, traffic
 from pve_corosync.conf.links import goal_links
 from pve_corosync.corosync_timers import is_slow_to_return
@@ -123,16 +123,23 @@ def _would_readmit(view: reach.NetworkView, network: str) -> bool:
     cluster = view.cluster
     if all(map(traffic.sends_on_all_links, cluster.members.values())):
         return False
-    links, goal = cluster.links, goal_links(cluster.layout)
+    links = cluster.links
     ranked = rank_links({number: link.options for number, link in links.items()})
     pairs = [pair for pair in view.unstable.get(network, ()) if {*pair} <= {*cluster.with_quorum}]
     fallbacks = {view.topology.find_preferred_link(pair) for pair in pairs}
     return any(
-        links[number].network == network and not is_slow_to_return(goal[number][1])
+        links[number].network == network and not _is_kept_out(view, number)
         for fallback in fallbacks
         if fallback is not None
         for number in ranked[: ranked.index(fallback)]
     )
+
+
+def _is_kept_out(view: reach.NetworkView, number: int) -> bool:
+    """Return whether the layout has timers that keep a link down. One that it adds connects before them."""
+    topology = view.topology
+    is_kept = all(topology.current[name].get(number) == topology.goal[number] for name in topology.running)
+    return is_kept and is_slow_to_return(goal_links(view.cluster.layout)[number][1])
 
 
 def _loses_timers(view: reach.NetworkView, number: int) -> bool:
@@ -145,15 +152,19 @@ def _loses_timers(view: reach.NetworkView, number: int) -> bool:
 def _would_spoil_traffic(view: reach.NetworkView, network: str) -> bool:
     """Return whether names or data traffic of two nodes with quorum would leave a sound path for this one."""
     layout = view.cluster.layout
-    if network != layout.primary or network in view.tolerated:
+    if network in view.tolerated:
         return False
+    pairs = [pair for pair in view.unstable.get(network, ()) if {*pair} <= {*view.cluster.with_quorum}]
+    if network != layout.primary:
+        is_restored = layout.name == layout.home and network in list_replaced_networks(view.cluster)
+        carriers = [name for name, usage in view.usage.items() if usage.migration or usage.replication]
+        return is_restored and any(all(view.is_up(name, pair) for name in carriers) for pair in pairs)
     abandoned = set(layout.abandoned_addresses)
     sources = [
         name
         for name, usage in view.usage.items()
         if usage.names or (usage.has_movable_users and not abandoned.isdisjoint(usage.addresses.values()))
     ]
-    pairs = [pair for pair in view.unstable.get(network, ()) if {*pair} <= {*view.cluster.with_quorum}]
     return any(view.is_up(name, pair) for name in sources for pair in pairs)
 
 
