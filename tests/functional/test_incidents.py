@@ -243,6 +243,8 @@ MENDED = {
         cable loses 30 % on pve2; operator; ring0 fails; failback""",
     "a layout gives a lossy link that is kept out another number": """minimum/3/old:
         leave_lossy_links is on; operator; ring0 loses 30 %; failover""",
+    "a highstate moves migration while the names of the others are down": """minimum, migration network/3/old:
+        Ctrl-C after change 1; bulk fails on pve1; lan fails; hasty operator; highstate""",
 }
 
 

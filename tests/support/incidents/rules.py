@@ -26,6 +26,7 @@ from tests.support import simulation
 
 #: the rules that no incident may break, however rare it is.
 GRAVE_RULES = ("no harm", "truth")
+DATA_USERS = ("migration", "replication")
 KEY = "leave_lossy_links"
 #: the options that this key of the pillar gives a link.
 TIMERS = {"knet_ping_interval", "knet_ping_timeout", "knet_pong_count"}
@@ -51,7 +52,7 @@ def find_routes(sim, nodes):
         routes["hosts file", source, target] = sim.nets[sim.daemons[source].hosts[target]]
         routes["names", source, target] = published
         lines = dict(line.split(": ") for line in sim.read_etc_pve(source)["datacenter.cfg"].splitlines())
-        for user in ("migration", "replication"):
+        for user in DATA_USERS:
             parts = lines.get(user, lines.get("migration", "")).split(",")
             subnets = [part.removeprefix("network=") for part in parts if part.startswith("network=")]
             routes[user, source, target] = _find_network(sim, subnets[0]) if subnets else published
@@ -92,13 +93,19 @@ class Judge:
         """Return ``(user, pair, old network, new network)`` of the routes that have changed.
 
         A console tests its own paths and asks no skipped node, so it cannot know the paths of that one.
+        Migration and replication begin with ssh to a name, so they lose nothing while its network is down.
         """
         unseen = set() if self.world.has_master else set(self.world.pillar.get("skip", ()))
         return [
             (user, pair, old, new)
             for (user, *pair), new in self.routes.items()
-            if (old := before.get((user, *pair), new)) != new and unseen.isdisjoint(pair)
+            if (old := before.get((user, *pair), new)) != new
+            and unseen.isdisjoint(pair)
+            and not (user in DATA_USERS and new == before.get(("names", *pair)) and self._is_cut(new, pair))
         ]
+
+    def _is_cut(self, network, pair):
+        return not self.sim.alive(network, *pair)
 
     def list_uses(self):
         """Return ``(user, network)`` for the links and the traffic that all nodes with quorum agree on."""
