@@ -245,6 +245,9 @@ MENDED = {
         leave_lossy_links is on; operator; ring0 loses 30 %; failover""",
     "a highstate moves migration while the names of the others are down": """minimum, migration network/3/old:
         Ctrl-C after change 1; bulk fails on pve1; lan fails; hasty operator; highstate""",
+    "heavy loss behind closed test ports shows in the log": """home lab, cable as link 0/3/bare:
+        lan closes the test ports; lossy links are never found down; lan loses 40 % on pve3;
+        the watch checks""",
 }
 
 

@@ -14,6 +14,8 @@ DEFAULT_MTU = 1500
 #: the percentages of lost packets from which writes stall, and from which a link is down most of the time.
 STALLING_LOSS = 5
 DISCONNECTING_LOSS = 20
+#: how often such a link goes down in a minute, at least (measured at 20 to 40 %).
+LOSSY_FAILURES = 4
 COROSYNC_PORTS = range(5405, 5413)
 
 
@@ -27,6 +29,8 @@ class Networks:
     portless: frozenset = frozenset()
     #: ``{(network, node or None): percent}``
     losses: dict = {}
+    #: those of them that have lasted for a minute.
+    lasting_losses: dict = {}
     #: the share of the links with DISCONNECTING_LOSS that a node finds down when it is asked.
     down_share = 1.0
     #: ``{network: recent failures}`` of networks that flap, and are up at the moment.
@@ -117,6 +121,11 @@ class Networks:
         if percent < DISCONNECTING_LOSS:
             return False
         return random.Random(f"{net} {one} {two} {percent}").random() < self.down_share
+
+    def has_logged_loss(self, net, one, two):
+        """Whether Corosync's log shows a loss. Where an exchange can measure it, the log is left out."""
+        lasting = max(self.lasting_losses.get((net, node), 0) for node in (None, one, two))
+        return net in self.no_test_ports and min(lasting, self.loss(net, one, two)) >= DISCONNECTING_LOSS
 
     def seems_sound(self, net, one, two):
         """Whether a network is sound, or its filters let neither echoes nor test packets show its loss."""

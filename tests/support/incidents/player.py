@@ -148,6 +148,7 @@ class Player(
         self.is_disturbed = False
         self.calm.begin_event()
         self.world.nodes.sleep(60)
+        self.world.sim.lasting_losses = self.world.sim.losses
         if self.is_untouched:  # a link that has counted its pongs meanwhile is no command's doing
             self.judge.accept_state()
         if reports := self.world.fire_timers():
