@@ -248,6 +248,9 @@ MENDED = {
     "heavy loss behind closed test ports shows in the log": """home lab, cable as link 0/3/bare:
         lan closes the test ports; lossy links are never found down; lan loses 40 % on pve3;
         the watch checks""",
+    "a daemon pauses in a failback, and a filter limits echoes": """minimum/2/old:
+        leave_lossy_links is on; operator; lan passes 100 echoes a second; lan fails; operator;
+        lan returns; Corosync keeps pausing on pve1 after call 10; failback; the nodes recover""",
 }
 
 

@@ -28,6 +28,13 @@ def is_presumed(node: Node) -> bool:
     return bool(node.quorum.get("presumed"))
 
 
+def is_presumption_refuted(cluster: Cluster) -> bool:
+    """Return whether an exchange has since found the links of a presumed daemon stable."""
+    return any(
+        is_presumed(node) and not _has_unstable_link(cluster, node) for node in cluster.answered.values()
+    )
+
+
 def _list_paths(node: Node) -> dict[tuple[str, int], dict[str, str]]:
     """Return ``{(peer, link): {node: address}}`` by a node's local file."""
     return {

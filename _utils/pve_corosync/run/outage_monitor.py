@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Iterator
 from typing import Any
 
 from pve_corosync.cluster import writes
+from pve_corosync.cluster.busy_daemon import is_presumption_refuted
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
 from pve_corosync.findings import found
@@ -57,6 +58,8 @@ def find_outage(request: Request, observation: Observation) -> Outage | None:
     request = request.with_effective_layout(observed)
     if relapses := write_guards.check_guards(request, observed):
         return Outage(relapses[0], observation)
+    if is_presumption_refuted(observed):  # a filter limits echoes, and the daemon may only stand still
+        return None
     diagnosis = diagnose_request(request, observed)
     if not diagnosis.is_split() or not (diagnosis.networks.disturbing or _is_cut(diagnosis)):
         return None
