@@ -251,6 +251,9 @@ MENDED = {
     "a daemon pauses in a failback, and a filter limits echoes": """minimum/2/old:
         leave_lossy_links is on; operator; lan passes 100 echoes a second; lan fails; operator;
         lan returns; Corosync keeps pausing on pve1 after call 10; failback; the nodes recover""",
+    "the watch drops a failover for which it had skipped a node": """minimum/3/generated:
+        ring0 passes 10 echoes a second; ring0 closes the test ports; pve2 goes off; ring0 loses 10 %;
+        Ctrl-C after change 1; the watch checks""",
 }
 
 

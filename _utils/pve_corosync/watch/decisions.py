@@ -429,6 +429,8 @@ class Situation:
         if fault.kind == "backup":
             variant = "slight" if fault.networks.keys() <= self.seen.view.tolerated else ""
             return case._do_nothing("watch-backup-dead", variant, cause=self.seen.describe(fault.networks))
+        if self.seen.skipped:
+            return case._do_nothing("watch-daemon", nodes=[*self.seen.skipped])
         cluster = self.seen.view.cluster
         if cluster.skip and all(node.lost_quorum for node in cluster.members.values()):
             return case._do_nothing("watch-silent", "skipped", nodes=sorted(cluster.skip))
