@@ -239,7 +239,8 @@ MENDED = {
     "a stopped node reaches only one of two members": """home lab, cable as link 1/3/generated:
         leave_lossy_links is on; operator; pve2 goes off; cable fails; operator; the master is cut off;
         lan fails between pve2 and pve3; pve2 boots""",
-    "a failback to a lossy network for replication, while a link is down": """recommended, replication apart/2/generated:
+    "a failback to a lossy network for replication, while a link is down": """
+        recommended, replication apart/2/generated:
         cable loses 30 % on pve2; operator; ring0 fails; failback""",
     "a layout gives a lossy link that is kept out another number": """minimum/3/old:
         leave_lossy_links is on; operator; ring0 loses 30 %; failover""",
