@@ -247,9 +247,21 @@ class RandomCase:
         # Who says nothing may not follow, and who is skipped and runs may be in the way.
         # Once quorum is back, a dead pve-cluster is repaired before the rest follows.
         allowed = ("absent-cut", "skip-between", "pve-not-mounted", "pve-hung")
+        # The backup link stays until the primary network works.
+        allowed += ("primary-dead",) * self.has_only_backup_left(sim)
         errors = [item for item in errors if item["code"] not in allowed]
         if errors and began and not began[1] and not self.hidden(sim) and self.possible(sim):
             self.fail("begun, then refused: " + ", ".join(item["code"] for item in errors), plan)
+
+    def has_only_backup_left(self, sim):
+        """Whether every daemon runs the links of the goal, and a backup link besides."""
+        goal = {number: link.addresses for number, link in self.layout.links.items()}
+        for daemon in sim.daemons.values():
+            others = daemon.links.keys() - goal.keys()
+            priorities = {daemon.options.get(number, {}).get("knet_link_priority") for number in others}
+            if priorities != {"0"} or not goal.items() <= daemon.links.items():
+                return False
+        return True
 
     def arrived(self, plan, sim):
         """Without steps the goal is reached, or the plan says what is in the way."""
