@@ -309,6 +309,7 @@ def test_the_hold_counts_from_the_fault_of_the_last_link(site):
 @vary("node", None, "pve3")
 @pytest.mark.parametrize("who", ["watch", "master", "consoles"])
 def test_quorum_returns_on_a_last_link_that_never_reaches_its_count(site, who, node, percent):
+    """But not for one node with a bad cable, whose return would stall the writes of the majority."""
     site.world.has_master = who != "consoles"
     site.sim.lose("ring0", percent, node)
     set_down(site, "lan")
@@ -320,7 +321,10 @@ def test_quorum_returns_on_a_last_link_that_never_reaches_its_count(site, who, n
     else:
         verdict = site.world.ask_status("pve1" if who == "consoles" else None)
         report = site.world.follow(verdict["command"] + " patience=0" * (who == "consoles"))
-    assert site.has_quorum() and not list_slow(site), (report["summary"], report.get("findings"))
+    if node and percent:
+        assert site.sim.find_partition("pve1") == ["pve1", "pve2"] and not site.sim.is_disturbed("pve1")
+    else:
+        assert site.has_quorum() and not list_slow(site), (report["summary"], report.get("findings"))
 
 
 def test_with_a_node_off_the_warning_names_a_command_that_works(site):
