@@ -20,7 +20,7 @@ COROSYNC_PORTS = range(5405, 5413)
 
 
 class Networks:
-    """A part of ``Sim``, which has ``dead``, ``gone`` and ``blocked``.
+    """A part of ``Sim``, which has ``daemons``, ``nets``, ``dead``, ``gone`` and ``blocked``.
 
     Copies of a cluster share these attributes, so each is replaced as a whole.
     """
@@ -126,6 +126,19 @@ class Networks:
         """Whether Corosync's log shows a loss. Where an exchange can measure it, the log is left out."""
         lasting = max(self.lasting_losses.get((net, node), 0) for node in (None, one, two))
         return net in self.no_test_ports and min(lasting, self.loss(net, one, two)) >= DISCONNECTING_LOSS
+
+    def count_link_failures(self, name, peer):
+        """``{link: recent failures}`` of a node's links to a peer, as Corosync has logged them."""
+        daemon = self.daemons[name]
+        counts = {}
+        for number, addresses in daemon.links.items():
+            net = self.nets.get(addresses.get(name))
+            is_kept_out = "knet_pong_count" in daemon.options.get(number, {})
+            if net in self.flaps:
+                counts[number] = self.flaps[net]
+            elif self.has_logged_loss(net, name, peer) and not is_kept_out:
+                counts[number] = LOSSY_FAILURES
+        return counts
 
     def seems_sound(self, net, one, two):
         """Whether a network is sound, or its filters let neither echoes nor test packets show its loss."""

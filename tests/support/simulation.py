@@ -27,7 +27,7 @@ from pve_corosync.cluster.networks.external_servers import describe_servers
 from pve_corosync.pillar.layout import Layout, Link, Member
 
 from tests.support.simulated_daemon import Daemon, file_facts, nodeid, version_of
-from tests.support.simulated_network import DEFAULT_MTU, LOSSY_FAILURES, STALLING_LOSS, Networks
+from tests.support.simulated_network import DEFAULT_MTU, STALLING_LOSS, Networks
 from tests.support.simulated_pongs import PongCounts
 from tests.support.simulated_stalls import Stalls
 
@@ -241,19 +241,6 @@ class Sim(Networks, PongCounts, Stalls):
     def rank_connected(self, one, two):
         """The networks of the links between two nodes; the first carries the traffic."""
         return self.rank_networks(one, self.up(one, two))
-
-    def count_link_failures(self, name, peer):
-        """``{link: recent failures}`` of a node's links to a peer, as Corosync has logged them."""
-        daemon = self.daemons[name]
-        counts = {}
-        for number, addresses in daemon.links.items():
-            net = self.nets.get(addresses.get(name))
-            is_kept_out = "knet_pong_count" in daemon.options.get(number, {})
-            if net in self.flaps:
-                counts[number] = self.flaps[net]
-            elif self.has_logged_loss(net, name, peer) and not is_kept_out:
-                counts[number] = LOSSY_FAILURES
-        return counts
 
     def get_packet_size(self, name):
         """The size to which a daemon cuts its messages: the lowest MTU of its connected links."""

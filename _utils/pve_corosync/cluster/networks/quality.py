@@ -208,8 +208,10 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
 
 
 def is_quorum_disturbed(cluster: Cluster) -> bool:
-    """Return whether an unstable path stalls writes now. One to a node without quorum carries none."""
-    outsiders = {name for name, node in cluster.answered.items() if node.lost_quorum}
+    """Return whether an unstable path stalls writes now. One to a node outside the quorum carries none."""
+    nodes = cluster.answered.values()
+    members = {nodeid for node in nodes if node.quorate for nodeid in node.members}
+    outsiders = {node.name for node in nodes if node.lost_quorum and node.nodeid not in members}
     return any(map(outsiders.isdisjoint, list_disturbing_paths(cluster)))
 
 
