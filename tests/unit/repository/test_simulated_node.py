@@ -51,6 +51,6 @@ def test_what_a_killed_process_has_started_ends(tmp_path):
     command = [sys.executable, "-c", PROGRAM, str(folder)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as program:
         mark = program.stdout.readline().strip()
-        assert len(marks.marked(mark)) == 1
+        wait_for(lambda: len(marks.marked(mark)) == 1, 5, what="the child to show its mark")
         os.kill(program.pid, signal.SIGKILL)
     wait_for(lambda: not marks.marked(mark) and not folder.exists(), 5, what="the keeper to clear up")
