@@ -78,11 +78,19 @@ def choose_start_file(
         for other in others
         if versions[other] > version
     ]
-    if stalled := [other for other, node in quorate.items() if _would_stall(cluster, name, node)]:
-        obstacles.append(format_message("no-start-unstable", node=name, nodes=stalled))
-    if cut := _list_cut_members(cluster, name, quorate.values()):
-        obstacles.append(format_message("no-start-cut", node=name, nodes=cut))
+    obstacles += list_network_obstacles(cluster, name)
     return (None, obstacles) if obstacles else (file, [])
+
+
+def list_network_obstacles(cluster: Cluster, name: str) -> list[str]:
+    """Return the faults of a node's paths by which its start would harm the quorate nodes."""
+    quorate = [node for node in cluster.answered.values() if node.name != name and node.runs and node.quorate]
+    obstacles = []
+    if stalled := [node.name for node in quorate if _would_stall(cluster, name, node)]:
+        obstacles.append(format_message("no-start-unstable", node=name, nodes=stalled))
+    if cut := _list_cut_members(cluster, name, quorate):
+        obstacles.append(format_message("no-start-cut", node=name, nodes=cut))
+    return obstacles
 
 
 def _list_cut_members(cluster: Cluster, name: str, quorate: Iterable[Node]) -> list[str]:

@@ -92,5 +92,9 @@ def explain_unsafe_start(
     if any(node.runs for node in observed.answered.values()):
         next_commands.append(format_message("next-on-master", command=commands.command("status")))
     details = {"version": observed.last_used_version + 1}
-    variant = "removed" if local_name in find_not_joined(request.view(observed), request.layout) else ""
+    variant = ""
+    if local_name in find_not_joined(request.view(observed), request.layout):
+        variant = "removed"
+    elif rejoin.list_network_obstacles(observed, local_name):
+        variant = "network"
     return found("alone-not-started", variant, node=local_name, why=reasons, words=details), next_commands

@@ -25,6 +25,8 @@ alone-to-follow/peer | {node} has yet to move its names; its own Salt could not 
     -> {again}
 alone-not-started | {node}: Corosync is stopped, and it is not safe to start it: {why:;}
     -> by hand: put the same /etc/corosync/corosync.conf, with config_version {version}, on every node; then on every node: systemctl start corosync
+alone-not-started/network | {node}: Corosync is stopped, and it is not safe to start it: {why:;}
+    -> do not start it by hand; repair the network between these nodes, then repeat the command
 alone-not-started/removed | {node} was removed from the cluster, so its Corosync stays stopped
     -> remove corosync:nodes:{node} from the pillar; to take it back: reinstall it, then {salt-run:corosync.rebuild {node}}
 runtime-unreadable/alone | {node}: Corosync is {state}, but does not report its state, so it is not started again

@@ -1,0 +1,36 @@
+"""What a console shows when its run was refused, or has failed."""
+
+import pytest
+
+from tests.support.incidents.player import Player
+from tests.support.incidents.sequence import Sequence
+from tests.support.incidents.world import build_world
+
+pytestmark = pytest.mark.slow
+
+
+def apply_after(incident, node, words):
+    """Play the events of an incident, and return the report of ``corosync.apply`` on a node's console."""
+    sequence = Sequence.parse(incident)
+    with build_world(sequence) as world:
+        player = Player(world, sequence, lambda text, reports=(): None)
+        for event in sequence.events:
+            player.happen(event)
+        return world.type(f"salt-call --local corosync.apply {words}", [node])[-1]
+
+
+@pytest.mark.parametrize(
+    "incident",
+    [
+        """home lab, cable as link 1/3/generated: leave_lossy_links is on; operator; pve2 goes off;
+        cable fails; operator; the master is cut off; lan fails between pve2 and pve3; pve2 boots""",
+        """guide, migration network/3/old/uncabled=public: bulk fails between pve1 and pve2;
+        private loses 40 %; pve2 goes off; operator; pve2 boots""",
+    ],
+    ids=["cut", "loss"],
+)
+def test_a_start_that_a_network_makes_unsafe_is_not_advised_by_hand(incident):
+    report = apply_after(incident, "pve2", "rejoin=True")
+    (refusal,) = [item for item in report["findings"] if item["code"] == "alone-not-started"]
+    assert report["result"] == "refused"
+    assert "systemctl start corosync" not in refusal["remedy"]
