@@ -34,3 +34,11 @@ def test_a_start_that_a_network_makes_unsafe_is_not_advised_by_hand(incident):
     (refusal,) = [item for item in report["findings"] if item["code"] == "alone-not-started"]
     assert report["result"] == "refused"
     assert "systemctl start corosync" not in refusal["remedy"]
+
+
+def test_a_node_whose_lock_has_hung_stalls_under_a_verdict_too():
+    incident = "guide/2/old: the master is cut off; private loses 40 %; public fails after change 1; operator"
+    report = apply_after(incident, "pve1", "degraded degraded=True")
+    assert "pve-hung" in [item["code"] for item in report["findings"]]
+    assert report["verdict"]["kind"] == "unstable"
+    assert [row["node"] for row in report["state"] if row.get("stalls")] == ["pve1"]

@@ -5,7 +5,7 @@ Silence proves nothing: what a node did not report is named as not known, and no
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 from typing import Any
 
@@ -149,12 +149,18 @@ def of_request(request: Request, observed: Cluster, findings: Iterable[Finding] 
 
 
 def attach(
-    report: Report, request: Request, observed: Cluster, kinds: Iterable[str] = DIRE, **more: Any
+    report: Report,
+    request: Request,
+    observed: Cluster,
+    kinds: Iterable[str] = DIRE,
+    list_states: Callable[[Cluster], list[dict]] = state_rows.list_node_states,
+    **more: Any,
 ) -> Report:
     """Put the verdict into a report that does not bring the quorum back, where there is none: it fails then.
 
     :param report: of a plan or of a run, changed in place and returned. :param request: what was asked for.
     :param kinds: of the verdicts that matter.
+    :param list_states: renews the report's ``state``; a run may know more than the facts show.
     """
     if report.get("steps") and not report.get("retcode"):
         return report
@@ -162,7 +168,7 @@ def attach(
     if judged["kind"] in kinds:
         report |= {"verdict": judged, "retcode": exit_codes.FAILED}
         if report.get("state"):
-            report["state"] = state_rows.list_node_states(observed)
+            report["state"] = list_states(observed)
         if report.get("result") in ("planned", "already"):
             report |= {"result": "refused", "summary": "this layout does not help, nothing was changed"}
     return report

@@ -216,12 +216,12 @@ class NodeRun(LayoutRun):
             self.has_lock_hung = any(item["code"] == "pve-hung" for item in exc.findings)
             raise
 
-    def report_state(self, observed: Cluster) -> None:
-        """Extend ``Run.report_state``: the mode of ``/etc/pve`` does not show a write that hangs."""
+    def list_node_states(self, observed: Cluster) -> list[dict]:
+        """Return the rows of ``state``; the mode of ``/etc/pve`` does not show a write that hangs."""
         if self.has_lock_hung:
             node = self.request.get_local_node(observed)
             observed = observed.with_nodes(node.with_timed_write({"write_hangs": True}))
-        super().report_state(observed)
+        return super().list_node_states(observed)
 
     def wait_for(self, **conditions: Any) -> list[str]:
         """Wait for conditions on this node, and return those that are still not met."""
