@@ -42,8 +42,8 @@ def folder(tmp_path):
     root = tmp_path / "root"
     for name, path in pve.PROGRAMS.items():
         executable(root / path, (STANDINS / name).read_text(encoding="utf-8"))
-    for library in ("pmxcfs_lib", "pve_lib"):
-        shutil.copytree(STANDINS / library, root / "usr/bin" / library)
+    for library in STANDINS.glob("*_lib"):
+        shutil.copytree(library, root / "usr/bin" / library.name)
     for kind in ("lrm", "crm"):
         executable(root / f"usr/sbin/pve-ha-{kind}", f"#!/bin/sh\nexec ha-manager --lab-daemon {kind}\n")
         executable(root / f"lib/systemd/system/pve-ha-{kind}.service", UNIT.format(name=f"pve-ha-{kind}"))
