@@ -266,7 +266,7 @@ def test_a_master_in_use_keeps_what_is_its_own(boot):
     assert read_options(lab) == own_options
     type_line(lab, HIGHSTATE)
     assert lab.read("pve1", "/etc/motd") == "From Git\n"
-    assert type_line(lab, "salt-run own.hello") == "hello"
+    assert type_line(lab, "salt-run own.hello 2>/dev/null") == "hello"  # Salt 3008 warns at its exit
 
 
 def install_0_9_0(lab, folder):
