@@ -32,7 +32,7 @@ from pve_corosync.plan import planner
 from pve_corosync.plan.protection import ProtectionPlan, plan_protection
 from pve_corosync.render import wrapping
 from pve_corosync.rules import links
-from pve_corosync.texts import parse_integer
+from pve_corosync.texts import escape_jinja, parse_integer
 from pve_corosync.tools import datacenter
 
 _PLACE = re.compile(r"corosync(?::[\w.-]+)+")
@@ -119,7 +119,7 @@ def adopt(answers: dict, target: str, protect: bool = False) -> GeneratedPillar:
     head = []
     with wrapping.limit_width(100):
         for text in texts:
-            head += [f"# {line}" for line in wrapping.wrap_text(text)]
+            head += [f"# {line}" for line in wrapping.wrap_text(escape_jinja(text))]
     return GeneratedPillar(exported, head, added.findings, {} if protect else protection.keys)
 
 

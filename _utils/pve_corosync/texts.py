@@ -11,11 +11,18 @@ _CONTROL = re.compile(
     r"\x1b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)?|[@-_])"
     r"|[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]"
 )
+#: the first brace of an expression, a statement or a comment of Jinja.
+_JINJA_START = re.compile(r"\{(?=[{%#])")
 
 
 def clean(text: str) -> str:
     """Return a text without escape sequences and other control characters; line ends and tabs stay."""
     return _CONTROL.sub("", text)
+
+
+def escape_jinja(text: str) -> str:
+    """Return a text that Jinja leaves as it is. Between double quotes, YAML reads it as the original."""
+    return _JINJA_START.sub(r"\\x7B", text)
 
 
 def split_lines(text: str) -> list[str]:

@@ -15,9 +15,11 @@ from typing import Any
 
 import salt.config
 import salt.utils.yaml
+import yaml
 from pve_corosync.adapters.installation import get_served_folder
 from pve_corosync.api.errors import RunError
 from pve_corosync.findings import Finding, found
+from pve_corosync.texts import escape_jinja
 
 #: it sorts last, so the administrator's roots stay in front.
 DROP_IN = "master.d/zz-pve-corosync.conf"
@@ -36,9 +38,17 @@ HEADER = """\
 """
 
 
+class _SlsDumper(salt.utils.yaml.SafeOrderedDumper):
+    """A dumper that puts texts with Jinja between double quotes, the only style that has escapes."""
+
+    def represent_scalar(self, tag: str, value: str, style: str | None = None) -> Any:
+        return super().represent_scalar(tag, value, style if escape_jinja(value) == value else '"')
+
+
 def format_yaml(data: Mapping[str, Any]) -> str:
-    """Return data as YAML in block style, in its own order."""
-    return salt.utils.yaml.safe_dump(data, default_flow_style=False, sort_keys=False)
+    """Return data as YAML in block style, in its own order. In an SLS file, Jinja leaves it as it is."""
+    options = {"default_flow_style": False, "sort_keys": False, "allow_unicode": True}
+    return escape_jinja(yaml.dump(data, Dumper=_SlsDumper, **options))
 
 
 def load_options(folder: str) -> dict[str, Any]:
