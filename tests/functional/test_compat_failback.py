@@ -291,7 +291,7 @@ def test_the_failback_brings_the_timers_back_and_keeps_the_packet_size(world):
 
 @contextlib.contextmanager
 def open_two_rings(folder):
-    """Yield a cluster with ``leave_lossy_links`` that runs a stored file of 0.9.0, and has its record."""
+    """Yield a cluster with ``leave_lossy_links`` that runs a stored file, and has its record."""
     record = json.loads((STORED / folder / "reached.json").read_text())
     with build_world(Sequence.parse("recommended/3/generated")) as world:
         if record["derived"]:
@@ -333,3 +333,24 @@ def test_the_stored_last_good_pillar_with_timers_stands_in_during_an_outage():
         world.sim.dead = {"ring0", "ring1"}
         world.settle()
         assert (world.run("corosync.failover")["retcode"], len(world.sim.partitions())) == (0, 1)
+
+
+@pytest.mark.parametrize(("folder", "wait_s"), [("b0a412d9-lifted", 60), ("b0a412d9-waiting", 120)])
+def test_the_watch_restores_the_timers_that_an_earlier_release_has_lifted(folder, wait_s):
+    stored = json.loads((STORED / folder / "watch.json").read_text())
+    with open_two_rings(folder) as world:
+        world.pillar["watch"] = json.loads((STORED / folder / "pillar.json").read_text())["watch"]
+        shutil.copy(STORED / folder / "watch.json", make_cluster_folder(world))
+        assert world.now > stored["checked"]["time"]
+        decision = world.run("corosync.watch_look")["decision"]
+        assert (decision["code"], list_slow_links(world)) == ("watch-timers-wait", [])
+        assert decision["again_in"] == pytest.approx(wait_s, abs=5)
+        world.nodes.sleep(wait_s)
+        assert world.run("corosync.watch_look")["result"] == "watch-restore-timers"
+        assert list_slow_links(world) == [0]
+
+
+def make_cluster_folder(world):
+    folder = pathlib.Path(world.cache, "pve-corosync/prod")
+    folder.mkdir(parents=True, exist_ok=True)
+    return folder

@@ -19,7 +19,7 @@ from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.highstate.enforced_layout import select_enforced_layout
 from pve_corosync.masterless.node_request import build_node_request
 from pve_corosync.messages import format_message
-from pve_corosync.node import beacon_note, files, systemd_timer
+from pve_corosync.node import beacon_note, carrier_check, files, subprocesses, systemd_timer
 from pve_corosync.plan import planner
 
 from tests.support import rules_world
@@ -116,6 +116,9 @@ RUNS = {
         "20261218000000000001": ("nominal", "failed"),
         "20261218000000000003": ("degraded", "reached"),
     },
+    "b0a412d9-timers": {"20261218000000000003": ("nominal", "done")},
+    "b0a412d9-switch": {"20261218000000000001": ("avoid-bulk+private-via-public", "reached")},
+    "b0a412d9-transfers": {"20261218000000000001": ("degraded", "reached")},
 }
 #: the releases that have stored a guard, a stable period and journals on the nodes.
 SINCE_0_7_0 = ["e0095b53", "6e979758"]
@@ -402,6 +405,15 @@ def test_the_notes_of_9ce340a1_are_read(pair, monkeypatch):
     monkeypatch.setattr(files, "root", lambda: str(pair.one.root))
     note = beacon_note.read_note(1024)
     assert (note["lost_pings"]["pve2"]["0"]["lost"], note["dead_for"]) == (20, {"pve2": {"1": 24}})
+
+
+def test_the_note_of_b0a412d9_gives_up_its_step_and_no_other(monkeypatch):
+    monkeypatch.setattr(files, "root", lambda: str(STORED / "b0a412d9-node-notes"))
+    with carrier_check.watching_carrier("pve1", {}, "20261218000000000002", 2):
+        subprocesses.run(["sleep", "1"])
+    with carrier_check.watching_carrier("pve1", {}, "20261218000000000002", 1):
+        with pytest.raises(carrier_check.CarrierFailed):
+            subprocesses.run(["sleep", "20"])
 
 
 def test_the_lock_of_a_recovery_of_9ce340a1_yields_to_a_failover(tmp_path):
