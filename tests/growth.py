@@ -7,6 +7,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 sys.path.insert(1, str(Path(__file__).resolve().parents[1] / "_utils"))
 
+from pve_corosync.cluster import ha_rules  # noqa: E402
 from pve_corosync.plan import planner  # noqa: E402
 
 from tests.support import simulation  # noqa: E402
@@ -14,6 +15,7 @@ from tests.support.clusters import as_cluster  # noqa: E402
 
 NODES = (2, 4, 8, 16, 32)
 LINKS = (1, 2, 4, 8)
+GUESTS = (1000, 3000, 9000)
 
 
 def milliseconds(count, links, runs=3):
@@ -45,8 +47,24 @@ def milliseconds(count, links, runs=3):
     return min(times)
 
 
+def measure_ha_rules(count):
+    """Return the CPU time in ms for reading HA's files, if each guest has a rule of its own."""
+    ids = range(100, 100 + count)
+    texts = {
+        ha_rules.RESOURCES: "".join(f"vm: {vmid}\n\n" for vmid in ids),
+        ha_rules.RULES: "".join(f"node-affinity: r{n}\n\tresources vm:{n}\n\tnodes pve1\n\n" for n in ids),
+    }
+    start = time.process_time()
+    affinities = ha_rules.parse_affinities(texts)
+    seconds = time.process_time() - start
+    assert len({row.rule for row in affinities.values()}) == count
+    return 1000 * seconds
+
+
 def table():
     """Print a line for each number of links and nodes."""
     for links in LINKS:
         for count in NODES:
             print(f"{count} nodes, {links} links: {milliseconds(count, links):.0f} ms", flush=True)
+    for count in GUESTS:
+        print(f"{count} guests with an HA rule each: {measure_ha_rules(count):.0f} ms", flush=True)

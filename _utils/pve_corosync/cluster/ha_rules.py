@@ -95,6 +95,37 @@ class _Section:
 _NO_SECTION = _Section("vm", "", {})
 
 
+class _RuleIndex:
+    """The enabled rules, by the services that they select."""
+
+    def __init__(self, sections: Iterable[_Section]) -> None:
+        self._rules = [rule for rule in sections if not rule.is_on("disable")]
+        # a rule of an unknown type may select its services in another way
+        self._general = {number for number, rule in enumerate(self._rules) if not rule.services}
+        self._numbers: dict[str, list[int]] = {}
+        for number, rule in enumerate(self._rules):
+            for service in rule.services:
+                self._numbers.setdefault(service, []).append(number)
+
+    @property
+    def services(self) -> set[str]:
+        return set(self._numbers)
+
+    def list_applying(self, services: Iterable[str]) -> list[_Section]:
+        """Return the rules that may apply to any of some services, in the order of the file."""
+        numbers = self._general.union(*(self._numbers.get(service, ()) for service in services))
+        return [self._rules[number] for number in sorted(numbers)]
+
+    def add_companions(self, services: set[str]) -> set[str]:
+        """Return some services with all that are kept together with them, also through a chain of rules."""
+        bundle, added = set(services), services
+        while added:
+            rules = [rule for rule in self.list_applying(added) if rule.type == "resource-affinity"]
+            added = set().union(*(rule.services for rule in rules if not rule.is_negative)) - bundle
+            bundle |= added
+        return bundle
+
+
 def get_priority(priorities: Mapping[str, float], avoided: list[str] | None, node: str) -> float:
     """Return a node's priority for a service, from these fields of its :class:`Affinity`."""
     if avoided:
@@ -106,8 +137,8 @@ def parse_affinities(texts: Mapping[str, str | None]) -> dict[str, Affinity]:
     """Return the affinity of each service, from the contents of HA's files."""
     resources = _read_sections(texts.get(RESOURCES))
     groups = _read_sections(texts.get(GROUPS))
-    rules = [rule for rule in _read_sections(texts.get(RULES)).values() if not rule.is_on("disable")]
-    names = set(resources).union(*(rule.services for rule in rules))
+    rules = _RuleIndex(_read_sections(texts.get(RULES)).values())
+    names = rules.services.union(resources)
     return {name: _build_affinity(name, resources, groups, rules) for name in sorted(names)}
 
 
@@ -125,14 +156,13 @@ def parse_scheduler(datacenter_cfg: str) -> Scheduler:
 
 
 def _build_affinity(
-    name: str, resources: Mapping[str, _Section], groups: Mapping[str, _Section], rules: list[_Section]
+    name: str, resources: Mapping[str, _Section], groups: Mapping[str, _Section], rules: _RuleIndex
 ) -> Affinity:
     """Services that are kept together share their node rule, and what they are kept separate from."""
     resource = resources.get(name, _NO_SECTION)
     group = groups.get(f"group:{resource.options.get('group')}")
-    bundle = _add_companions({name}, rules)
-    # a rule of an unknown type may select its services in another way
-    applying = [rule for rule in rules if rule.services & bundle or not rule.services]
+    bundle = rules.add_companions({name})
+    applying = rules.list_applying(bundle)
     node_rules = [rule for rule in applying if rule.type == "node-affinity"]
     partner_rules = [rule for rule in applying if rule.type == "resource-affinity"]
     separating = [rule.services for rule in partner_rules if rule.is_negative]
@@ -155,17 +185,9 @@ def _build_affinity(
         is_balanced=all(resources.get(key, _NO_SECTION).is_on("auto-rebalance", "1") for key in bundle),
         partner_rules=[rule.name for rule in partner_rules if name in rule.services],
         together=sorted(bundle - {name}),
-        separate=sorted(_add_companions(set().union(*separating), rules) - bundle),
+        separate=sorted(rules.add_companions(set().union(*separating)) - bundle),
         unknown=unknown,
     )
-
-
-def _add_companions(services: set[str], rules: Iterable[_Section]) -> set[str]:
-    """Return some services with all that are kept together with them, also through a chain of rules."""
-    bundles = [rule.services for rule in rules if rule.type == "resource-affinity" and not rule.is_negative]
-    while (more := services.union(*(bundle for bundle in bundles if bundle & services))) != services:
-        services = more
-    return services
 
 
 def _read_sections(text: str | None) -> dict[str, _Section]:
