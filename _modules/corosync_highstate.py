@@ -14,7 +14,7 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
-from pve_corosync.adapters import node_journal
+from pve_corosync.adapters import job_cache, node_journal
 from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Count, Data, Flag, Name, SomeNames
@@ -102,3 +102,15 @@ def read_journals(run: Name | None = None, last: Count = 10) -> list[node_journa
     :param last: The number of runs to return otherwise.
     """
     return node_journal.read_journals(run, last)
+
+
+@internal
+@public
+def clear_job_cache(test: Flag = False) -> dict[str, str]:
+    """Start deleting the minion's cached job results, for the state ``corosync.job_cache_cleared``.
+
+    :param test: Only report what would happen.
+
+    Returns ``{"path", "outcome": "absent", "kept", "running" or "started"}``.
+    """
+    return {"path": job_cache.locate_cache(__opts__), "outcome": job_cache.clear_cache(__opts__, test).value}

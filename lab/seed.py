@@ -1,7 +1,9 @@
 """Everything that is written to a machine's disk before its first boot."""
 
 import os
+import re
 import shutil
+import textwrap
 import uuid
 from pathlib import Path
 
@@ -54,7 +56,9 @@ worker_threads: 3
 timeout: {seconds}
 pve_corosync: {{gather_timeout: 10}}
 """
-# The settings of the state corosync.minion without its keepalive, and some that shorten a boot.
+MINION_STATE = "states/corosync/minion.sls"
+MINION_SETTINGS = "/etc/salt/minion.d/reconnect.conf"
+# Settings that shorten a boot.
 TUNED_MINION = """mine_enabled: False
 enable_gpu_grains: False
 enable_fqdns_grains: False
@@ -62,10 +66,6 @@ auth_timeout: 3
 acceptance_wait_time: 1
 random_reauth_delay: 1
 master_tries: -1
-return_retry_tries: 30
-cache_jobs: True
-recon_default: 500
-recon_max: 1000
 scheduler_before_connect: True
 """
 
@@ -240,7 +240,15 @@ def seed(record, nodes, naming, root=None):
                 "/etc/salt/minion", f"master: {MASTER}\npillarenv: base\n" + ("" if wheel else TUNED_MINION)
             )
             if not wheel:
+                disk.write(MINION_SETTINGS, read_minion_settings(checkout))
                 disk.copy_code(checkout, "/var/cache/salt/minion", MINION_CODE)
+
+
+def read_minion_settings(checkout: Path = host.REPO) -> str:
+    """Return the file that the state ``corosync.minion`` of a checkout writes; ours if it lacks the state."""
+    state = checkout / MINION_STATE if (checkout / MINION_STATE).exists() else host.REPO / MINION_STATE
+    (contents,) = re.findall(r"- contents: \|\n((?: {8}.*\n)+)", state.read_text(encoding="utf-8"))
+    return textwrap.dedent(contents)
 
 
 def master_user(suite):

@@ -1,4 +1,4 @@
-# Let the minion keep its results while the master is unreachable, and reconnect in 3 s instead of 20 s.
+# Let the minion resend its results while the master is unreachable, and reconnect in 3 s instead of 20 s.
 # A master of Salt 3008 drops a minion after 40 s of silence, and only a TCP keepalive tells the minion so: by default
 # after 300 s. The count is Linux's highest, because a new connection is tried at ever longer intervals.
 /etc/salt/minion.d/reconnect.conf:
@@ -6,7 +6,6 @@
     - makedirs: true
     - contents: |
         return_retry_tries: 30
-        cache_jobs: True
         recon_default: 500
         recon_max: 1000
         tcp_keepalive_idle: 15
@@ -24,6 +23,17 @@ restart the minion after this job:
         systemctl try-restart salt-minion; rm /run/pve-corosync-restart"
     - onchanges:
       - file: /etc/salt/minion.d/reconnect.conf
+
+{#- Up to 0.10.0, these settings had `cache_jobs`. This state follows the restart, and does not wait for its work. #}
+{%- if opts is defined and salt['file.directory_exists'](opts['cachedir'] ~ '/minion_jobs')
+       and 'corosync.clear_job_cache' in salt %}
+
+clear the job cache:
+  corosync.job_cache_cleared:
+    - require:
+      - file: /etc/salt/minion.d/reconnect.conf
+      - cmd: restart the minion after this job
+{%- endif %}
 
 {#- The master's next command then waits until a minion answers without that file (adapters/minion_restart.py).
     Only a running minion can send this. #}

@@ -1,20 +1,23 @@
-"""The minions after the master was cut off, with the state ``corosync.minion``."""
+"""The state ``corosync.minion``: reconnecting to the master, and the cache of jobs."""
 
 import time
 
 import pytest
 
 from lab.cluster import MASTER, wait_for
+from lab.seed import MINION_SETTINGS, read_minion_settings
 
 pytestmark = [pytest.mark.nightly, pytest.mark.waits]
 
-SETTINGS = "/etc/salt/minion.d/reconnect.conf"
+OWN_SETTINGS = "/etc/salt/minion.d/own.conf"
+CACHE = "/var/cache/salt/minion/minion_jobs"
 #: a master of Salt 3008 drops a minion that has not answered its heartbeats for 40 s.
 CUT_S = 50
 
 
-@pytest.fixture
-def configured_lab(lab):
+def apply_and_await_restart(lab):
+    """Apply the state to nodes whose settings differ from it."""
+
     def read_starts():
         words = ["systemctl", "show", "-p", "InvocationID", "salt-minion"]
         return {lab.exec(node, words, check=True).stdout for node in lab.nodes}
@@ -23,11 +26,15 @@ def configured_lab(lab):
     lab.salt("-t", "60", "pve*", "state.apply", "corosync.minion", check=True)
     wait_for(lambda: before.isdisjoint(read_starts()), 30, what="the restart of the minions")
     lab.wait_minions()
+
+
+@pytest.fixture
+def configured_lab(lab):
+    for node in lab.nodes:
+        lab.exec(node, ["rm", MINION_SETTINGS], check=True)
+    apply_and_await_restart(lab)
     yield lab
     lab.heal()
-    for node in lab.nodes:
-        lab.exec(node, ["rm", SETTINGS], check=True)
-        lab.exec(node, ["systemctl", "restart", "salt-minion"], check=True)
     lab.wait_minions()
 
 
@@ -41,3 +48,25 @@ def test_the_minions_answer_soon_after_the_cable_of_the_master_is_back(configure
     everybody = dict.fromkeys(lab.nodes, True)
     wait_for(lambda: lab.call("-t", "3", "pve*", "test.ping") == everybody, 15, what="the minions' answers")
     print(f"the minions answer {time.monotonic() - repaired:.0f} s after the repair")
+
+
+def test_highstate_clears_the_jobs_that_an_earlier_release_cached_unless_the_administrator_wants_them(lab):
+    for node in lab.nodes:
+        lab.write(node, MINION_SETTINGS, read_minion_settings() + "cache_jobs: True\n")
+        lab.exec(node, ["lab-reset", "minion"], check=True)
+    lab.wait_minions()
+    lab.write("pve2", OWN_SETTINGS, "cache_jobs: True\n")
+    try:
+        apply_and_await_restart(lab)
+        wait_for(lambda: not has_cache(lab, "pve1"), 30, what="the cache of pve1 to be deleted")
+        again = lab.call("-t", "60", "pve*", "state.apply", "corosync.minion", check=True)
+        assert not any(state["changes"] for states in again.values() for state in states.values())
+        assert not has_cache(lab, "pve1") and has_cache(lab, "pve2")
+    finally:
+        lab.exec("pve2", ["rm", "-rf", OWN_SETTINGS, CACHE], check=True)
+        lab.exec("pve2", ["lab-reset", "minion"], check=True)
+        lab.wait_minions()
+
+
+def has_cache(lab, node):
+    return lab.exec(node, ["test", "-d", CACHE]).returncode == 0

@@ -1,5 +1,5 @@
 # ruff: noqa: E501
-"""Messages of the state ``corosync.ring_layout``."""
+"""Messages of the states of the module ``corosync``."""
 
 TEXT = """
 auto-failback/until | The pillar has failback: auto. Highstate fails back after the planned end.
@@ -23,6 +23,10 @@ auto-failback/refused | The pillar has failback: auto, but the failback is refus
 edit/pending | The pillar has an edit that the failover lacks. The next highstate applies it, unless a check refuses it.
 edit/waits | The pillar has an edit that depends on {networks:and}, so it waits for the failback.
 edit/refused | The pillar has an edit that waits, because it is refused: {why:;}
+job-cache/absent | The minion has no cached jobs.
+job-cache/kept | {path} is kept, because the minion's configuration has cache_jobs or cannot be read. Salt never prunes it.
+job-cache/running | {path} is being deleted in the background.
+job-cache/test | {path} would be deleted in the background, unless your own configuration has cache_jobs.
 rebuild-request/unfinished | {node} has joined, but the master has not finished within {seconds:g} s.
 rebuild-request/resume | To resume, type on the master:
 """

@@ -1,0 +1,64 @@
+"""The minion's cache of job results, which the state ``corosync.minion`` of 0.10.0 and older turned on.
+
+Salt never prunes it (``cache_jobs`` in salt/utils/minion.py), and an idle watch adds millions of files a
+year. ``saltutil.clear_job_cache`` would keep the highstate waiting, so a unit of its own deletes them.
+"""
+
+from __future__ import annotations
+
+import enum
+import os
+from collections.abc import Mapping
+from typing import Any
+
+import salt.config
+from pve_corosync.adapters.minion_restart import MARK
+from pve_corosync.node import files, subprocesses
+
+UNIT = "pve-corosync-job-cache"
+#: the file of the state ``corosync.minion``, relative to the folder of the minion's configuration.
+OWN_SETTINGS = "minion.d/reconnect.conf"
+#: A minion adds to the cache until it has restarted, which the state puts off for at most ten minutes.
+_SCRIPT = 'for _ in $(seq 330); do [ -e "$1" ] || break; sleep 2; done; exec rm -rf --one-file-system "$2"'
+
+
+class Outcome(enum.Enum):
+    """What became of the cache."""
+
+    ABSENT = "absent"
+    KEPT = "kept"  #: the administrator's configuration asks for it, or cannot be read
+    RUNNING = "running"  #: an earlier call is deleting it
+    STARTED = "started"
+
+
+def locate_cache(opts: Mapping[str, Any]) -> str:
+    return os.path.join(opts["cachedir"], "minion_jobs")
+
+
+def clear_cache(opts: Mapping[str, Any], test: bool) -> Outcome:
+    """Start deleting the cache in the background, unless the minion's configuration asks for it.
+
+    :raises files.Failed: the unit did not start.
+    """
+    if not os.path.isdir(locate_cache(opts)):
+        return Outcome.ABSENT
+    own_settings = files.read_text(os.path.join(os.path.dirname(opts["conf_file"]), OWN_SETTINGS))
+    is_own_setting = test and "cache_jobs" in own_settings  # a preview has not replaced that file
+    if not is_own_setting and _is_configured(opts["conf_file"]):
+        return Outcome.KEPT
+    if subprocesses.run(["systemctl", "is-active", "--quiet", UNIT]).rc == 0:
+        return Outcome.RUNNING
+    if not test:
+        options = ["--quiet", "--collect", f"--unit={UNIT}", "--nice=19", "--property=IOSchedulingClass=idle"]
+        # "$$" is systemd's escape for "$"
+        script = _SCRIPT.replace("$", "$$")
+        subprocesses.output(["systemd-run", *options, "sh", "-c", script, "sh", MARK, locate_cache(opts)])
+    return Outcome.STARTED
+
+
+def _is_configured(conf_file: str) -> bool:
+    """Return whether the files on the disk turn the cache on; the running minion may have read older ones."""
+    try:
+        return bool(salt.config.minion_config(conf_file, ignore_config_errors=False)["cache_jobs"])
+    except SystemExit:  # Salt's reaction to a file that it cannot parse
+        return True
