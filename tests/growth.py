@@ -1,21 +1,27 @@
 """How much time rules and plan take as clusters grow: a line for each size, on simulated clusters, no lab."""
 
 import sys
+import tempfile
 import time
 from pathlib import Path
+from unittest import mock
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 sys.path.insert(1, str(Path(__file__).resolve().parents[1] / "_utils"))
 
 from pve_corosync.cluster import ha_rules  # noqa: E402
+from pve_corosync.node import files, stalled_transfers, subprocesses  # noqa: E402
 from pve_corosync.plan import planner  # noqa: E402
 
 from tests.support import simulation  # noqa: E402
 from tests.support.clusters import as_cluster  # noqa: E402
+from tests.support.fake_proc import add_process  # noqa: E402
 
 NODES = (2, 4, 8, 16, 32)
 LINKS = (1, 2, 4, 8)
 GUESTS = (1000, 3000, 9000)
+PROCESSES = (1000, 3000, 9000)
+PROCESSES_PER_TRANSFER = 100
 
 
 def milliseconds(count, links, runs=3):
@@ -61,6 +67,23 @@ def measure_ha_rules(count):
     return 1000 * seconds
 
 
+def measure_transfers(count):
+    """Return the CPU time in ms for checking the transfers of a node with so many processes."""
+    with tempfile.TemporaryDirectory() as root:
+        for pid in range(count):
+            task = f"task UPID:pve1:{pid:08X}:0A:0B:qmigrate:{100 + pid}:root@pam:"
+            add_process(Path(root), pid, ["kvm" if pid % PROCESSES_PER_TRANSFER else task], parent=count)
+        with (
+            mock.patch.object(files, "root", lambda: root),
+            mock.patch.object(subprocesses, "output", return_value="") as listing,
+        ):
+            start = time.process_time()
+            stalled_transfers.list_stalls()
+            seconds = time.process_time() - start
+    assert listing.called
+    return 1000 * seconds
+
+
 def table():
     """Print a line for each number of links and nodes."""
     for links in LINKS:
@@ -68,3 +91,6 @@ def table():
             print(f"{count} nodes, {links} links: {milliseconds(count, links):.0f} ms", flush=True)
     for count in GUESTS:
         print(f"{count} guests with an HA rule each: {measure_ha_rules(count):.0f} ms", flush=True)
+    for count in PROCESSES:
+        transfers = count // PROCESSES_PER_TRANSFER
+        print(f"{count} processes, {transfers} transfers: {measure_transfers(count):.0f} ms", flush=True)

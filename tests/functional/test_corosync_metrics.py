@@ -14,6 +14,8 @@ from pve_corosync.cluster import writes
 from pve_corosync.node import etc_pve, timed_write
 from salt.exceptions import CommandExecutionError
 
+from tests.support.fake_proc import add_process
+
 pytestmark = pytest.mark.releases
 
 PROM = "/var/lib/prometheus/node-exporter/corosync.prom"
@@ -55,7 +57,7 @@ def test_a_refusal_that_passes_is_no_fault(node, monkeypatch):
 
 def test_no_write_is_added_to_many_that_hang(node):
     for pid in range(timed_write.MAX_STUCK):
-        node.file(f"proc/{pid + 100}/cmdline", "\0".join(etc_pve.command()))
+        add_process(node.root, pid + 100, etc_pve.command())
     assert "pve_corosync_writable 0\n" in node.salt["corosync.metrics"]()
 
 

@@ -9,6 +9,8 @@ import pytest
 from _pve_world import World
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
+from tests.support.fake_proc import add_process
+
 #: as PVE/CLI/qm.pm and pct.pm print them.
 QM = """\
       VMID NAME                 STATUS     MEM(MB)    BOOTDISK(GB) PID       
@@ -142,5 +144,5 @@ def test_a_node_is_rebooted_once_however_often_the_call_arrives(node):
 
 def test_a_migration_to_this_node_is_seen_by_its_tunnel(node):
     assert node.salt["corosync.ready_facts"]()["incoming"] is False
-    node.file("proc/4711/cmdline", "\0".join(["/usr/bin/perl", "/usr/sbin/qm", "mtunnel", ""]))
+    add_process(node.root, 4711, ["/usr/bin/perl", "/usr/sbin/qm", "mtunnel"])
     assert node.salt["corosync.ready_facts"]()["incoming"] is True

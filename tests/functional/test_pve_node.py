@@ -9,6 +9,8 @@ from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.node import data_network
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
+from tests.support.fake_proc import add_process
+
 pytestmark = pytest.mark.slow
 
 HOSTS = """\
@@ -304,11 +306,11 @@ def test_a_reload_that_failed_is_no_look(node):
 
 def test_reload_services_names_what_fails_and_the_tasks(node):
     def task(pid):
-        node.file(f"proc/{pid}/cmdline", f"task UPID:pve1:{pid}:vzdump:100:root@pam:\0")
+        add_process(node.root, pid, [f"task UPID:pve1:{pid}:vzdump:100:root@pam:"])
 
     task(10)
     task(11)
-    node.file("proc/12/cmdline", "pvedaemon worker\0")
+    add_process(node.root, 12, ["pvedaemon worker"])
     node.hook(
         "on-start",
         '[ "$1" != pvestatd ] || { rm -r "$WORLD/root/proc/11"; echo failed >"$WORLD/units/pvestatd"; }',

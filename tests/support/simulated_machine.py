@@ -50,7 +50,6 @@ def on_node(backend, name):
         (files, "read", machine.read),
         (files, "replace", machine.replace),
         (files, "remove", machine.remove),
-        (files, "read_command_lines", list),
         (files, "ensure_folder", lambda path, mode=0: _ensure_folder(path)),
         (etc_pve_client, "ask", machine.ask_etc_pve),
         (etc_pve_client, "look", lambda timeout=0: machine.look_at_etc_pve()),

@@ -24,7 +24,7 @@ import stat
 import tempfile
 import time
 import zlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from typing import Any
 
 STATE_DIR = "/var/lib/pve-corosync"
@@ -98,13 +98,6 @@ def booted() -> float:
     """Return when this boot began, in seconds of the epoch: when process 1 did."""
     ticks = int((read("/proc/1/stat") or b"").rpartition(b")")[2].split()[19])
     return time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) + ticks / os.sysconf("SC_CLK_TCK")
-
-
-def read_command_lines() -> Iterator[bytes]:
-    """Yield the command line of each process, as ``/proc`` has it."""
-    for pid in filter(str.isdigit, os.listdir(path("/proc"))):
-        with contextlib.suppress(OSError):  # the process has exited since the listing
-            yield read(path(f"/proc/{pid}/cmdline")) or b""
 
 
 def host() -> str:

@@ -1,4 +1,8 @@
-"""This node's processes, from ``/proc`` (proc(5)). Any of them may exit while it is read."""
+"""This node's processes, from ``/proc`` (proc(5)). Any of them may exit while it is read.
+
+``/proc`` also shows the processes of containers and of other users, and each chooses its own title. So a
+title counts only in :meth:`ProcessTable.read_commands`, which leaves those out.
+"""
 
 from __future__ import annotations
 
@@ -6,10 +10,14 @@ import contextlib
 import os
 import signal
 import time
+from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass
 
 from pve_corosync.node import files
+
+#: the kernel keeps so many characters of a process's name.
+NAME_LENGTH = 15
 
 
 @dataclass(frozen=True)
@@ -18,7 +26,7 @@ class Process:
 
     pid: int
     parent: int
-    name: str  #: the first 15 characters of its program's name or of its title
+    name: str  #: the start of its program's name or of its title
     started: int  #: in clock ticks since the boot
 
     @property
@@ -29,6 +37,16 @@ class Process:
     def is_running(self) -> bool:
         current = find_process(self.pid)
         return current is not None and current.started == self.started
+
+    def is_trusted(self) -> bool:
+        """Return whether root, who runs the minion, has started it in the PID namespace of this node's init.
+
+        ``NSpid`` has one id for each namespace from that of ``/proc/1`` down to the process's own. The real
+        user counts, because anybody can start a program that is setuid.
+        """
+        rows = (line.partition(":") for line in _read(self.pid, "status").split("\n"))
+        status = {key: value.split() for key, _, value in rows}
+        return status.get("Uid", [])[:1] == [str(os.getuid())] and len(status.get("NSpid", ())) == 1
 
     def read_argv(self) -> list[str]:
         return _read(self.pid, "cmdline").rstrip("\0").split("\0")
@@ -51,17 +69,40 @@ class Process:
         names = (name.partition(":") for name in self.list_open_files())
         return [int(inode.strip("[]")) for kind, _, inode in names if kind == "socket"]
 
-    def list_descendants(self) -> list[Process]:
-        others = list_processes()
-        family = [self]
-        for member in family:
-            family.extend(other for other in others if other.parent == member.pid)
-        return family[1:]
-
     def send_signal(self, number: signal.Signals) -> None:
         if self.is_running():
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self.pid, number)
+
+
+class ProcessTable:
+    """The processes at one moment. One pass over ``/proc`` answers any number of questions."""
+
+    def __init__(self, pids: Iterable[int] | None = None) -> None:
+        """:param pids: read only these."""
+        self._processes = [*filter(None, map(find_process, list_pids() if pids is None else pids))]
+        self._children: dict[int, list[Process]] = defaultdict(list)
+        for process in self._processes:
+            self._children[process.parent].append(process)
+
+    def read_commands(self, *names: str) -> dict[Process, list[str]]:
+        """Return the command lines of the trusted processes whose names begin with one of these.
+
+        No other is read: the command line of a process that waits for its memory blocks the reader.
+        """
+        prefixes = tuple(name[:NAME_LENGTH] for name in names)
+        return {
+            process: process.read_argv()
+            for process in self._processes
+            if process.name.startswith(prefixes) and process.is_trusted()
+        }
+
+    def list_family(self, ancestor: Process) -> list[Process]:
+        """Return a process and its descendants, each parent before its children; none if it has exited."""
+        family = [ancestor] if ancestor.is_running() else []
+        for member in family:
+            family += self._children.get(member.pid, ())
+        return family
 
 
 def find_process(pid: int) -> Process | None:
@@ -73,9 +114,8 @@ def find_process(pid: int) -> Process | None:
     return Process(pid, parent=int(fields[1]), name=name, started=int(fields[19]))
 
 
-def list_processes() -> list[Process]:
-    found = (find_process(int(name)) for name in _list_folder("/proc") if name.isdigit())
-    return [process for process in found if process]
+def list_pids() -> list[int]:
+    return [int(name) for name in _list_folder("/proc") if name.isdigit()]
 
 
 def describe_survivors(killed: Iterable[Process]) -> str:

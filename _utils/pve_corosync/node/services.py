@@ -18,6 +18,7 @@ from pve_corosync.node import (
     stored_records,
     subprocesses,
 )
+from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import system
 
 #: memoises the local network in its process (PVE/Firewall.pm local_network). A reload re-executes it and
@@ -40,8 +41,8 @@ def read_units(names: Iterable[str]) -> dict[str, dict]:
 
 def list_tasks() -> list[str]:
     """Return the UPIDs of the PVE tasks that run on this node now."""
-    upids = {system.task(line) for line in files.read_command_lines()}
-    return sorted(filter(None, upids))
+    titles = (argv[0] for argv in ProcessTable().read_commands(system.TASK_PREFIX).values())
+    return sorted(filter(None, set(map(system.task, titles))))
 
 
 def reload(pillar: Any = None) -> dict:

@@ -26,7 +26,7 @@ from pve_corosync.node import (
     subprocesses,
     transfers,
 )
-from pve_corosync.node.processes import Process
+from pve_corosync.node.processes import Process, ProcessTable
 from pve_corosync.tools import connections, datacenter, ssh
 from pve_corosync.tools.connections import Connection
 from pve_corosync.tools.transfers import REPLICATION, Transfer
@@ -100,25 +100,28 @@ def _is_stranded(stall: Stall, given_up: Collection[str] | None) -> bool:
 
 
 def _take_samples() -> dict[Process, _Sample]:
-    running = transfers.find_transfers()
+    processes = ProcessTable()
+    running = transfers.find_transfers(processes)
     if not running:
         return {}
     table = connections.parse_connections(subprocesses.output(connections.COMMAND))
     return {
         process: _Sample(transfer, own)
         for process, transfer in running.items()
-        if (own := _select_connections(process, transfer, table))
+        if (family := processes.list_family(process))
+        and (own := _select_connections(family, transfer, table))
     }
 
 
-def _select_connections(process: Process, transfer: Transfer, table: list[Connection]) -> list[Connection]:
+def _select_connections(
+    family: list[Process], transfer: Transfer, table: list[Connection]
+) -> list[Connection]:
     """Return a transfer's connections; of a task, which may have several peers, the unanswered ones."""
-    family = [process, *process.list_descendants()]
     inodes = {inode for member in family for inode in member.list_sockets()}
     own = [
         row for row in table if row.inode in inodes or row.peer_port in _TASK_PORTS.get(transfer["kind"], ())
     ]
-    if transfer["kind"] == "receive" and (login := ssh.connection(process.read_variable("SSH_CONNECTION"))):
+    if transfer["kind"] == "receive" and (login := ssh.connection(family[0].read_variable("SSH_CONNECTION"))):
         of_sshd = (ip.canonical(login["from"]), login["from_port"], login["to_port"])
         own += [row for row in table if (row.peer, row.peer_port, row.port) == of_sshd]
     age = min(member.age for member in family)  # to start a process is progress, too

@@ -11,6 +11,7 @@ from typing import Any
 from pve_corosync.cluster import writes
 from pve_corosync.cluster.networks.samples import count_lost_pings, is_resending
 from pve_corosync.node import etc_pve, etc_pve_client, files, sampler
+from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import system
 
 #: the errors of a pmxcfs that has quorum; without, it is EACCES (dcdb.c dcdb_send_fuse_message).
@@ -41,8 +42,9 @@ def time_write_unless_stuck() -> dict[str, Any]:
 
     No signal ends a process whose write hangs, so they would fill the memory.
     """
-    program = os.fsencode(etc_pve.command()[-1])
-    is_stuck = sum(program in line for line in files.read_command_lines()) >= MAX_STUCK
+    command = etc_pve.command()
+    running = ProcessTable().read_commands(os.path.basename(command[0])).values()
+    is_stuck = sum(command[-1] in argv for argv in running) >= MAX_STUCK
     return {"write_hangs": True} if is_stuck else time_write()
 
 

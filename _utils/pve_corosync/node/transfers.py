@@ -7,7 +7,7 @@ import os
 import signal
 
 from pve_corosync.node import files, processes, replication_state
-from pve_corosync.node.processes import Process
+from pve_corosync.node.processes import Process, ProcessTable
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools.transfers import Transfer, identify_transfer
 
@@ -15,28 +15,28 @@ log = logging.getLogger(__name__)
 
 #: seconds for ZFS to discard half a stream, or for a job to delete its snapshots.
 END_TIMEOUT = 30.0
-#: only their command lines are read: that of a process which waits for its memory blocks the reader.
 _PROCESS_NAMES = ("pvesm", "perl", "task UPID:")
 
 
 def list_transfers() -> list[Transfer]:
     """Return this node's transfers. It starts no program, and needs no quorum."""
-    return [*find_transfers().values()]
+    return [*find_transfers(ProcessTable()).values()]
 
 
-def find_transfers() -> dict[Process, Transfer]:
+def find_transfers(table: ProcessTable) -> dict[Process, Transfer]:
     """Return this node's transfers by their processes. A job that a migration runs counts as that."""
-    running_jobs = replication_state.read_running_jobs()
-    transfers = {}
-    for process in processes.list_processes():
-        argv = process.read_argv() if process.name.startswith(_PROCESS_NAMES) else []
-        if transfer := identify_transfer(process.pid, argv):
-            transfers[process] = transfer
-        elif (process.pid, process.started) in running_jobs and (job := _find_job(process)):
+    transfers = {
+        process: transfer
+        for process, argv in table.read_commands(*_PROCESS_NAMES).items()
+        if (transfer := identify_transfer(process.pid, argv))
+    }
+    for pid, started in replication_state.read_running_jobs():
+        process = processes.find_process(pid)
+        if not process or process.started != started or process in transfers or not process.is_trusted():
+            continue
+        if job := _find_job(process):
             guest = job.partition("-")[0]
-            transfers[process] = Transfer(
-                kind="send", pid=process.pid, guest=guest, job=job, volume="", task=""
-            )
+            transfers[process] = Transfer(kind="send", pid=pid, guest=guest, job=job, volume="", task="")
     return transfers
 
 
@@ -50,7 +50,7 @@ def end_receive(receiver: Process) -> None:
     """
     log.info("ending %s", " ".join(receiver.read_argv()))
     receiver.send_signal(signal.SIGSTOP)  # it must start no further child
-    family = [receiver, *receiver.list_descendants()]
+    family = ProcessTable().list_family(receiver)
     for process in family:
         process.send_signal(signal.SIGKILL)
     poll_until(lambda: processes.describe_survivors(family), END_TIMEOUT)
@@ -63,14 +63,15 @@ def end_send(job: Process) -> None:
 
     :raises files.Failed: a process is still there.
     """
-    attempt = find_transfers().get(job)
-    senders = [process for process in job.list_descendants() if process.list_sockets()]
+    table = ProcessTable()
+    attempt = find_transfers(table).get(job)
+    senders = [process for process in table.list_family(job)[1:] if process.list_sockets()]
     for process in senders:
         log.info("ending %s", " ".join(process.read_argv()))
         process.send_signal(signal.SIGKILL)
 
     def find_obstacle() -> str:
-        if attempt and find_transfers().get(job) == attempt:
+        if attempt and find_transfers(ProcessTable([job.pid])).get(job) == attempt:
             return f"job {attempt['job']} (pid {job.pid}) has lost its ssh, but still runs; see zpool status"
         return ""
 

@@ -184,10 +184,9 @@ def is_down(properties: dict[str, str]) -> bool:
     )
 
 
-def task(cmdline: bytes) -> str | None:
-    """Return the UPID of a running PVE task from the process's command line, None for any other process."""
-    text = cmdline.split(b"\0", 1)[0].decode("latin-1").strip()
-    return text[len("task ") :].split()[0] if text.startswith(TASK_PREFIX) else None
+def task(title: str) -> str | None:
+    """Return the UPID of a running PVE task from the process's title, None for any other process."""
+    return title.split()[1] if title.startswith(TASK_PREFIX) else None
 
 
 def is_catching_hangup(status: str) -> bool | None:

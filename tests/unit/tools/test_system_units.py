@@ -53,8 +53,8 @@ def test_command_completes_the_names():
 
 def test_task_is_known_by_its_title():
     assert (
-        system.task(b"task UPID:pve1:000A:00B:68:vzdump:100:root@pam:\0")
+        system.task("task UPID:pve1:000A:00B:68:vzdump:100:root@pam:")
         == "UPID:pve1:000A:00B:68:vzdump:100:root@pam:"
     )
-    assert system.task(b"pvedaemon worker\0") is None
-    assert system.task(b"") is None
+    assert system.task("pvedaemon worker") is None
+    assert system.task("") is None
