@@ -35,6 +35,8 @@ class Layouts(dict[str, Layout]):
         self.fast_ping: FastPing = layouts.fast_ping if isinstance(layouts, Layouts) else fast_ping
         #: None until the cluster was observed; see ``cluster.layouts.active_layout.rebase_layouts``.
         self.observed_base: Layout | None = layouts.observed_base if isinstance(layouts, Layouts) else None
+        #: the operator insists on the pillar's addresses, although a node may lack them.
+        self.is_verbatim: bool = isinstance(layouts, Layouts) and layouts.is_verbatim
 
     @property
     def home(self) -> Layout:
@@ -54,6 +56,11 @@ class Layouts(dict[str, Layout]):
     def with_base(self, base: Layout | None) -> Layouts:
         layouts = Layouts(self, self.wanted)
         layouts.observed_base = base
+        return layouts
+
+    def as_verbatim(self) -> Layouts:
+        layouts = Layouts(self, self.wanted)
+        layouts.is_verbatim = True
         return layouts
 
     def __missing__(self, name: str) -> Layout:

@@ -37,6 +37,16 @@ class QuorumDevice:
 
 
 @dataclass(frozen=True)
+class WrongAddress:
+    """An address of the pillar in whose place its node has another one."""
+
+    node: str
+    network: str
+    value: str
+    actual: str
+
+
+@dataclass(frozen=True)
 class Layout:
     """The desired links of a cluster, and its primary network."""
 
@@ -63,6 +73,8 @@ class Layout:
     home: str = field(default="", compare=False)
     home_addresses: list[str] = field(default_factory=list, compare=False, repr=False)
     leaves_lossy_links: bool = False  #: see ``pillar.lossy_links``
+    #: the pillar's addresses that were replaced here; see ``cluster.layouts.corrected_layouts``.
+    wrong_addresses: tuple[WrongAddress, ...] = field(default=(), compare=False)
 
     @property
     def primary_addresses(self) -> dict[str, str]:

@@ -90,7 +90,8 @@ def _can_undo(request: Request, copy: dict, key: str) -> bool:
 
 def is_urgent(request: Request, observed: Cluster) -> bool:
     """Return whether a run is needed in an outage, or finishes a failover."""
-    return _is_outage(observed.toward(request.layout, request.skip)) or _has_failover_begun(request, observed)
+    view = reach.view_networks(observed.toward(request.layout, request.skip))
+    return view.needs_failover or _has_failover_begun(request, observed)
 
 
 def _has_failover_begun(request: Request, observed: Cluster) -> bool:
@@ -104,14 +105,6 @@ def _has_failover_begun(request: Request, observed: Cluster) -> bool:
     return not record or any(
         node.version != record.version for node in observed.answered.values() if node.runs
     )
-
-
-def _is_outage(cluster: Cluster) -> bool:
-    """Return whether quorum is lost, Corosync loses packets, or names, migration or replication are cut."""
-    view = reach.view_networks(cluster)
-    if not cluster.with_quorum or view.is_outage:
-        return True
-    return any(view.usage[name].has_movable_users for name in view.down)
 
 
 def _is_blocking(item: Finding) -> bool:

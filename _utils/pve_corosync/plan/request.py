@@ -99,7 +99,8 @@ class Request:
         ):
             edited = config.layouts.with_base(config.layouts[config.layouts.base.name])
             config = replace(config, layouts=edited) if edited.has(name) else config
-        layout = config.get_layout(name) if self.layout.avoids else self.layout
+        is_corrected = config.networks != self.config.networks
+        layout = config.get_layout(name) if self.layout.avoids or is_corrected else self.layout
         return replace(self, config=config, layout=layout)
 
     def with_effective_layout(self: RequestT, observed: Cluster) -> RequestT:
@@ -143,6 +144,9 @@ def build_request(
     :raises reader.LayoutError: unknown layout.
     :raises RunError: ``until`` is given for the pillar's layout.
     """
+    force = list(force)
+    if "address-absent" in force:
+        config = replace(config, layouts=config.layouts.as_verbatim())
     chooses_layout = layout == BEST_FAILOVER
     if chooses_layout:
         layout = FAILOVER if FAILOVER in config.layouts else None
@@ -156,7 +160,7 @@ def build_request(
         config=config,
         layout=target,
         strategy=strategy,
-        force=list(force),
+        force=force,
         skip=skipped,
         excluded=skipped,
         nodes=list_participants(target, skipped),

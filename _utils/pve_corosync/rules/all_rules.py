@@ -9,9 +9,11 @@ from pve_corosync.findings import Finding, check_force, errors, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.rules import conf_copies, knet, links, networks, next_boot, nodes, settings, totem, votes
 from pve_corosync.rules.packet_size import check_packet_size
+from pve_corosync.rules.pillar_match import check_addresses
 
 RULES = (
     *nodes.RULES,
+    check_addresses,
     *links.RULES,
     networks.check_stability,
     networks.check_measurements,

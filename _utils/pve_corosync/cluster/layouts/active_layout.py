@@ -7,6 +7,7 @@ from dataclasses import replace
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.backup_link import add_backup_links
 from pve_corosync.cluster.layouts.base_layout import read_running_base, resolve_base
+from pve_corosync.cluster.layouts.corrected_layouts import correct_layouts
 from pve_corosync.cluster.layouts.effective_layout import adapt_layout
 from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.pillar.config import ClusterConfig
@@ -18,10 +19,12 @@ from pve_corosync.tools import datacenter
 def rebase_layouts(layouts: Layouts, cluster: Cluster) -> Layouts:
     """Return the layouts with the base for derived ones: the recorded failover's, or else what runs.
 
-    Layouts that have a base keep it, because a run changes what runs.
+    Layouts that have a base keep it, because a run changes what runs. Any others also get the nodes'
+    addresses in place of wrong ones.
     """
     if layouts.observed_base:
         return layouts
+    layouts = correct_layouts(layouts, cluster)
     record = cluster.find_newest_note(layouts.home.cluster_name)
     if record and (record.base or record.list_avoided(layouts.home.networks)):
         # an earlier release derived its failover from the pillar
@@ -41,7 +44,8 @@ def rebase_config(config: ClusterConfig, cluster: Cluster, anew: bool = False) -
     :param anew: replace a base that it has.
     """
     layouts = config.layouts.with_base(None) if anew else config.layouts
-    return replace(config, layouts=rebase_layouts(layouts, cluster))
+    layouts = rebase_layouts(layouts, cluster)
+    return replace(config, layouts=layouts, networks=layouts.home.networks)
 
 
 def find_record(cluster: Cluster, layouts: Layouts) -> LayoutRecord | None:

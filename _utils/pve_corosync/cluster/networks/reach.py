@@ -130,6 +130,13 @@ class NetworkView:
         """Whether a running node has lost quorum or a peer, or Corosync sends on an unstable network."""
         return not self.topology.joined or bool(self.disturbing)
 
+    @property
+    def needs_failover(self) -> bool:
+        """Whether quorum is lost, Corosync loses packets, or names, migration or replication are cut."""
+        if not self.cluster.with_quorum or self.is_outage:
+            return True
+        return any(self.usage[name].has_movable_users for name in self.down)
+
     @cached_property
     def bypassed(self) -> dict[str, list[Pair]]:
         """The part of :attr:`unstable` whose link Corosync does without; see ``traffic.can_bypass``."""

@@ -1,0 +1,45 @@
+"""The pillar's layouts, with the nodes' own addresses in place of wrong ones. Pure.
+
+An address that the cluster has never used proves no outage, and is no target of a failover. So networks are
+judged, and outages ended, on the addresses that the nodes have. ``rules.pillar_match`` names the wrong keys,
+and refuses each change that depends on them and can wait.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.pillar_match import find_wrong_addresses
+from pve_corosync.pillar.derived_layouts import Layouts
+from pve_corosync.pillar.layout import Layout, WrongAddress
+
+
+def correct_layouts(layouts: Layouts, observed: Cluster) -> Layouts:
+    """Return the layouts without wrong addresses; the same object if they have none."""
+    wrong = [] if layouts.is_verbatim else find_wrong_addresses(layouts.home, observed)
+    if not wrong:
+        return layouts
+    corrected = {name: _correct_layout(layout, wrong) for name, layout in layouts.items()}
+    return Layouts(corrected, layouts.wanted, layouts.fast_ping)
+
+
+def _correct_layout(layout: Layout, wrong: list[WrongAddress]) -> Layout:
+    networks = {
+        name: addresses | {row.node: row.actual for row in wrong if row.network == name}
+        for name, addresses in layout.networks.items()
+    }
+
+    def correct_list(addresses: list[str]) -> list[str]:
+        """Correct a list of all addresses of some networks."""
+        names = [name for name, row in layout.networks.items() if {*row.values()} <= {*addresses}]
+        return [address for name in names for address in networks[name].values()]
+
+    return replace(
+        layout,
+        networks=networks,
+        links={n: replace(link, addresses=networks[link.network]) for n, link in layout.links.items()},
+        abandoned_addresses=correct_list(layout.abandoned_addresses),
+        home_addresses=correct_list(layout.home_addresses),
+        wrong_addresses=(*layout.wrong_addresses, *wrong),
+    )

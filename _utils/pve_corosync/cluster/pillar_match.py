@@ -1,0 +1,179 @@
+"""Whether a valid pillar describes these machines and their cluster. Pure.
+
+A value is a mismatch only if a node reports something that contradicts it. So a node that does not answer, a
+reinstalled one, a lost card and an address that was added for a move are none.
+"""
+
+from __future__ import annotations
+
+import difflib
+import enum
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from pve_corosync import addresses as ip
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
+from pve_corosync.findings import Finding, found
+from pve_corosync.pillar.layout import Layout, WrongAddress
+
+CODE = "pillar-mismatch"
+#: ``{node: address}`` on one network.
+Addresses = dict[str, str]
+
+
+class Kind(enum.Enum):
+    """What a node contradicts. The values are in the finding's data, and name its message."""
+
+    CLUSTER = "cluster"  #: it belongs to a cluster of another name
+    STRANGER = "stranger"  #: it belongs to no cluster, and is no node of the pillar
+    MINION = "minion"  #: it answers for a node of the pillar, and is another one
+    UNLISTED = "unlisted"  #: it belongs to a cluster of this name, and the pillar lacks it
+    ADDRESS = "address"  #: it has another address on a network
+
+
+@dataclass(frozen=True)
+class Mismatch:
+    """A value of the pillar that cannot be true of a node."""
+
+    kind: Kind
+    node: str
+    key: str  #: as ``corosync:cluster_name``
+    value: str
+    actual: str  #: what the node has
+
+    @classmethod
+    def from_address(cls, wrong: WrongAddress) -> Mismatch:
+        key = f"corosync:nodes:{wrong.node}:addresses:{wrong.network}"
+        return cls(Kind.ADDRESS, wrong.node, key, wrong.value, wrong.actual)
+
+    @property
+    def is_foreign(self) -> bool:
+        """Whether the pillar is meant for other machines, so that none of its values applies to the node."""
+        return self.kind in (Kind.CLUSTER, Kind.STRANGER, Kind.MINION)
+
+    def to_finding(self, severity: str | None = None) -> Finding:
+        data: dict[str, Any] = vars(self) | {"kind": self.kind.value}
+        return found(CODE, self.kind.value, severity=severity, **data)
+
+
+def find_mismatches(cluster: Cluster) -> list[Mismatch]:
+    """Return the values of the pillar that the answering nodes contradict; skipped nodes do not count.
+
+    :param cluster: seen from any layout of the pillar.
+    """
+    identities = (_check_identity(cluster.layout, node) for node in cluster.nodes.values())
+    wrong = [*cluster.layout.wrong_addresses, *find_wrong_addresses(cluster.layout, cluster)]
+    addresses = (Mismatch.from_address(row) for row in wrong if row.node not in cluster.skip)
+    return [*filter(None, identities), *addresses]
+
+
+def find_wrong_addresses(layout: Layout, observed: Cluster) -> list[WrongAddress]:
+    """Return the pillar's addresses in whose place a member has another one."""
+    return [*_AddressCheck(layout, observed).find_all()]
+
+
+def _check_identity(layout: Layout, node: Node) -> Mismatch | None:
+    name = node.called or node.name
+    listed = ", ".join(sorted(layout.nodes))
+    if not _is_member(node):
+        own = {row[name] for row in layout.networks.values() if name in row} & node.own.keys()
+        if own or node.minion in (member.minion for member in layout.nodes.values()):
+            return None
+        return Mismatch(Kind.STRANGER, name, "corosync:nodes", listed, node.minion)
+    if node.clusters and layout.cluster_name not in node.clusters:
+        actual = node.cluster_name or min(map(str, node.clusters))
+        return Mismatch(Kind.CLUSTER, name, "corosync:cluster_name", layout.cluster_name, actual)
+    if name != node.name:
+        return Mismatch(Kind.MINION, node.name, f"corosync:nodes:{node.name}:minion", node.minion, name)
+    return None if name in layout.nodes else Mismatch(Kind.UNLISTED, name, "corosync:nodes", listed, name)
+
+
+def _is_member(node: Node) -> bool:
+    """Return whether a node belongs to any cluster. Debian's example file has one node, on the loopback."""
+    addresses = [at for link in (node.running or node.configured).values() for at in link.values()]
+    return not all(ip.unusable(address) == "loopback" for address in addresses)
+
+
+class _AddressCheck:
+    """The comparison of the pillar's addresses with the members' interfaces, links and names."""
+
+    def __init__(self, layout: Layout, observed: Cluster) -> None:
+        self.layout = layout
+        self.observed = observed
+
+    def find_all(self) -> Iterator[WrongAddress]:
+        for network, addresses in self.layout.networks.items():
+            nodes = [node for node in map(self.observed.answered.get, addresses) if node and node.own]
+            suspects = [(node, self._list_substitutes(node, network)) for node in nodes]
+            suspects = [row for row in suspects if row[1] and self._is_described(row[0])]
+            lacking = [row for row in suspects if row[0].lacks(addresses[row[0].name])]
+            if len(addresses) == 2 and (lacking or len(nodes) < 2):
+                suspects = lacking
+            elif len(addresses) == len(suspects) == 2:  # two addresses do not fit, and only one is wrong
+                suspects = [min(reversed(suspects), key=lambda row: self._count_agreements(row[0]))]
+            for node, candidates in suspects:
+                value = addresses[node.name]
+                yield WrongAddress(node.name, network, value, self._choose(node, value, candidates))
+
+    @cached_property
+    def in_use(self) -> list[Addresses]:
+        """The addresses of each link and of the names, as any node has them."""
+        maps: list[Addresses] = []
+        for node in self.observed.answered.values():
+            hosts = {name: rows[0] for name in node.names if (rows := node.resolved(name))}
+            rows = [*node.running.values(), *node.configured.values(), node.published, hosts]
+            maps += [row for row in rows if row not in maps]
+        return maps
+
+    def _is_described(self, node: Node) -> bool:
+        return _is_member(node) and not _check_identity(self.layout, node)
+
+    def _list_substitutes(self, node: Node, network: str) -> list[str]:
+        """Return the addresses that a node may have in place of the pillar's; none if that may be right."""
+        addresses = self.layout.networks[network]
+        value = addresses[node.name]
+        peers = {name: address for name, address in addresses.items() if name != node.name}
+        if value in node.own:
+            return _list_neighbours(node, [*peers.values()]) if self._is_misplaced(node, value, peers) else []
+        if any(row.get(node.name) == value for row in self.in_use):  # it has lost the card
+            return []
+        used = [row.get(node.name, "") for row in self.in_use if row.items() & peers.items()]
+        candidates = [*used, *peers.values(), *_list_neighbours(node, [*addresses.values()])]
+        taken = {row.get(node.name) for row in self.layout.networks.values()}
+        free = [address for address in candidates if address in node.own and address not in taken]
+        return [address for address in free if ip.family(address) == ip.family(value)]
+
+    def _is_misplaced(self, node: Node, value: str, peers: Addresses) -> bool:
+        """Return whether an address of a node belongs to another network of the pillar than its peers'."""
+        subnet = node.own[value][1]
+        if any(ip.is_in(address, subnet) for address in peers.values()):
+            return False
+        others = (row[name] for row in self.layout.networks.values() for name in row if name != node.name)
+        if not any(ip.is_in(address, subnet) for address in others):
+            return False
+        links = node.running.values()
+        return not any(row.get(node.name) == value and row.items() & peers.items() for row in links)
+
+    def _count_agreements(self, node: Node) -> int:
+        """Return for how many of its links and names a node uses the pillar's address."""
+        layout, name = self.layout, node.name
+        pairs = [(node.running.get(number, {}), link.addresses) for number, link in layout.links.items()]
+        pairs.append((node.published, layout.primary_addresses))
+        return sum(used.get(name) == wanted.get(name) for used, wanted in pairs)
+
+    def _choose(self, node: Node, value: str, candidates: list[str]) -> str:
+        """Return the candidate that is in use, or else the one that most resembles the pillar's value."""
+        used = {row.get(node.name) for row in self.in_use}
+        return max(candidates, key=lambda at: (at in used, difflib.SequenceMatcher(None, value, at).ratio()))
+
+
+def _list_neighbours(node: Node, addresses: list[str]) -> list[str]:
+    """Return a node's addresses that share a subnet with any of these."""
+    return [
+        own
+        for own, (_interface, subnet) in sorted(node.own.items())
+        if not ip.unusable(own) and any(ip.is_in(address, subnet) for address in addresses)
+    ]
