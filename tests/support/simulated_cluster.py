@@ -229,7 +229,11 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             return name not in self.sim.silent
         networks = self.request.layout.networks
         there = name in self.sim.daemons and not self.sim.daemons[name].off
-        return name == self.own or there and any(self.sim.alive(net, self.own, name) for net in networks)
+        return name == self.own or there and any(self.passes_ssh(net, self.own, name) for net in networks)
+
+    def passes_ssh(self, net, one, two):
+        """Whether a network and the firewall of the second node let the first one connect by SSH."""
+        return self.sim.alive(net, one, two) and self.sim.admits_peer_ssh(net, one, two)
 
     def gather(self):
         self.clock += 0.2
@@ -247,7 +251,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     def read_kept_facts(self, name):
         """The facts of a node that are not its daemon's: its own records, and its copy of datacenter.cfg."""
         facts = {"undo": self.undo.get(name), "reached": self.reached.get(name), "replaced_for": {}}
-        facts["manages_firewall"] = self.manages_firewall
+        facts["manages_firewall"] = self.sim.has_firewall_rules(name) or self.manages_firewall
         if name in self.sim.daemons:
             facts["stable"] = json.loads(self.sim.daemons[name].disk.get(runs.STABLE, "null"))
         if name in self.sim.daemons and self.sim.daemons[name].mounted:
@@ -444,7 +448,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         """Why each other node cannot be reached at its address."""
         nets = {peer: self.sim.nets.get(address) for peer, address in addresses.items() if peer != name}
         good = {
-            peer for peer, net in nets.items() if self.sim.alive(net, name, peer) and peer not in self.no_ssh
+            peer for peer, net in nets.items() if self.passes_ssh(net, name, peer) and peer not in self.no_ssh
         }
         return {peer: "" if peer in good else "Connection timed out" for peer in nets}
 
@@ -648,6 +652,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             ways = set(itertools.permutations(link["addresses"], 2))
             alive = {way for way in ways if self.sim.alive(network, *way) and (key, *way) not in self.shut}
             alive = {way for way in alive if busy.isdisjoint(way)}
+            ends = link["addresses"]
+            alive = {way for way in alive if self.sim.admits_corosync(ends[way[0]], way[1], link["port"])}
             arrives = alive if self.sim.is_port_open(network, link["port"]) else set()
             peers = {}
             for peer in set(link["addresses"]) - {name}:

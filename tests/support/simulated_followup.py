@@ -177,7 +177,7 @@ class FollowupFunctions(WaitFunctions):
         for peer, address in self.published().items():
             network = self.sim.nets[address]
             way = {"from": self.sim.address(network, name), "to": address}
-            alive = self.sim.alive(network, name, peer) and not self.sim.daemons[peer].off
+            alive = self.passes_ssh(network, name, peer) and not self.sim.daemons[peer].off
             row = {"ok": True, "connection": way, "error": ""}
             ssh[peer] = row if alive else {"ok": False, "connection": None, "error": "timed out"}
         del ssh[name]

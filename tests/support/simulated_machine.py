@@ -22,6 +22,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from pve_corosync.node import etc_pve_client, files, ping, runs, subprocesses
 
 from tests.support import simulation
+from tests.support.simulated_firewall import FirewallPrograms
 
 HOSTS = "/etc/hosts"
 ARPHRD_NONE = 0xFFFE
@@ -130,7 +131,7 @@ class InlineExecutor(contextlib.AbstractContextManager):
         pass
 
 
-class Machine:
+class Machine(FirewallPrograms):
     """One node of a ``SimulatedCluster``, as the product's node code sees it."""
 
     def __init__(self, backend, name):
@@ -217,9 +218,10 @@ class Machine:
     def run(self, argv, timeout=5.0, data=None, kill=True):
         program, *arguments = map(str, argv)
         handler = {"ip": self._ip, "getent": self._getent, "ssh": self._ssh, "systemctl": self._systemctl}
-        if program not in handler:
+        answer = self.run_firewall_program(program, arguments, data)
+        if not answer and program not in handler:
             return subprocesses.Result(subprocesses.NOT_FOUND, "", f"{program}: not found", 0.0)
-        code, text = handler[program](arguments)
+        code, text = answer or handler[program](arguments)
         return subprocesses.Result(code, "" if code else text, text if code else "", 0.0)
 
     def _ip(self, arguments):
@@ -277,7 +279,8 @@ class Machine:
         """Return the error number of a connection to the ssh port, 0 if it is made."""
         network, peer = self.find_owner(address)
         if self.reaches(address):
-            return errno.EAGAIN if peer in self.backend.no_ssh else 0
+            is_admitted = self.sim.admits_peer_ssh(network, self.name, peer)
+            return 0 if is_admitted and peer not in self.backend.no_ssh else errno.EAGAIN
         return errno.EAGAIN if network in self.sim.routed else errno.EHOSTUNREACH
 
 

@@ -4,6 +4,7 @@ A function is the product's own and runs on ``simulated_machine.py``, unless ``S
 for it: those stand for Corosync and the programs of Proxmox VE.
 """
 
+import collections
 import contextlib
 import functools
 import importlib.util
@@ -12,6 +13,7 @@ import pathlib
 import types
 from collections.abc import Mapping
 
+from pve_corosync.adapters import salt_module
 from pve_corosync.node import peers, subprocesses
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -97,6 +99,8 @@ class Minion(Mapping):
         return len(load_folder("_modules")[1])
 
     def is_simulated(self, function):
+        if function == "pve_firewall.admit" and self.backend.sim.has_firewall_rules(self.name):
+            return False
         is_known = function.startswith("ha_manager.") or hasattr(self.backend, function.replace(".", "_"))
         return is_known and function not in NEVER_SIMULATED
 
@@ -115,11 +119,17 @@ class Minion(Mapping):
             "id": self.id,
             "file_client": "local" if self.is_local else "remote",
             "test": False,
+            "master": "203.0.113.100",
+            "master_port": 4506,
         }
         modules = [*load_folder("_modules")[0], *load_folder("_states")[0]]
         dunders = {"salt": self, "opts": opts, "pillar": {"corosync": self.pillar}, "grains": {}}
         dunders["lowstate"] = [dict(zip(("state", "fun"), state.split("."))) for state in HIGHSTATE]
         changes = set_dunders(modules, Clock(self.backend), context={}, **dunders)
+        # the master takes the event by which a node tests its new firewall rules
+        with_master = collections.ChainMap({"event.send": lambda *_event, **_how: True}, self)
+        changes += [(module, "__salt__", with_master) for module in modules if hasattr(module, "undo_change")]
+        changes.append((salt_module, "salt_call", lambda: ["salt-call", "--local"]))
         with on_node(self.backend, self.name) as machine:
             ssh = PeerSsh(machine, self.pillar)
             changes += [(peers.Peers, "_ask", staticmethod(ssh.ask)), (peers, "node_facts", ssh)]

@@ -27,6 +27,7 @@ from pve_corosync.cluster.networks.external_servers import describe_servers
 from pve_corosync.pillar.layout import Layout, Link, Member
 
 from tests.support.simulated_daemon import Daemon, file_facts, nodeid, version_of
+from tests.support.simulated_firewall import Firewalls
 from tests.support.simulated_network import DEFAULT_MTU, STALLING_LOSS, Networks
 from tests.support.simulated_pongs import PongCounts
 from tests.support.simulated_stalls import Stalls
@@ -135,7 +136,7 @@ FAULTS = {
 }
 
 
-class Sim(Networks, PongCounts, Stalls):
+class Sim(Networks, Firewalls, PongCounts, Stalls):
     """
     A cluster; `dead` holds networks, or ``(network, node, node)`` for one pair, that carry nothing.
 
@@ -299,6 +300,9 @@ class Sim(Networks, PongCounts, Stalls):
                 continue
             near, far = self.nets[ends[0]], self.nets[ends[1]]
             if (near, one) in silent or (near, two) in silent:
+                continue
+            port = ours.ports[n]
+            if not (self.admits_corosync(ends[0], two, port) and self.admits_corosync(ends[1], one, port)):
                 continue
             if self.alive(near, one, two) and (far == near or self.alive(far, one, two)):
                 found.add(n)

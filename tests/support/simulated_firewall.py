@@ -1,0 +1,159 @@
+"""This project's firewall rules on simulated nodes: the programs that load them, and the packets that pass.
+
+The product's own module writes the rules. A table is judged line by line, by a parser of its own. The lab's
+stand-in for pve-firewall judges cluster.fw, once it has rules of the firewall state. Those never stop
+Corosync: both ends send from one port, so connection tracking takes each packet for a reply (measured).
+"""
+
+import functools
+import ipaddress
+import json
+import re
+
+from lab.standins.firewall_lib import ruleset
+
+CLUSTER_FW = "firewall/cluster.fw"
+TABLE_FILE = "/etc/pve-corosync/firewall.nft"
+UNIT = "pve-corosync-firewall.service"
+UNIT_LINK = f"/etc/systemd/system/multi-user.target.wants/{UNIT}"
+#: what nft has loaded since the boot. A boot empties this folder, and the unit then loads TABLE_FILE.
+LOADED = "/run/pve-corosync/kernel/table"
+SSH_PORT = 22
+
+
+class Table:
+    """The table ``inet pve_corosync``, from the text for ``nft -f``."""
+
+    def __init__(self, text):
+        self.sets = {}
+        for name, body in re.findall(r"^    set (\w+) \{\n(.*?)^    \}", text, re.M | re.S):
+            elements = re.search(r"elements = \{ (.*) \}", body)
+            self.sets[name] = elements[1].split(", ") if elements else []
+        #: the sets to which the output chain adds the destinations of Corosync's packets.
+        self.dynamic_sets = re.findall(r"update @(\w+)", text)
+        self.rules = []
+        chain = re.search(r"hook input (.*?)^    \}", text, re.M | re.S)[1]
+        for protocol, ports, rest in re.findall(r"^ +(udp|tcp) dport (\{.*?\}|\d+) (.*)$", chain, re.M):
+            ranges = [[int(low), int(high or low)] for low, high in re.findall(r"(\d+)(?:-(\d+))?", ports)]
+            source = re.search(r"saddr @(\w+)", rest)
+            self.rules.append((protocol, ranges, source and source[1], re.search("accept|drop", rest)[0]))
+
+    def accepts(self, protocol, source, port, is_contacted=False):
+        """Return whether a packet passes. :param is_contacted: the node sends Corosync's packets there."""
+        for rule_protocol, ranges, name, verdict in self.rules:
+            if rule_protocol != protocol or not any(low <= port <= high for low, high in ranges):
+                continue
+            if not name or (is_contacted and name in self.dynamic_sets) or self._has(name, source):
+                return verdict == "accept"
+        return True
+
+    def _has(self, name, source):
+        return any(ipaddress.ip_address(source) in ipaddress.ip_network(item) for item in self.sets[name])
+
+    def format_json(self):
+        """Return what ``nft -j list table`` prints, without counters."""
+        rows = [{"set": {"name": name, "elem": elements}} for name, elements in self.sets.items()]
+        rows.append({"chain": {"name": "input", "hook": "input"}})
+        for protocol, ranges, _name, verdict in self.rules:
+            left = {"payload": {"protocol": protocol, "field": "dport"}}
+            match = {"left": left, "right": {"set": [{"range": ends} for ends in ranges]}}
+            rows.append({"rule": {"expr": [{"match": match}, {verdict: None}]}})
+        return json.dumps({"nftables": rows})
+
+
+@functools.lru_cache
+def _parse_table(data):
+    return Table(data.decode()) if b"hook input" in data else None
+
+
+@functools.lru_cache(maxsize=1024)
+def _passes_table(data, *packet):
+    table = _parse_table(data)
+    return not table or table.accepts(*packet)
+
+
+@functools.lru_cache
+def _list_pve_rules(cluster_fw, host_fw, own_address):
+    subnet = str(ipaddress.ip_network(f"{own_address}/24", strict=False))
+    return ruleset.list_rules(ruleset.parse(cluster_fw), ruleset.parse(host_fw), subnet, [])
+
+
+class Firewalls:
+    """A part of ``Sim``, which has ``daemons``."""
+
+    def _read_table_text(self, name):
+        disk = self.daemons[name].disk
+        return disk.get(LOADED, disk.get(TABLE_FILE, b"") if UNIT_LINK in disk else b"")
+
+    def read_table(self, name):
+        """Return the table that a node has loaded; None without one."""
+        return _parse_table(self._read_table_text(name))
+
+    def has_cluster_fw_rules(self, name):
+        return "[IPSET pve-corosync]" in (self.daemons[name].etc_pve.get(CLUSTER_FW) or "")
+
+    def has_firewall_rules(self, name):
+        """Return whether the firewall state has been applied on a node, or to its cluster.fw."""
+        return name in self.daemons and (bool(self.read_table(name)) or self.has_cluster_fw_rules(name))
+
+    def admits_corosync(self, source, name, port):
+        """Return whether a node receives UDP packets from an address to which it sends on that port, too."""
+        text = self._read_table_text(name)
+        return not text or _passes_table(text, "udp", source, port, True)
+
+    def admits_ssh(self, source, name, destination=None):
+        """Return whether a node accepts SSH from an address; by default, at the address of its name."""
+        if not _passes_table(self._read_table_text(name), "tcp", source, SSH_PORT):
+            return False
+        if not self.has_cluster_fw_rules(name):
+            return True
+        files, own = self.daemons[name].etc_pve, self.daemons[name].published
+        rules = _list_pve_rules(files[CLUSTER_FW], files.get(f"nodes/{name}/host.fw") or "", own)
+        return ruleset.is_accepted(rules, "IN", source, destination or own, SSH_PORT)
+
+    def admits_peer_ssh(self, net, one, two):
+        """Return whether the second node accepts SSH from the first one on a network."""
+        if not self.has_firewall_rules(two):
+            return True
+        return self.admits_ssh(self.address(net, one), two, self.address(net, two))
+
+
+class FirewallPrograms:
+    """A part of ``Machine``, which has ``sim``, ``name`` and ``daemon``."""
+
+    def run_firewall_program(self, program, arguments, data):
+        """Return ``(exit code, text)`` of a program of the firewall state; None for any other command."""
+        if program == "nft":
+            return self._nft(arguments, data)
+        if program == "pve-firewall" and arguments == ["status"]:
+            return 0, "Status: enabled/running\n"
+        if program == "corosync-cmapctl" and arguments == ["nodelist."]:
+            return self._list_nodelist()
+        if program == "systemctl" and arguments[-1] == UNIT:
+            disk = {path: text for path, text in self.daemon.disk.items() if path != UNIT_LINK}
+            self.daemon.disk = disk | ({UNIT_LINK: b""} if arguments[0] == "enable" else {})
+            return 0, ""
+        is_for_timer = any("firewall-undo" in word or "UserspaceTimestamp" in word for word in arguments)
+        return (0, "") if is_for_timer or arguments == ["daemon-reload"] else None
+
+    def _nft(self, arguments, data):
+        if arguments[:2] == ["-f", "-"] and re.search(rb"table inet pve_corosync\s", data):
+            self.daemon.disk = self.daemon.disk | {LOADED: data}
+            self.sim.settle()
+        elif arguments[-1] == "pve_corosync":
+            table = self.sim.read_table(self.name)
+            return (0, table.format_json()) if table else (1, "Error: No such file or directory")
+        elif "-c" not in arguments:
+            return None
+        return 0, ""
+
+    def _list_nodelist(self):
+        if not self.daemon.runs:
+            return 1, "Failed to initialize the cmap API. Error CS_ERR_LIBRARY"
+        lines = []
+        for place, name in enumerate(self.daemon.votes):
+            lines.append(f"nodelist.node.{place}.name (str) = {name}\n")
+            for number, ends in self.daemon.links.items():
+                if name in ends:
+                    lines.append(f"nodelist.node.{place}.ring{number}_addr (str) = {ends[name]}\n")
+        return 0, "".join(lines)
