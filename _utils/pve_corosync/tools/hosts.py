@@ -16,10 +16,14 @@ _NAME = re.compile(r"[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?\Z")
 _BLANK = " \t\r\v\f"
 #: what turns a line into a comment while a name is away from its address.
 _DISABLED = "# pve-corosync: disabled until {name} is {address} again: "
-#: the end of a line that stands in for disabled ones.
+#: the end of a line that stands in for disabled ones, in memory and in the files of 0.10.0 and older.
 _ADDED = " # pve-corosync: added until {name} is {address} again"
+#: the same as a line of its own. The web interface refuses to save a file with a comment behind the names
+#: (PVE/INotify.pm write_etc_hosts).
+_ABOVE = "{note}: the line of {host} below"
 _ANY_DISABLED = re.compile(_DISABLED.format(name=r"(\S+)", address=r"(\S+)"))
 _ANY_ADDED = re.compile(_ADDED.format(name=r"\S+", address=r"\S+"))
+_ANY_ABOVE = re.compile(_ABOVE.format(note=f"({_ANY_ADDED.pattern.lstrip()})", host=r"(\S+)"))
 
 
 class HostsError(ValueError):
@@ -117,7 +121,7 @@ def move(data: bytes | str, addresses: dict[str, str], resolved: dict[str, str] 
     text = data if isinstance(data, str) else data.decode("latin-1")
     eol = "\r\n" if text.partition("\n")[0].endswith("\r") else "\n"
     missing_eol = eol if text and not text.endswith("\n") else ""
-    lines = _lines(text + missing_eol)
+    lines = _attach_notes(_lines(text + missing_eol))
     restored = {key: _restore(lines, key) for key in sorted(wanted, reverse=True)}
     homes = {}
     for key, (name, address) in wanted.items():
@@ -126,7 +130,27 @@ def move(data: bytes | str, addresses: dict[str, str], resolved: dict[str, str] 
     for key, (_name, address) in sorted(wanted.items()):
         if homes[key] != address:
             _leave(lines, key, homes[key], address)
-    return "".join(map(str, lines)).removesuffix(missing_eol).encode("latin-1")
+    return "".join(map(_format_line, lines)).removesuffix(missing_eol).encode("latin-1")
+
+
+def _attach_notes(lines: list[_Line]) -> list[_Line]:
+    """Return the lines with each note on an added line moved to the end of that line."""
+    kept = []
+    for place, line in enumerate(lines):
+        if not (note := _ANY_ABOVE.match(str(line))):
+            kept.append(line)
+        elif added := next((later for later in lines[place:] if note[2] in later.keys()), None):
+            added.tail += f" {note[1]}"
+    return kept
+
+
+def _format_line(line: _Line) -> str:
+    """Return the text of a line; if it is an added one, below its note."""
+    note = _ANY_ADDED.search(line.tail)
+    if not note or not line.keys():
+        return str(line)
+    above = _ABOVE.format(note=note[0].lstrip(), host=line.keys()[0])
+    return above + line.eol + str(line).replace(note[0], "", 1)
 
 
 def _list_holding(lines: list[_Line], key: str, address: str | None = None) -> list[_Line]:
@@ -189,7 +213,7 @@ def _leave(lines: list[_Line], key: str, home: str, address: str) -> None:
     holding = [line for line in lines if forms.keys() & set(line.keys())]
     arrived = _list_holding(lines, key, address)
     is_plain = all(
-        line.address == home and set(line.keys()) <= forms.keys() and not _ANY_ADDED.match(line.tail)
+        line.address == home and set(line.keys()) <= forms.keys() and not _ANY_ADDED.search(line.tail)
         for line in main
     )
     if is_plain and not arrived:
@@ -223,9 +247,9 @@ def _restore(lines: list[_Line], key: str) -> str | None:
             line.address = home
     restored = {word for line in enabled.values() for word in line.keys()}
     lines[:] = [enabled.get(place, line) for place, line in enumerate(lines)]
-    for line in [line for line in lines if line.tail == suffix]:
+    for line in [line for line in lines if line.parsed and line.tail.endswith(suffix)]:
         line.drop(restored)
-        line.tail = ""
+        line.tail = line.tail.removesuffix(suffix)
         if not line.names:  # otherwise somebody has added a name meanwhile
             lines.remove(line)
     return home

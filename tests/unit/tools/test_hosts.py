@@ -113,8 +113,16 @@ def test_two_names_on_one_line_part():
 
 
 def test_what_somebody_added_during_the_failover_stays():
-    away = moved("10.66.0.1 pve1 old\n", pve1="10.0.0.1").replace(" old #", " old new #") + "10.9.9.9 nas\n"
+    away = moved("10.66.0.1 pve1 old\n", pve1="10.0.0.1").replace(".1 old\n", ".1 old new\n")
+    away += "10.9.9.9 nas\n"
     assert moved(away, pve1="10.66.0.1") == "10.66.0.1 pve1 old\n10.66.0.1 new\n10.9.9.9 nas\n"
+
+
+def test_an_added_line_goes_at_the_return_although_a_colleague_has_written_above_and_behind_it():
+    away = moved("10.66.0.1 pve1 old\n", pve1="10.0.0.1")
+    edited = away.replace("\n10.0.0.1 pve1\n", "\n10.9.9.9 nas\n10.0.0.1 pve1 # why?\n")
+    assert edited != away
+    assert moved(edited, pve1="10.66.0.1") == "10.66.0.1 pve1 old\n10.9.9.9 nas\n"
 
 
 def test_the_resolver_decides_which_of_two_addresses_is_the_present_one():
@@ -219,6 +227,7 @@ def test_every_file_ends_with_one_address_a_name_and_keeps_the_rest(data):
     assert new.count(b"\r\n") == (new.count(b"\n") if b"\r\n" in data else 0)
 
     def comments(text):
+        text = re.sub(rb"(?m)^# pve-corosync: added .* below", b"", text)
         text = re.sub(rb"# pve-corosync: (disabled|added) until \S+ is \S+ again(: )?", b"", text)
         return [part.partition(b"#")[2].rstrip() for part in text.splitlines() if b"#" in part]
 
