@@ -37,13 +37,12 @@ def test_cluster_the_writer_replaces_the_cluster_file(staged):
     done()
     assert told["ok"] and told["notes"] == [], told
     assert staged.cluster.read_text() == BOTH == staged.local.read_text()
-    assert (staged.pve / "corosync.conf.bak").read_text() == conf(5)
     assert [path.rsplit("/", 1)[1].split(".2")[0] for path in told["backups"]] == [
         "corosync.conf.local",
         "corosync.conf.cluster",
     ]
     assert (
-        not (staged.pve / "corosync.conf.new").exists()
+        not [*staged.pve.glob("corosync.conf.*")]
         and not (staged.pve / "priv/lock/file-corosync_conf").exists()
     )
 

@@ -13,8 +13,7 @@ pytestmark = pytest.mark.slow
 
 def untouched(node):
     """Tell whether the cluster file is as before, and no trace of a write is left."""
-    names = {path.name for path in node.pve.iterdir()}
-    return node.cluster.read_text() == conf(5) and not names & {"corosync.conf.new", "corosync.conf.bak"}
+    return node.cluster.read_text() == conf(5) and not [*node.pve.glob("corosync.conf.*")]
 
 
 def test_state(node):
@@ -64,11 +63,10 @@ def test_write_replaces_the_file_under_the_locks(node):
     told = node.salt["pmxcfs.write_conf"](conf(6))
     assert told["changed"] is True and told["version"] == 6
     assert node.cluster.read_text() == conf(6)
-    assert (node.pve / "corosync.conf.bak").read_text() == conf(5)
     with open(told["backup"], encoding="latin-1") as file:
         assert file.read() == conf(5)
     assert not (node.pve / "priv/lock/file-corosync_conf").exists()
-    assert not (node.pve / "corosync.conf.new").exists()
+    assert not [*node.pve.glob("corosync.conf.*")]
 
 
 def test_write_takes_bytes_that_are_no_utf8(node):

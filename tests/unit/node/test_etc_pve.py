@@ -71,10 +71,8 @@ def test_what_stat_said_is_kept_where_it_is_more_than_that_there_is_no_such_file
 
 def test_replace(base):
     assert replace(base)["changed"] is True
-    assert (base / "corosync.conf").read_bytes() == b"new" and (
-        base / "corosync.conf.bak"
-    ).read_bytes() == b"old"
-    assert names(base) == {"local", "priv", "corosync.conf", "corosync.conf.bak"}
+    assert (base / "corosync.conf").read_bytes() == b"new"
+    assert names(base) == {"local", "priv", "corosync.conf"}
     assert replace(base)["changed"] is False
 
 
@@ -94,11 +92,18 @@ def test_a_first_file_is_made_only_where_none_is(base):
     assert names(base) == {"local", "priv", "corosync.conf"}
 
 
-def test_left_over_files_do_not_stand_in_the_way(base):
-    (base / "corosync.conf.new").write_bytes(b"left over")
-    (base / "corosync.conf.bak").write_bytes(b"older")
+@pytest.mark.parametrize("name", ["corosync.conf.new", "corosync.conf.bak"])
+def test_the_draft_and_the_backup_that_proxmoxs_manual_names_survive_a_write(base, name):
+    (base / name).write_bytes(b"a colleague's")
     assert replace(base)["changed"]
-    assert (base / "corosync.conf.bak").read_bytes() == b"old" and "corosync.conf.new" not in names(base)
+    assert (base / name).read_bytes() == b"a colleague's"
+
+
+def test_a_write_removes_the_temporary_files_of_killed_writers(base):
+    for pid in (1, os.getpid()):
+        (base / f"corosync.conf.pve-corosync.{pid}").write_bytes(b"left over")
+    assert replace(base)["changed"]
+    assert names(base) == {"local", "priv", "corosync.conf"}
 
 
 @pytest.mark.parametrize("step", ["rename", "write"])
@@ -110,7 +115,7 @@ def test_a_failure_leaves_the_old_file_and_no_lock(base, monkeypatch, step):
     with pytest.raises(PermissionError):
         replace(base)
     assert (base / "corosync.conf").read_bytes() == b"old"
-    assert "corosync.conf.new" not in names(base) and not os.listdir(base / "priv/lock")
+    assert names(base) == {"local", "priv", "corosync.conf"} and not os.listdir(base / "priv/lock")
 
 
 def test_a_short_write_is_refused(base, monkeypatch):
@@ -191,13 +196,13 @@ def ask_to_write(base):
 
 
 def test_as_a_program_it_tells_what_an_errno_means(base):
-    (base / "corosync.conf.new").mkdir()
+    (base / "corosync.conf.pve-corosync.1").mkdir()
     told = ask_to_write(base)
-    assert told["ok"] is False and "corosync.conf.new" in told["error"]
+    assert told["ok"] is False and "corosync.conf.pve-corosync.1" in told["error"]
     (base / "local").unlink()
     told = ask_to_write(base)
     assert told == {
         "ok": False,
         "error": f"{base} is not mounted: start pve-cluster, and only then write to it",
     }
-    assert stat.S_ISDIR((base / "corosync.conf.new").stat().st_mode)
+    assert stat.S_ISDIR((base / "corosync.conf.pve-corosync.1").stat().st_mode)
