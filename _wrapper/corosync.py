@@ -3,7 +3,7 @@
 
 salt-ssh compiles the pillar on the master and gives a node none of it. These wrappers run on the master and
 bring its key ``corosync`` along as an argument, and have the node name commands for salt-ssh. Needs this
-project installed on the master as a Salt extension; see salt-ssh.md in the manual.
+project installed on the master as a Salt extension; see master.md in the manual.
 
 .. versionadded:: 0.2.0
 """

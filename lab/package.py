@@ -1,4 +1,4 @@
-"""This project as a package on the master of a lab, installed as docs/install.md describes."""
+"""This project as a package on the master of a lab, installed as docs/master.md describes."""
 
 from __future__ import annotations
 
@@ -57,8 +57,8 @@ def install(lab: Machines) -> None:
     def type_line(line: str) -> None:
         lab.exec(MASTER, ["sh", "-c", line], timeout=300, check=True, env=build_pip_variables())
 
-    pip, restart, sync, *_ = runbook.commands("By hand", "install.md")
-    type_line(pip.replace(ARCHIVE, f"{FOLDER}/*.whl"))
+    pip, restart, sync, *_ = runbook.commands("By hand", "master.md")
+    type_line(f"{pip.removesuffix('.')}{FOLDER}/*.whl")
     command = ["salt-run", "--out=json", "corosync.about"]
     about = json.loads(lab.exec(MASTER, command, timeout=180, check=True).stdout)
     # the page types `salt` without a timeout, and a busy minion answers late

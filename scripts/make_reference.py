@@ -6,7 +6,7 @@ Write the reference of modules, states, runners and beacons from the docstrings,
 Needs Sphinx, and no Salt: the sources are read and not imported. A page is what Salt makes of several files,
 one virtual name; a function is there under the name that one types. Warnings are errors.
 
-Without a folder it writes the table of docs/promise.md: all functions that are not marked as internal.
+Without a folder it writes the table of docs/programs.md: all functions that are not marked as internal.
 """
 
 import ast
@@ -18,7 +18,7 @@ import tempfile
 import textwrap
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-PAGE = ROOT / "docs/promise.md"
+PAGE = ROOT / "docs/programs.md"
 KINDS = {
     "modules": ("Execution modules", "asked of a node: salt pve1 MODULE.FUNCTION"),
     "runners": ("Runners", "asked of the master: salt-run RUNNER.FUNCTION"),
@@ -151,7 +151,7 @@ def promise(page):
             row(LOCAL_CALLS.get(name, call).format(name), known)
     for folder, call in SLS.items():
         row(call, [path.stem for path in (ROOT / "states" / folder).glob("*.sls") if path.stem != "init"])
-    return re.sub(r"(?m)(^\|.*\n)+", lambda _: "\n".join(rows) + "\n", page, count=1)
+    return re.sub(rf"(?m)^{re.escape(rows[0])}\n(\|.*\n)+", lambda _: "\n".join(rows) + "\n", page)
 
 
 def build(target):

@@ -1,6 +1,6 @@
 """Write the tables of the docs that the code has: python3 scripts/make_rules.py
 
-docs/rules.md has every finding code, docs/pillar.md the keys of the pillar, and docs/states.md the state
+docs/rules.md has every finding code, docs/pillar.md the keys of the pillar, and docs/programs.md the state
 functions and orchestrations.
 """
 
@@ -44,17 +44,14 @@ KINDS = {
 
 
 def rules(page: str) -> str:
-    """Return the page of all finding codes: the forceable ones with their meaning, the others by name."""
-    forceable = [f"| `{code}` | {row['title']} |" for code, row in findings.CODES.items() if row["forceable"]]
-    page = replace_section(page, "What you can force", [*table("code", "what you would accept"), *forceable])
-    others = []
+    """Return the page of all finding codes, each with its severity and its meaning."""
+    lines = []
     for subject, rows in findings.TABLE.items():
-        others += [f"### {subject}", ""]
-        for severity in findings.SEVERITIES:
-            if codes := [row[0] for row in rows if row[1] == severity and not row[2]]:
-                others += wrap_item(f"{severity}: {quote(sorted(codes))}")
-        others.append("")
-    return replace_section(page, "Other codes", others[:-1])
+        lines += [f"### {subject}", "", *table("code", "severity", "meaning")]
+        for code, severity, is_forceable, title, _source in sorted(rows):
+            lines.append(f"| `{code}` | {severity}{', forceable' * is_forceable} | {title} |")
+        lines.append("")
+    return replace_section(page, "Codes", lines[:-1])
 
 
 def states(page: str) -> str:
@@ -156,7 +153,7 @@ def what(key: pillar_keys.Key) -> str:
     return "; ".join(filter(None, [*conf, key.description]))
 
 
-PAGES = {DOCS / "rules.md": rules, DOCS / "pillar.md": pillar, DOCS / "states.md": states}
+PAGES = {DOCS / "rules.md": rules, DOCS / "pillar.md": pillar, DOCS / "programs.md": states}
 
 if __name__ == "__main__":
     for path, made in PAGES.items():

@@ -43,6 +43,7 @@ RUN_ELSEWHERE = {
     "salt 'pve*' state.apply corosync.firewall": ("tests/lab/test_link_edits.py", '"corosync.firewall"'),
     "salt pve1 ha_manager.disarm": ("tests/lab/test_ha.py", "disarmed(cluster)"),
     "salt pve1 ha_manager.arm": ("tests/lab/test_ha.py", "disarmed(cluster, False)"),
+    "salt pve1 pvesr.end_receives 100": ("tests/lab/test_transfers.py", '"pvesr.end_receives"'),
     "sudo lab/demo": ("tests/lab/test_story.py", "Story"),
 } | dict.fromkeys(
     read_commands("docs/install.md")["Four commands"][:3], ("tests/lab/test_setup.py", '"Four commands"')
@@ -50,7 +51,8 @@ RUN_ELSEWHERE = {
 #: ``{command: why no test runs it}``
 NOT_RUN = {
     "sudo tests/run": "it runs these tests",
-    "salt-run -d corosync.failover": "Salt prints the docstring; none of this project's code runs",
+    "mv /etc/pve/nodes/pve2/qemu-server/100.conf /etc/pve/nodes/pve1/qemu-server/": "Proxmox VE's own step",
+    "qm start 100": "Proxmox VE's own step",
     "pvecm expected 1": "the page forbids it",
     "systemctl stop corosync": "the operator's own work on a node; a simulated old file hangs no pmxcfs",
     "ifreload -a": "the operator's own work on a node; the situation changes the simulated addresses instead",
@@ -122,16 +124,15 @@ class Operator:
 # ---- README ------------------------------------------------------------------------------------------------
 
 
-@situation(README, "Install, try, test")
+@situation(README, "Install")
 def play_installation(operator):
     operator.start()
     operator.type("salt-run corosync.probe", "done")
 
 
-@situation(README, "pve-corosync")
+@situation(README, "Every day")
 def play_overview(operator):
     operator.start()
-    assert operator.type("salt-run corosync.about", None)["version"]
     operator.type("salt-run corosync.status", "ok")
     operator.cut("private")
     operator.type("salt-run corosync.failover", "reached")
@@ -228,6 +229,37 @@ def play_node_unreachable(operator):
     world.boot("pve3")
     operator.type("salt pve3 corosync.apply rejoin=True", "reached")
     assert world.sim.has_quorum("pve3")
+
+
+@situation(RUNBOOK, "One of two nodes is gone for good")
+def play_lost_node(operator):
+    world = operator.start("guide/2/generated")
+    world.power_off("pve2")
+    operator.type("salt-run corosync.status", "errors")
+    assert not world.sim.has_quorum("pve1")
+    operator.type("salt-run corosync.remove pve2 force=remove-no-quorum", "removed")
+    assert world.sim.has_quorum("pve1")
+
+
+@situation(RUNBOOK, "Split brain")
+def play_split_brain(operator):
+    world = operator.start("guide/2/generated")
+    for daemon in world.sim.daemons.values():
+        daemon.cluster = daemon.local = daemon.local.replace("provider:", "two_node: 1\n  provider:")
+        daemon.start(daemon.local)
+    world.settle()
+    operator.cut("private")
+    command = operator.type("salt-run corosync.status", "errors")["verdict"]["command"]
+    assert command.endswith(" force=quorate-halves")
+
+
+@situation(RUNBOOK, "A transfer was cut off")
+def play_cut_transfer(operator):
+    nodes = operator.start("guide/2/generated").nodes
+    report_facts = nodes.report_facts
+    nodes.report_facts = lambda name: report_facts(name) | {"receiving_guests": ["100"] * (name == "pve1")}
+    first, *_ = operator.type("salt-run corosync.status", "errors")["findings"]
+    assert first["command"].endswith(" pvesr.end_receives 100")
 
 
 @situation(RUNBOOK, "Network card failed")

@@ -37,5 +37,7 @@ def test_the_table_has_every_command():
 
 
 def test_every_check_is_explained_in_its_order():
-    section = (REPO / "docs/status.md").read_text(encoding="utf-8").split("## The checklist")[1]
+    section = (
+        (REPO / "docs/commands.md").read_text(encoding="utf-8").split("## The checklist")[1].split("\n## ")[0]
+    )
     assert re.findall(r"^\| (.+?) \|", section, re.M)[2:] == [CHECK_LABELS.get(item, item) for item in ITEMS]

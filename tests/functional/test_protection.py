@@ -84,7 +84,7 @@ def test_two_links_get_one_tip_for_the_key_and_the_watch(site):
 
 @two_links
 def test_the_pillar_of_the_manual_gives_the_whole_protection(site):
-    page = (REPO / "docs/protection.md").read_text(encoding="utf-8")
+    page = (REPO / "docs/install.md").read_text(encoding="utf-8")
     site.pillar.clear()
     apply(site, **yaml.safe_load(re.search(r"```yaml\n(.*?)```", page, re.S)[1])["corosync"])
     receive_beacons(site)

@@ -1,4 +1,4 @@
-"""Git repositories, and the GitFS configuration of docs/install.md."""
+"""Git repositories, and the GitFS configuration of docs/master.md."""
 
 import re
 import subprocess
@@ -6,7 +6,7 @@ import subprocess
 import salt.utils.yaml
 from conftest import REPO
 
-PAGE = REPO / "docs/install.md"
+PAGE = REPO / "docs/master.md"
 ADDRESS = "https://git.example/pve-corosync.git"
 
 

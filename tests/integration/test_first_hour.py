@@ -1,4 +1,4 @@
-"""docs/install.md typed word for word with a checkout, and with GitFS from an address outside the checkout.
+"""docs/master.md typed word for word with a checkout, and with GitFS from an address outside the checkout.
 
 tests/lab/test_main_uses.py does so with the package. ``pytest -s`` shows how long the first sync takes.
 """
@@ -65,9 +65,9 @@ def type_line(site, line):
 def test_the_page_leads_from_nothing_to_a_failover(site):
     assert "'corosync.status' is not available" in site.run("corosync.status").stdout
     begun = time.monotonic()
-    type_line(site, commands("Other ways to install", "install.md")[-1])
+    type_line(site, commands("Other ways to install", "master.md")[-1])
     print(f"the first sync of the master and two minions took {time.monotonic() - begun:.1f} s")
-    describe, status, _highstate, probe = commands("By hand", "install.md")[3:]
+    describe, status, _highstate, probe = commands("By hand", "master.md")[3:]
     type_line(site, describe)
     top = salt.utils.yaml.safe_load((site.pillar / "top.sls").read_text())
     top["base"]["pve*"].append("corosync")

@@ -13,13 +13,14 @@ import sys
 
 import pytest
 import salt.version
-from conftest import PUBLIC, REPO
+from conftest import PUBLIC
 
 from lab.patience import patient
+from lab.runbook import read_section
 from lab.shell import wait_for
 from lab.simulated import free_ports
 
-PAGE = (REPO / "docs" / "salt-ssh.md").read_text()
+PAGE = read_section("salt-ssh", "master.md")
 #: salt-ssh, where a node told of something bad.
 AGGREGATE = 20
 SALT_SSH = "from salt.scripts import salt_ssh; salt_ssh()"
@@ -111,7 +112,7 @@ def unfold(screen):
 
 @pytest.mark.nightly
 def test_the_page_is_followed_from_no_quorum_to_the_way_out(door):
-    """Each command of docs/salt-ssh.md, as it stands there; the first screen names the one that helps."""
+    """Each command of docs/master.md, as it stands there; the first screen names the one that helps."""
     text = re.sub(r"\bpve\d\b", lambda name: door.site.naming.minion(name[0]), PAGE)  # as the page says
     lines = [shlex.split(line) for line in re.findall(r"^ {4,}salt-ssh (.*)$", text, re.M)]
     page = {next(word for word in words if re.fullmatch(r"[a-z]+\.[a-z]+", word)): words for words in lines}

@@ -77,7 +77,7 @@ def read_yaml(section):
 
 
 def install(lab):
-    describe, status, highstate, probe = commands("By hand", "install.md")[3:]
+    describe, status, highstate, probe = commands("By hand", "master.md")[3:]
     type_line(lab, describe)
     for block in read_yaml("The top files"):
         path = block.split()[1]

@@ -117,7 +117,7 @@ def _is_valid(value: Any, argument_type: ArgumentType) -> bool:
 def internal(function: Callable) -> Callable:
     """Mark a Salt function that only this project's own commands should call, and start its help with that.
 
-    All others are promised (docs/promise.md). If a run needs more of a node, prefer a new argument of an
+    All others are promised (docs/programs.md). If a run needs more of a node, prefer a new argument of an
     existing function to a new function.
     """
     function.__doc__ = f"\n    {INTERNAL}\n    {function.__doc__}"

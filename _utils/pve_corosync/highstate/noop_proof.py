@@ -8,7 +8,7 @@ full check that found nothing to do leaves a note (:func:`build_note`). It vouch
 has changed that a failover or an absence would change. ``config_version`` alone is no such sign, because a
 failover may move only the names or migration.
 
-The proof cannot cover what exists only on the other nodes: see docs/highstate.md.
+The proof cannot cover what exists only on the other nodes: see docs/uses.md.
 """
 
 from __future__ import annotations

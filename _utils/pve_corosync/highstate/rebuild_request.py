@@ -16,7 +16,7 @@ from pve_corosync.report import Report
 RESEND_S = 15.0
 #: seconds for the master's first response: its reactor starts a runner, which looks up the pillar.
 RESPONSE_TIMEOUT_S = 60
-CHECK_REACTOR = "is its reactor configured (install.md in the manual)?"
+CHECK_REACTOR = "is its reactor configured (master.md in the manual)?"
 #: the master's responses that end a rebuild well.
 SUCCESSES = ("rebuilt", "already")
 

@@ -62,7 +62,7 @@ minion-restarting | waiting for {minions:and}: the highstate has restarted the m
 orch-other | {names:and} on this master {names:is|are} not this project's; use the full names
     -> type the full name: {command}
 highstate-none | no top.sls assigns the state `corosync` to the nodes: highstate does not enforce the layout
-    -> add it to your own top.sls; see highstate.md in the manual
+    -> add it to your own top.sls; see uses.md in the manual
 watch-pillar | {why}
 watch-refused | the move to layout {layout} failed: {why}
     -> see salt-run corosync.journal; the watch tries again by itself

@@ -62,7 +62,7 @@ remove-in-pillar | the pillar still has {node}
 remove-alive/ssh | {node} answers on {address}: it is only cut off, and its guests may run
     -> repair its network; or power it off at its console, if you do not need it any more
 remove-no-quorum | no quorum on {nodes:and}: the vote of {node} is missing
-    -> start {node} again; if it is gone for good and stays off, see lost-node.md in the manual
+    -> start {node} again; if it is gone for good and stays off, see runbook.md in the manual
 
 # a node joins
 join | {node} joins by {member} ({host}), links {links}

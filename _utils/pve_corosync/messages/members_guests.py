@@ -94,7 +94,7 @@ recover-refused/unknown | the cluster has no guest {guest}
 recover-refused/quorum | no node has quorum, so no guest can move
     -> {salt-run:corosync.status}
 recover-refused/silent | guest {guest} may still have its disks on {node}, and run there: {error}
-    -> start {node} and its minion; if it is gone for good, see lost-node.md in the manual
+    -> start {node} and its minion; if it is gone for good, see runbook.md in the manual
 recover-refused/no-copy | {holder} reports no disk of guest {guest}
     -> to see where they are: {recover} test=True
 recover-refused/storage | guest {guest} has disks on {unreadable:and}, which {unreadable:is|are} not available on {node}.{rest} {keep}

@@ -16,7 +16,7 @@ protection-edit/spare | the link `{link}: {{network: {network}}}` of layout {lay
 protection-edit/leave_lossy_links | `leave_lossy_links: true`
 protection-edit/watch | `watch: {{failover: auto}}`
 ha-unprotected | HA may reset the nodes if Corosync's network fails
-    -> for HA, add {edits:and} to the pillar: docs/protection.md
+    -> for HA, add {edits:and} to the pillar: docs/install.md
 ha-slow-failover | a cut would stop writes for {usual_s} to {worst_s} s in spite of the watch, and HA resets a node after {fence_s} s
     -> add a second link, or {advice}
 faster/hold | lower corosync:watch:hold from {value:g} s; the default is 5

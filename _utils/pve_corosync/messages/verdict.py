@@ -198,7 +198,7 @@ away/unproven | {cluster} has quorum{place}, and {networks:and} {networks:is|are
 away/some | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between {between:and}{time}. Fail back to {layout}:
 away/unseen | {cluster} has quorum{place}. Nothing shows whether {networks:and} {networks:is|are} repaired. Test it: {probe}; if it passes, fail back to {layout}:
 hosts-rewritten | {cluster} has quorum, but /etc/hosts of {nodes:and} was rewritten since the failover. Point the names to {network} again:
-hosts-rewritten/cause | another formula or cloud-init manages that file, and will do it again: see docs/names.md
+hosts-rewritten/cause | another formula or cloud-init manages that file, and will do it again: see docs/master.md
 away/missed | {cluster} has quorum, and {networks:and} {networks:is|are} up between all nodes; {nodes:and} missed the failover. Fail back to {layout}:
 away/data | {cluster} has quorum, but migration and replication have not returned to {networks:and}. Finish the failback:
 away/refused | {cluster} has quorum{place}, but a failback to {layout} would be refused: {why}.

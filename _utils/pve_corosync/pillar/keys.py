@@ -26,8 +26,8 @@ _TEXT = """
 cluster_name | cluster_name | | needed | the name in `totem { cluster_name }`; a node of another cluster is refused
 nodes | nodes | | needed | see below
 layouts | layouts | | needed | see below
-layout | layout | | needed | the one that `corosync.failback` goes to, and that highstate holds unless a [failover](highstate.md#after-a-failover) moved the cluster
-failback | choice | ask auto | `ask` | `auto`: [highstate](highstate.md#after-a-failover) fails back once the networks are stable; `ask`: it names the command
+layout | layout | | needed | the one that `corosync.failback` goes to, and that highstate holds unless a [failover](uses.md#ways-to-fail-back) moved the cluster
+failback | choice | ask auto | `ask` | `auto`: [highstate](uses.md#ways-to-fail-back) fails back once the networks are stable; `ask`: it names the command
 failback_after | number | 0 to 604800 s | none | how long highstate must have seen the networks stable before it fails back
 skip | skip | | `[]` | nodes that every command goes on without; highstate does not start their Corosync
 fast_ping | fast_ping | | `{ping_interval: 200, ping_timeout: 400}` | timers in ms of temporary links; `{}`: those of the layout

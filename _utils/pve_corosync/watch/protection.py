@@ -1,4 +1,4 @@
-"""How well a cluster is protected against the failure of Corosync's network: see protection.md. Pure."""
+"""How well a cluster is protected against the failure of Corosync's network: see install.md. Pure."""
 
 from __future__ import annotations
 

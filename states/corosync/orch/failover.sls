@@ -5,7 +5,7 @@
     refused. `salt-run -d corosync.failover` explains them. Examples:
       salt-run state.orchestrate orch.failover pillar='{"skip": ["pve3"]}'
       salt-run state.orchestrate orch.failover pillar='{"until": "01:30", "why": "OVH ticket 4711"}'
-    To fail over several clusters in parallel, set `cluster` to a list, or to `needed`. See fleet.md in the manual. #}
+    To fail over several clusters in parallel, set `cluster` to a list, or to `needed`. See master.md in the manual. #}
 {%- set cluster = salt['pillar.get']('cluster', none) %}
 {%- if cluster == 'needed' or (cluster is sequence and cluster is not string) %}
 {%-   from 'corosync/orch/many.jinja' import many with context %}

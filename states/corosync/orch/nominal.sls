@@ -3,7 +3,7 @@
     It is refused until the network is up between all nodes. test=True shows what would be done, and changes nothing.
     Optional in the pillar: layout, skip, force, strategy, cluster, replication_timeout.
     `salt-run -d corosync.failback` explains them.
-    To fail back several clusters in parallel, set `cluster` to a list. See fleet.md in the manual. #}
+    To fail back several clusters in parallel, set `cluster` to a list. See master.md in the manual. #}
 {%- set cluster = salt['pillar.get']('cluster', none) %}
 {%- if cluster == 'needed' or (cluster is sequence and cluster is not string) %}
 {%-   from 'corosync/orch/many.jinja' import many with context %}

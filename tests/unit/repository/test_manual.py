@@ -10,14 +10,14 @@ import yaml
 from pve_corosync import findings
 from pve_corosync.pillar.config import load_config
 
-from lab.runbook import commands
+from lab.runbook import commands, read_section
 from tests.support.manual_commands import read_commands
 from tests.support.network_designs import DESIGNS, build_site
 
 REPO = Path(__file__).resolve().parents[3]
 DOCS = REPO / "docs"
 PAGES = sorted([*REPO.glob("*.md"), *DOCS.glob("*.md")])
-#: The design behind each example of networks.md, in the page's order.
+#: The design behind each example of pillar.md, in the page's order.
 EXAMPLES = ("guide", "rented, private migration", "home lab, cable as link 1", "minimum", "recommended")
 
 
@@ -54,7 +54,7 @@ def test_the_index_lists_every_page():
 
 
 def test_the_readme_installs_with_the_four_commands_that_the_lab_types():
-    assert read_commands("README.md")["Install, try, test"][:4] == commands("Four commands", "install.md")
+    assert read_commands("README.md")["Install"] == commands("Four commands", "install.md")
 
 
 def test_the_pillar_of_the_readme_loads():
@@ -64,7 +64,7 @@ def test_the_pillar_of_the_readme_loads():
 
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_status_names_the_failovers_of_a_network_design(name):
-    sections = (DOCS / "networks.md").read_text().split("\n### ")[1:]
+    sections = (DOCS / "pillar.md").read_text().split("\n### ")[1:]
     assert len(sections) == len(EXAMPLES)
     section = sections[EXAMPLES.index(name)]
     rows = read_rows(section)
@@ -88,7 +88,7 @@ def test_status_names_the_failovers_of_a_network_design(name):
 
 def test_the_keys_for_programs_are_in_the_recorded_interface():
     reports = json.loads((REPO / "tests/compat/interface.json").read_text())["reports"]
-    section = (DOCS / "programs.md").read_text().split("## Keys of reports")[1]
+    section = (DOCS / "programs.md").read_text().split("## Keys of reports")[1].split("\n## ")[0]
     rows = [[re.findall(r"`(.+?)`", cell) for cell in row] for row in read_rows(section)]
     assert len(rows) > 10
     for names, keys in rows:
@@ -113,14 +113,24 @@ def test_the_reference_has_the_pillar_keys_that_each_orchestration_accepts():
             constants[node.targets[0].id] = eval(ast.unparse(node.value), constants)
     listed = {
         name.strip("`").removeprefix("orch."): set(re.findall(r"`(\w+)`", " ".join(keys)))
-        for name, _purpose, *keys in read_rows((DOCS / "states.md").read_text())
+        for name, _purpose, *keys in read_rows(read_section("Orchestrations", "programs.md"))
     }
     assert listed == {name: set(keys) for name, keys in constants["PILLAR"].items()}
 
 
-def test_the_findings_page_names_every_code_once():
-    page = (DOCS / "rules.md").read_text().split("\n## ", 1)[1]
-    forceable, others = page.split("\n## ")
-    listed = [code.strip("`") for code, _meaning in read_rows(forceable)]
-    assert set(listed) == {code for code, row in findings.CODES.items() if row["forceable"]}
-    assert sorted(listed + re.findall(r"`(.+?)`", others)) == sorted(findings.CODES)
+def test_the_findings_page_explains_every_code_once():
+    rows = read_rows((DOCS / "rules.md").read_text())
+    listed = [(code.strip("`"), "forceable" in severity, meaning) for code, severity, meaning in rows]
+    assert sorted(listed) == sorted(
+        (code, row["forceable"], row["title"]) for code, row in findings.CODES.items()
+    )
+
+
+def test_every_page_that_the_product_refers_to_exists():
+    files = [
+        path for folder in (*REPO.glob("_*"), REPO / "states", REPO / "saltext") for path in folder.rglob("*")
+    ]
+    texts = [path.read_text() for path in files if path.suffix in (".py", ".sls", ".jinja")]
+    texts += [path.read_text() for path in DOCS.iterdir() if path.suffix in (".yml", ".example", ".conf")]
+    pages = {page for text in texts for page in re.findall(r"\b([a-z][a-z-]+\.md)\b", text)}
+    assert "runbook.md" in pages and [page for page in pages if not (DOCS / page).exists()] == []

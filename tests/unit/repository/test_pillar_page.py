@@ -12,6 +12,8 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.keys import TABLE, WATCH
 from pve_corosync.pillar.validation import Reading
 
+from lab.runbook import read_section
+
 REPO = pathlib.Path(__file__).resolve().parents[3]
 DOCS = REPO / "docs"
 
@@ -51,7 +53,7 @@ def test_each_part_of_a_pillar_fits_the_place_that_it_names():
 
 
 def test_the_manual_has_every_setting_of_the_master():
-    text = (DOCS / "settings.md").read_text(encoding="utf-8")
+    text = read_section("Settings of the master", "pillar.md")
     rows = re.findall(r"^\| `(\w+)` \| `?([*\d]+)`? \|", text, re.M)
     assert dict(rows) == {name: str(value) for name, value in SETTINGS.items()}
 

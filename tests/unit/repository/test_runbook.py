@@ -34,7 +34,7 @@ def accepted():
 
 
 def test_every_situation_begins_with_a_command():
-    assert len(SECTIONS) == 9
+    assert len(SECTIONS) >= 12
     for name, text in SECTIONS.items():
         assert re.search(r"^    salt", text, re.M), name
 
