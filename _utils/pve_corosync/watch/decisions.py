@@ -187,12 +187,18 @@ class Situation:
     def without_outdated(self) -> Situation:
         """Return the case without what the day or the pillar has outdated."""
         goal = self.state.goal
-        goal = goal if goal and self._may_move_to(goal.layout) else None
+        goal = goal if goal and self._may_move_to(goal.layout) and self.now - goal.next < DAY_S else None
         if goal and goal.kind == "repeat" and self._is_edited(goal.layout):
             goal = None
         failovers = self.state.list_recent_failovers(self.now)
         unstable = [at for at in self.state.unstable if at in failovers]
-        return self.keep(failovers=failovers, unstable=unstable, goal=goal)
+        case = self.keep(failovers=failovers, unstable=unstable, goal=goal)
+        return case.keep(away=None, healthy=None, told=None) if self._is_away_outdated() else case
+
+    def _is_away_outdated(self) -> bool:
+        """Return whether the nodes are on somebody else's failover, long after the watch's own."""
+        pin, away = self.seen.pin, self.state.away
+        return bool(pin and away and pin.by != WATCH and pin.since - away["since"] > DAY_S)
 
     def _is_edited(self, layout: str) -> bool:
         return layout == self.home and Layouts(self.layouts, self.home).is_edited
