@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shutil
 from collections.abc import Iterator
 from typing import Any
 
@@ -16,6 +17,7 @@ from pve_corosync.node import files
 
 CONFIG_DB = "/var/lib/pve-cluster/config.db"
 HALVES = f"{files.STATE_DIR}/halves"
+HALVES_KEPT = 10
 #: seconds to wait for pmxcfs's own lock.
 BUSY_S = 5.0
 # DT_DIR, DT_REG
@@ -52,12 +54,20 @@ def save(name: str) -> dict:
         os.makedirs(target, mode=0o700, exist_ok=True)
         os.chmod(target, 0o700)
         _copy(files.path(CONFIG_DB), copy)
+        _remove_old_copies(target)
     rows = _rows(copy)
     for place, data in _contents(rows).items():
         path = os.path.join(target, "pve", place)
         os.makedirs(os.path.dirname(path), mode=0o700, exist_ok=True)
         files.replace(path, data, 0o600)
     return {"folder": folder} | _index(rows)
+
+
+def _remove_old_copies(newest: str) -> None:
+    """Keep a copy and the latest others, :data:`HALVES_KEPT` in all."""
+    others = [entry.path for entry in os.scandir(os.path.dirname(newest)) if entry.path != newest]
+    for folder in sorted(others, key=files.changed, reverse=True)[HALVES_KEPT - 1 :]:
+        shutil.rmtree(folder, ignore_errors=True)
 
 
 def _copy(source: str, target: str) -> None:

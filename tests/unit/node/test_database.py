@@ -63,3 +63,11 @@ def test_what_cannot_be_read_is_told(root):
     path.unlink()
     with pytest.raises(database.DatabaseError, match="does not exist"):
         database.save("run2")
+
+
+def test_only_the_latest_copies_are_kept_and_always_the_new_one(root):
+    for number in range(database.HALVES_KEPT + 2):
+        folder = root / database.save(f"run{number}")["folder"].lstrip("/")
+        os.utime(folder, (4e9 + number,) * 2)  # the clock is set back after each
+    kept = {path.name for path in folder.parent.iterdir()}
+    assert kept == {f"run{number}" for number in range(2, database.HALVES_KEPT + 2)}
