@@ -65,7 +65,7 @@ def locked() -> Iterator[None]:
 def _build(suite: str, target: Path) -> None:
     """Build a root beside its place; it appears in the cache by one rename."""
     begin = time.monotonic()
-    note(f"The Debian {suite} that all nodes share is built, once: 2 minutes or so on two quiet processors.")
+    note(f"Building Debian {suite} for the nodes. This happens once, and takes about 2 minutes.")
     running = cgroups.make("pcl_building")
     try:
         for stale in host.CACHE.glob(".building-*"):
@@ -76,4 +76,4 @@ def _build(suite: str, target: Path) -> None:
         work.rename(target)
     finally:
         cgroups.kill(running)
-    note(f"It is in {target}, after {time.monotonic() - begin:.0f} s.")
+    note(f"Built {target} in {time.monotonic() - begin:.0f} s.")

@@ -124,22 +124,22 @@ class Lab:
                     record["pve"] = self.root
             seed.seed(self.record, self.nodes, self.naming, self.root)
             self.network.create()
-            note(f"{', '.join(self.record.machines())} boot Debian {self.suite}")
+            note(f"booting {', '.join(self.record.machines())} with Debian {self.suite}")
             for machine in self.record.machines():
                 self._start(machine)
             self._all(lambda machine: machine.wait_booted(), self.record.machines())
-            note("the nodes become a cluster, with keys, certificates and a guest that is replicated")
+            note("forming the cluster, with keys, certificates and a replicated guest")
             self._all(lambda machine: self._wait_healthy(machine.name), self.nodes)
             self._join()
             if self.wheel and not self.bare_user:
-                note("the Salt master and its minions get the code of this repository")
+                note("installing this repository's code on the Salt master and its minions")
                 package.install(self)
             else:
                 self.wait_first_answer()
             self.check_units()
         except BaseException:
             if stay:
-                note(f"{self.name}: gave up; a look is possible until lab/lab --name {self.name} down")
+                note(f"{self.name}: did not start. Inspect it, then run: lab/lab --name {self.name} down")
             else:
                 self.down()
             raise

@@ -1,4 +1,4 @@
-"""The story: the vRack of a cluster fails, the cluster fails over to the public network, and goes back.
+"""The demo: the vRack of a cluster fails, and the cluster fails over to the public network and back.
 
 lab/demo plays it, and tests/lab/test_story.py plays it and looks behind it. Everything that is typed in it is
 in docs/runbook.md, or leads to what is.
@@ -30,9 +30,9 @@ from lab.state import MASTER, Record
 
 WIDTH = 100
 PLOT = """\
-Two Proxmox VE nodes hold their cluster together over one private network, the vRack. It will fail: no
-quorum, /etc/pve is read-only, replication stops. One command moves the cluster to the public network, one
-moves it back. What is typed is shown behind `master#`, and what it says below."""
+Two Proxmox VE nodes form a cluster over one private network, the vRack. When it fails, they lose
+quorum, /etc/pve becomes read-only, and replication stops. One command fails over to the public
+network, and another fails back. Each command is shown after `master#`, with its output below."""
 #: Salt's own log, which is no progress.
 LOG = re.compile(r"\[")
 
@@ -82,7 +82,7 @@ class Story:
     @contextmanager
     def act(self, title: str, seconds: int) -> Iterator[None]:
         """Print a heading, with the seconds that the block takes on a quiet machine, then what it took."""
-        print(f"\n{len(self.times) + 1}. {title} (some {seconds} s)\n{'-' * WIDTH}", flush=True)
+        print(f"\n{len(self.times) + 1}. {title} (about {seconds} s)\n{'-' * WIDTH}", flush=True)
         begin = time.monotonic()
         try:
             yield
@@ -110,12 +110,12 @@ class Story:
 
     def boots(self) -> None:
         """The lab comes up."""
-        with self.act("Two nodes of a Proxmox VE cluster and a Salt master are started", 30):
+        with self.act("Start two Proxmox VE nodes and a Salt master", 30):
             self.lab.up(self.stay)
 
     def is_well(self) -> tuple[int, str]:
         """One link, over the vRack."""
-        with self.act("All is well: Corosync's only link goes over the vRack", 3):
+        with self.act("The cluster is healthy, with its only Corosync link on the vRack", 3):
             return self.types("salt-run corosync.status")
 
     def loses_the_vrack(self) -> tuple[int, str]:
@@ -124,23 +124,21 @@ class Story:
         with self.act("The vRack fails", 10):
             begin = time.monotonic()
             lab.cut("vrack")
-            print("The vRack cable of both nodes is unplugged.", flush=True)
+            print("The vRack cables of both nodes are unplugged.", flush=True)
             wait_for(lambda: not any(map(lab.quorate, lab.nodes)), 60, what="the nodes to lose quorum")
             wait_for(lambda: not any(map(lab.writable, lab.nodes)), 60, what="/etc/pve to be read-only")
             lost = time.monotonic() - begin
-            print(
-                f"After {lost:.0f} s no node has quorum, and /etc/pve is read-only. What now?\n", flush=True
-            )
+            print(f"After {lost:.0f} s, no node has quorum, and /etc/pve is read-only.\n", flush=True)
             return self.types("salt-run corosync.status")
 
     def fails_over(self) -> tuple[int, str]:
         """The one command."""
-        with self.act("The failover to the public network: one command", 30):
+        with self.act("Fail over to the public network with one command", 30):
             return self.types(*commands("Quorum lost"))
 
     def proves(self, layout: str) -> tuple[int, str]:
         """The exit checklist."""
-        with self.act(f"The proof: the exit checklist of the layout {layout}", 5):
+        with self.act(f"Verify the layout {layout}", 5):
             return self.types(f"salt-run corosync.verify {layout} full=True")
 
     def has_the_vrack_again(self) -> None:
@@ -148,13 +146,13 @@ class Story:
         lab = self.lab
         with self.act("The vRack is repaired", 2):
             lab.heal()
-            print("The cable of both nodes is plugged in again.", flush=True)
+            print("Both cables are plugged in again.", flush=True)
             wait_for(lambda: all(map(lab.connected, lab.nodes)), 60, what="all links to be connected")
-            print("Its link is connected again on both nodes. Nothing else has changed.", flush=True)
+            print("The vRack's link is up on both nodes, and the cluster stays failed over.", flush=True)
 
     def fails_back(self) -> tuple[int, str]:
         """The other command."""
-        with self.act("Back to the vRack, without losing quorum", 30):
+        with self.act("Fail back to the vRack without losing quorum", 30):
             return self.types(commands("Network down with quorum")[1])
 
     # -- what they are made of -----------------------------------------------------------------------------
@@ -204,7 +202,7 @@ class Story:
     def summary(self) -> None:
         """Print how long each act took."""
         print(f"\n{'=' * WIDTH}")
-        for title, seconds in [*self.times, ("in all", sum(seconds for _, seconds in self.times))]:
+        for title, seconds in [*self.times, ("Total", sum(seconds for _, seconds in self.times))]:
             print(f"{title:<{WIDTH - 10}}{seconds:>8.1f} s")
 
 
@@ -221,7 +219,7 @@ def stage(name: str, suite: str) -> tuple[Stage, str]:
     except LabError as error:
         from lab import simulated
 
-        return simulated.Lab(), f" No real lab can run here: {error}."
+        return simulated.Lab(), f" This machine cannot run real nodes: {error}."
     return Lab(free(name), suite, short_names=True), ""
 
 
@@ -232,10 +230,10 @@ def main(argv: list[str] | None = None) -> int:
         "--suite",
         choices=base.SUITES,
         default=base.SUITES[0],
-        help="the Debian of the nodes. trixie: Corosync 3.1.9, Salt 3008; bookworm: 3.1.7, 3006",
+        help="the nodes' Debian release. trixie: Corosync 3.1.9, Salt 3008; bookworm: 3.1.7, 3006",
     )
-    top.add_argument("--name", default="demo", help="name of the lab; with a number where it is taken")
-    top.add_argument("--keep", action="store_true", help="leave the lab up at the end")
+    top.add_argument("--name", default="demo", help="the lab's name; a number is added if it is taken")
+    top.add_argument("--keep", action="store_true", help="leave the lab running at the end")
     args = top.parse_args(argv)
     lab, why = stage(args.name, args.suite)
     story, green = Story(lab, args.keep), False

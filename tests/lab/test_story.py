@@ -66,10 +66,10 @@ def test_the_vrack_fails_and_the_cluster_comes_home(lab):
     assert story.proves("degraded")[0] == 0
 
     before = world(lab)
-    with story.act("The same command again changes nothing", 15):
+    with story.act("Repeating the command changes nothing", 15):
         code, said = story.types(*commands("Quorum lost"))
     assert code == 0 and "nothing was changed" in flat(said), said
-    with story.act("There is no way home while the vRack is dead", 10):
+    with story.act("A failback is refused while the vRack is down", 10):
         code, said = story.types(commands("Network down with quorum")[0])
         assert code == 1 and said.startswith("prod has quorum on degraded since"), said
         assert "some nodes have only one link left" in flat(said), said
@@ -90,7 +90,7 @@ def test_the_vrack_fails_and_the_cluster_comes_home(lab):
     follows(lab, VRACK)
 
     before = world(lab)
-    with story.act("The same command again changes nothing", 15):
+    with story.act("Repeating the command changes nothing", 15):
         code, said = story.types(commands("Network down with quorum")[1])
     assert code == 0 and "nothing was changed" in flat(said), said
     assert world(lab) == before
