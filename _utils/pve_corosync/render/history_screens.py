@@ -73,9 +73,10 @@ def _format_run(run: PastRun, entries: Rows) -> list[Block]:
     lines = []
     for entry in align_times(entries):
         clock = time.strftime("%H:%M:%S", time.localtime(entry["time"]))
-        keys = ("phase", "layout", "result", "text", "summary")
-        texts = [str(entry[key]) for key in keys if entry.get(key)]
+        texts = [str(entry[key]) for key in ("phase", "layout", "text", "summary") if entry.get(key)]
         text = " ".join(text for text in texts if entry["event"] not in (text, f"{text} ended"))
+        if result := str(entry.get("result") or ""):
+            text = "; ".join(filter(None, [RESULT_LABELS.get(result, result), text]))
         lines += wrap_text(f"{clock} {entry['at']:7.2f}s  {entry['event']}: {text}".rstrip(": "), " " * 19)
         for text in _format_details(entry):
             lines += wrap_text(f"{'':19}{text}", " " * 21)
