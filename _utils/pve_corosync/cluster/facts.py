@@ -21,13 +21,14 @@ from pve_corosync import conf
 from pve_corosync.cluster import conf_copies, ha, ha_services, response_schemas
 from pve_corosync.cluster.layouts import layout_record
 from pve_corosync.texts import split_lines
-from pve_corosync.tools import bonds, corosync, datacenter, hosts, pause_record, pve, system
+from pve_corosync.tools import bonds, boot, corosync, datacenter, hosts, pause_record, pve, system
 
 #: a file that another process of that node renames is missing once, for a moment (pmxcfs, measured).
 _TWICE = """sh -c 'cat "$0" || { sleep 0.1; cat "$0"; }' """
 #: what is read, in this order; ``/etc/pve`` comes last, since it can hang.
 COMMANDS = (
     ("time", "date +%s.%N"),
+    ("uptime", "cat " + " ".join(f'"$R{name}"' for name in boot.UPTIME_FILES)),
     ("host", "uname -n"),
     ("version", "corosync -v"),
     (
@@ -77,7 +78,7 @@ CLUSTER_FW = "firewall/cluster.fw"
 VMLIST = ".vmlist"
 #: rows of what this project stores on a node, with the form of the keys that are facts.
 RECORDS: dict[str, dict[str, Any]] = {
-    "busy": {"txn! by!": response_schemas.text, "since! until!": response_schemas.number},
+    "busy": {"txn! by!": response_schemas.text, "since! until! booted": response_schemas.number},
     "undo": {
         "txn!": response_schemas.text,
         "since!": response_schemas.number,
@@ -177,14 +178,15 @@ class _Builder:
         properties = system.blocks(self.text("unit"))
         units = dict(zip(system.OF_A_MEMBER, properties))
         services = zip(system.PVE_SERVICES, properties[len(units) :])
-        busy = self.parse_record("busy")
         time = self.text("time").strip()
         now = float(time) if re.fullmatch(r"\d+\.?\d*", time) else None
+        uptime = boot.parse_uptime(self.text("uptime"))
         back = self.parse_record("back")
         return {
             "node": node,
             "minion": minion,
             "time": now,
+            "uptime": uptime,
             "corosync": {
                 "version": version,
                 "state": units["corosync"].get("ActiveState") or "unknown",
@@ -211,7 +213,7 @@ class _Builder:
             "datacenter": datacenter.settings(self.text("datacenter")) if mounted else None,
             "replaced": datacenter.list_replaced_subnets(self.text("datacenter"), self.text("replaced")),
             "replaced_for": datacenter.map_replaced_subnets(self.text("datacenter"), self.text("replaced")),
-            "busy": busy if busy and now and busy.pop("until") > now else None,
+            "busy": self.read_lock(now, uptime) if now else None,
             "routes": [],  # asked of a node by itself only
             "database": None,  # a peer is not asked to read all of it; the rule says that it is not known
             "undo": self.parse_record("undo"),
@@ -249,6 +251,11 @@ class _Builder:
             return None
         keys = " ".join(RECORDS[name]).replace("!", "").split()
         return {key: record[key] for key in keys if key in record}
+
+    def read_lock(self, now: float, uptime: float | None) -> dict[str, Any] | None:
+        """Return the run that holds the node, None if its lock has expired."""
+        lock = boot.follow_clock(self.parse_record("busy"), None if uptime is None else now - uptime)
+        return {key: lock[key] for key in ("txn", "by", "since")} if lock and lock["until"] > now else None
 
     def pmxcfs(self) -> dict[str, Any]:
         """Return ``{"state", "mounted", "writable", "said", "members"}``; one that hangs is not "not

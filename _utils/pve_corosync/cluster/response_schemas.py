@@ -272,13 +272,15 @@ ENDED_STALLS = {"ended! left!": [STALL], "retried!": TEXTS}
 #: a ``stability.StablePeriod``.
 PERIOD = {
     "since!": number,
+    "booted": {text: number},
     "marks!": maybe([plain]),
     "pings!": [fits("two counts", lambda row: isinstance(row, list) and [*map(type, row)] == [int, int])],
 }
 #: facts as ``corosync.facts`` returns them; what could not be read is None there.
 _FACTS = {
     "node minion pillar refused disk disk_folder gateway master_source": text,
-    "time": number,
+    "time uptime": number,
+    "quit_on_old_file watch_blocked": flag,
     "corosync": {"version state": text, "encrypts": flag},
     "local cluster_file": COPY,
     "runtime!": maybe(RUNTIME),

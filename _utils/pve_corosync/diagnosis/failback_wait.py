@@ -7,7 +7,7 @@ from typing import cast
 
 from pve_corosync.cluster.layouts.layout_record import WATCH, LayoutRecord
 from pve_corosync.cluster.networks.reach import NetworkState, NetworkView
-from pve_corosync.cluster.networks.stability import StablePeriod, compute_wait, extend_period
+from pve_corosync.cluster.networks.stability import StablePeriod, compute_wait, date_boots, extend_period
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.texts import lasting
@@ -112,6 +112,7 @@ def _find_period(
         "since": now,
         "marks": [[*end, row.get("down_count")] for end, row in ends.items()],
         "pings": [[sent, sent - answered] for sent, answered in counts],
+        "booted": date_boots(nodes.values(), now),
     }
     start: StablePeriod = {"since": min(now, max(pin.since, pin.until or 0)), "marks": None, "pings": []}
     notes = [cast(StablePeriod, node.stable) for node in nodes.values() if node.stable]

@@ -20,6 +20,7 @@ from pve_corosync.cluster.networks import external_servers, flapping
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import (
     beacon_note,
+    boot,
     boot_network,
     ceph,
     daemon,
@@ -89,6 +90,8 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     if node.state == "active" and not node.links:  # the daemon may stand still now
         logged = subprocesses.run(pause_record.LOG_COMMAND, timeout=0.5).out
         report["pauses"] = pause_record.parse_log(logged, time.time())
+    if node.state == "inactive" and boot.has_quit_on_old_file():
+        report["quit_on_old_file"] = True
     pong_sample.mark_counting(node, read_at)
     report["guards_moves"] = True
     report[COMBINES_CALLS] = True
@@ -244,6 +247,7 @@ def _read_file_rows() -> dict[str, node_facts.Row]:
     names |= _locate_records()
     return {
         "time": node_facts.Row(0, repr(time.time())),
+        "uptime": node_facts.Row(0, boot.read_uptime_files()),
         "host": node_facts.Row(0, files.host()),
         "watchdog": node_facts.Row(0 if is_watchdog_open() else 1),
         **{row: _read_file_row(name) for row, name in names.items()},

@@ -146,7 +146,9 @@ class WatchedCluster:
         marks = [[*link[0], str(link[1]), self.read_ends(link, "downs")] for link in links]
         ends = (zip(self.read_ends(link, "pings"), self.read_ends(link, "pongs")) for link in links)
         pings = [[0, 0] if None in end else [end[0], end[0] - end[1]] for pair in ends for end in pair]
-        return stability.extend_period(kept, stability.StablePeriod(since=now, marks=marks, pings=pings))
+        booted = stability.date_boots(self.diagnosis.nodes.values(), now)
+        fresh = stability.StablePeriod(since=now, marks=marks, pings=pings, booted=booted)
+        return stability.extend_period(kept, fresh)
 
 
 def parse_responses(answers: dict) -> tuple[dict, dict]:

@@ -1,0 +1,29 @@
+"""This node's present boot: how long it has lasted, and what has become of Corosync in it."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+
+from pve_corosync.node import files, subprocesses
+from pve_corosync.tools import boot
+
+LOG_TIMEOUT_S = 1.0
+
+
+def read_uptime_files() -> str:
+    """Return the text for ``tools.boot.parse_uptime``; "" if it cannot be read."""
+    with contextlib.suppress(OSError):
+        return "".join(files.read_text(files.path(name)) for name in boot.UPTIME_FILES)
+    return ""
+
+
+def read_boot_time() -> float | None:
+    """Return when this boot began by the clock as it is set now; None if that is not known."""
+    uptime = boot.parse_uptime(read_uptime_files())
+    return None if uptime is None else time.time() - uptime
+
+
+def has_quit_on_old_file() -> bool:
+    """Return whether Corosync's last start in this boot ended on an outdated corosync.conf."""
+    return boot.has_quit_on_old_file(subprocesses.run(boot.LOG_COMMAND, timeout=LOG_TIMEOUT_S).out)
