@@ -7,6 +7,8 @@ import re
 
 #: the ids of the first nodes. Nodes come and go, so real ids have gaps and do not follow the names.
 NODEIDS = {1: 7, 2: 3, 3: 5, 4: 2, 5: 9}
+#: the seconds for which the nodes have run when the clock begins.
+UPTIME_S = 500.0
 
 
 def nodeid(number):
@@ -113,7 +115,7 @@ class Daemon:
         self.mounted = True  # /etc/pve
         self.hung = self.full = False  # its /etc/pve, its disk
         self.off = False  # without power; a minion can be silent without that
-        self.boot, self.booted = "a", 0.0  # which boot, and since when
+        self.boot, self.booted = "a", -UPTIME_S  # which boot, and since when
         self.ha = {}  # what else it reports of that
         self.next_boot = {}  # what is wrong with the files and units of the next one
         self.routes = []  # of packets to the other nodes, where these are told
@@ -127,7 +129,7 @@ class Daemon:
         self.key = "0" * 64  # the digest of the cluster's key on its disk
         self.starts = 0
         self.start(text)
-        self.met = True  # others, since its start
+        self.met = frozenset(self.votes)  # its members since its start, once there were others
 
     def wipe(self):
         """As an installer of Proxmox VE leaves it: in no cluster."""
@@ -141,7 +143,8 @@ class Daemon:
         self.ports = {n: port(n, self.options) for n in self.links}
         self.cluster_name = name_of(text)
         self.runs, self.refused = True, False
-        self.met = False
+        self.met = frozenset()
+        self.has_quit = False  # by itself, on an old file
         self.starts += 1
 
     def list_sockets(self):

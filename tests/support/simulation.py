@@ -322,9 +322,9 @@ class Sim(Networks, Firewalls, PongCounts, Stalls):
             newest = max(self.daemons[name].version for name in group)
             for daemon in [self.daemons[name] for name in group if len(group) > 1]:
                 if not daemon.met and daemon.version < newest:
-                    daemon.runs, daemon.unit = False, "inactive"
+                    daemon.runs, daemon.unit, daemon.has_quit = False, "inactive", True
                     ended.append(daemon.name)
-                daemon.met = True
+                daemon.met |= {*group}
         return ended
 
     def _groups(self):
@@ -528,6 +528,8 @@ class Sim(Networks, Firewalls, PongCounts, Stalls):
     def _facts(self, name, group):
         me, quorate = self.daemons[name], self.quorate(group)
         ids = [self.daemons[n].nodeid for n in group]
+        left = [self.daemons[n].nodeid for n in sorted(me.met - {*group}) if n in self.daemons]
+        states = dict.fromkeys(ids, "joined") | dict.fromkeys(left, "left")
         count, total = len(self.daemons), sum(me.votes.values())
         nets = {k: self.nets.get(a.get(name)) for k, a in me.links.items()}
         flaps = {peer: self.count_link_failures(name, peer) for peer in me.votes if peer != name}
@@ -552,7 +554,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls):
                     for n, d in self.daemons.items()
                     if n in me.votes
                 },
-                "joined": {i: {"status": "joined", "version": me.version} for i in ids},
+                "joined": {i: {"status": state, "version": me.version} for i, state in states.items()},
                 "interfaces": {k: dict(v) for k, v in me.options.items()},
             },
             "links": {

@@ -79,7 +79,11 @@ class Nodes(HangingSteps, SimulatedCluster):
             del self.busy[name]
         keys = [key for row in compat.OPTIONAL_ARGUMENTS.values() for key in row.values()]
         current = dict.fromkeys(keys, True) | {"code": {}}  # how a master tells the release of a node
+        daemon = self.sim.daemons[name]
+        current |= {"uptime": self.clock - daemon.booted}
         facts = current | super().report_facts(name) | {"time": Clock(self).time()}
+        if daemon.has_quit and name not in self.first_release:
+            facts["quit_on_old_file"] = True
         for peer, links in (facts.get("links") or {}).items():
             for number, row in links.items():
                 network = self.sim.nets.get(self.sim.daemons[name].links[number].get(name))
@@ -188,7 +192,7 @@ class Nodes(HangingSteps, SimulatedCluster):
         pongs = {True: int(self.clock), False: 0}
         return noted | {
             "state": "running",
-            "age": 500.0 + self.clock - self.sim.daemons[name].booted,
+            "age": self.clock - self.sim.daemons[name].booted,
             "quorate": facts["quorum"]["quorate"],
             "version": facts["runtime"]["version"],
             "local": facts["local"]["version"],
@@ -314,7 +318,7 @@ class World:
         daemon = self.sim.daemons[name]
         if not daemon.off:
             return
-        daemon.off, daemon.booted = False, self.nodes.clock
+        daemon.off, daemon.boot, daemon.booted = False, f"{daemon.boot}+", self.nodes.clock
         daemon.published = daemon.hosts[name]
         daemon.disk = {path: data for path, data in daemon.disk.items() if not path.startswith(files.RUN_DIR)}
         daemon.start(daemon.local)

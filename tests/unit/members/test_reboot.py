@@ -107,7 +107,7 @@ def test_the_same_command_goes_on_where_it_was_interrupted(backend):
     """pve1 was rebooted, pve2 is on its way."""
     backend.earlier = [begun("pve1"), begun("pve2")]
     for name in ("pve1", "pve2"):
-        backend.sim.daemons[name].boot = "b"
+        backend.sim.daemons[name].boot, backend.sim.daemons[name].booted = "b", 0.0
     backend.sim.harm("pve2", "it is off")
     backend.away["pve2"] = 400.0  # longer than pve1 would be given to have all its links
     report = reboot(backend, "pve1", "pve2", "pve3")
@@ -121,7 +121,7 @@ def test_a_node_that_was_rebooted_since_by_someone_else_is_rebooted(backend):
     """The interrupted run has seen pve1 in the boot b; of pve2 it has seen nothing."""
     back = {"event": "rebooted", "node": "pve1", "boot": "b", "time": 60.0}
     backend.earlier = [begun("pve1"), back, begun("pve2")]
-    backend.sim.daemons["pve1"].boot = "b"
+    backend.sim.daemons["pve1"].boot, backend.sim.daemons["pve1"].booted = "b", 0.0
     backend.sim.daemons["pve2"].boot = "b"
     backend.sim.daemons["pve2"].booted = 5000.0
     report = reboot(backend, "pve1", "pve2")
