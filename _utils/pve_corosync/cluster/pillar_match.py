@@ -123,7 +123,7 @@ class _AddressCheck:
         """The addresses of each link and of the names, as any node has them."""
         maps: list[Addresses] = []
         for node in self.observed.answered.values():
-            hosts = {name: rows[0] for name in node.names if (rows := node.resolved(name))}
+            hosts = {name: listed[0] for name in node.names if (listed := node.resolved(name))}
             rows = [*node.running.values(), *node.configured.values(), node.published, hosts]
             maps += [row for row in rows if row not in maps]
         return maps

@@ -18,6 +18,7 @@ from pve_corosync.plan.request import Request
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.report import ChecklistItem, DoneRow, Report, normalize_report
 from pve_corosync.results import Result
+from pve_corosync.rules.pillar_match import check_cluster
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.checks import add_exit_facts
 from pve_corosync.run.leftovers import await_leftovers
@@ -40,6 +41,10 @@ class Stopped(Exception):
     def __init__(self, text: str, command: str = ""):
         super().__init__(text)
         self.command = command
+
+
+class ProcedureRefused(Exception):
+    """A procedure does not begin; its report has the findings."""
 
 
 class Procedure(Run):
@@ -80,11 +85,13 @@ class Procedure(Run):
         self.request = request.with_effective_layout(cluster)
         return cluster
 
-    def take_over_dead_runs(self, test: bool, applies_pillar: bool = True) -> Cluster:
+    def take_over_dead_runs(self, test: bool, applies_pillar: bool = True, outsider: str = "") -> Cluster:
         """Return the observed cluster, after waiting for the work of stopped runs and taking their locks.
 
         :param test: do neither; the real run does that.
         :param applies_pillar: stop if a node has another pillar, by which highstate would undo the work.
+        :param outsider: a node that joins or leaves, and so may belong to another cluster.
+        :raises ProcedureRefused: any other node does.
         :raises Stopped: a node did not release its lock.
         """
         if not test:
@@ -92,6 +99,8 @@ class Procedure(Run):
         observed, findings = (
             self.backend.gather_unlocked()
         )  # it already omits dead runs if nobody holds the lock
+        if self.refused(check_cluster(self.request.view(observed.without([outsider])))):
+            raise ProcedureRefused
         cluster, held, dead = drop_dead_locks(observed, self.backend.finished_runs)
         self.report["layout"] = select_active_layout(self.request, cluster).layout.name
         self.add_findings(*dead, *(item for item in findings if item["code"] == "run-dead"))
@@ -188,6 +197,8 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Resu
                 broken = list_pillar_errors(backend.findings)
                 try:
                     run.result = "refused" if run.refused(broken) else function(run, *nodes, **options)
+                except ProcedureRefused:
+                    run.result = "refused"
                 except (Stopped, Displaced) as exc:
                     run.result = run.report_stop(exc)
             return normalize_report(run.report)

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.ha import list_armed_nodes
@@ -27,6 +28,7 @@ from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.report import ChecklistItem, Report
 from pve_corosync.results import Result
+from pve_corosync.rules.pillar_match import check_cluster
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.leftovers import BEGINS_S, BOOT_ID_CALL
 from pve_corosync.run.outage_monitor import find_outage
@@ -106,6 +108,8 @@ def report_readiness(
 ) -> Report:
     """Return the readiness report from :func:`gather_readiness`; ``nodes`` as for :func:`select_nodes`."""
     nodes = select_nodes(request, nodes)
+    if foreign := check_cluster(request.view(observed)):
+        raise RunError(foreign, exit_codes.FAILED)
     request = select_active_layout(request, observed)
     answers = gather_readiness(request, backend, observed, nodes)
     return describe_request(request) | ready.build_report(answers, request.force, request.skip)

@@ -48,7 +48,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     over if only the key had arrived. For a node that is already a member, only the later steps run.
     """
     request = run.request
-    cluster = run.take_over_dead_runs(test)
+    cluster = run.take_over_dead_runs(test, outsider=node)
     joinable, fresh = _ask_joinable(run, node, cluster)
     request = run.request = request.with_skipped(fresh)  # they join later
     run.add_findings(*(not_member(name) | {"severity": "warning"} for name in fresh))

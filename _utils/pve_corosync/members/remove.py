@@ -21,6 +21,7 @@ from pve_corosync.members.nodelist_entry import (
 )
 from pve_corosync.members.old_keys import find_old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
+from pve_corosync.members.unlisted_node import locate_node
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.writer import choose_writer
@@ -49,7 +50,7 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     layout = run.request.layout
     force = run.request.force
     begun = run.backend.elapsed()
-    cluster = run.take_over_dead_runs(test)
+    cluster = run.take_over_dead_runs(test, outsider=node)
     if errors(check_removal(layout, node, cluster), force) and run.backend.elapsed() > begun + FRESH_S:
         cluster = run.observe_cluster()  # the others had answered before the one that is off was given up
     others = _list_remaining(layout, node, cluster)
@@ -58,6 +59,7 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
             return run.ends("test", format_message("take-out/already", node=node))
         return _name_what_is_left(run, node, others, others[0], cluster, "already")
 
+    cluster, addresses = locate_node(run, node, cluster)
     findings = [*busy(cluster), *check_removal(layout, node, cluster)]
     member = ""
     no_quorum = any(item["code"] == "remove-no-quorum" for item in findings)
@@ -66,7 +68,7 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     # a reinstalled node runs no guest, and keeps its own for a recovery
     if member and not (no_quorum and _is_reinstalled(node, cluster)):
         if no_quorum:
-            findings += _only_cut_off(run, node, member)
+            findings += _only_cut_off(run, node, member, addresses)
         jobs = run.query_node(member, "pvesr.list")
         findings += in_use(node, run.query_node(member, "pvecm.guests"), jobs, no_quorum)
     if run.refused([yielding(item, force) for item in findings]):
@@ -85,10 +87,9 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     return _name_what_is_left(run, node, others, member, cluster, "removed")
 
 
-def _only_cut_off(run: Procedure, node: str, member: str) -> list[Finding]:
+def _only_cut_off(run: Procedure, node: str, member: str, addresses: set[str]) -> list[Finding]:
     """Return a finding if the node answers on any network: it is cut off then, and its guests run."""
-    networks = run.request.layout.networks.values()
-    for address in sorted({row[node] for row in networks if node in row}):
+    for address in sorted(addresses):
         port = ask_ssh_ports(run, member, node, address)["port"]
         call = {"host": address, "port": port, "timeout": CONNECT_S}
         if run.ask([member], "network.connect", call, WAIT)[0].get(member, {}).get("result"):

@@ -82,6 +82,11 @@ class Layout:
         return self.networks.get(self.primary, {})
 
     @property
+    def used_networks(self) -> set[str]:
+        """The networks of the links and of the names."""
+        return {self.primary, *(link.network for link in self.links.values())}
+
+    @property
     def optional(self) -> set[int]:
         return {number for number, link in self.links.items() if link.optional}
 

@@ -1,33 +1,46 @@
-"""The rule about addresses of the pillar in whose place a node has another one."""
+"""Rules about values of the pillar that cannot be true of the nodes.
+
+The layout has the nodes' addresses in place of wrong ones (``cluster.layouts.corrected_layouts``), so a wrong
+address is an error only for a change that depends on it and can wait.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import is_active
 from pve_corosync.cluster.networks import reach
-from pve_corosync.cluster.pillar_match import Mismatch
+from pve_corosync.cluster.pillar_match import Kind, Mismatch, find_mismatches
 from pve_corosync.findings import ERROR, WARNING, Finding
+from pve_corosync.pillar.layout import WrongAddress
 from pve_corosync.rules.links import report_missing_address
 
 
 def check_addresses(cluster: Cluster) -> Iterator[Finding]:
-    """No link and no name is written from a wrong address, and no wrong address stops a rescue.
-
-    The layout has the nodes' addresses in their place (``cluster.layouts.corrected_layouts``).
-    """
+    """No link and no name is written from a wrong address."""
     layout = cluster.layout
     for wrong in layout.wrong_addresses:
-        node = cluster.node(wrong.node)
+        item = _grade(cluster, wrong, layout.used_networks)
         links = [number for number, link in layout.links.items() if link.network == wrong.network]
-        is_needed = wrong.node in cluster.members and (bool(links) or wrong.network == layout.primary)
-        if not is_needed or _is_rescue(cluster):
-            yield Mismatch.from_address(wrong).to_finding(WARNING)
-        elif links and node.lacks(wrong.value):
-            yield report_missing_address(cluster, links[0], wrong.node, wrong.value)
-        else:
-            yield Mismatch.from_address(wrong).to_finding(ERROR)
+        if item["severity"] == ERROR and links and cluster.node(wrong.node).lacks(wrong.value):
+            item = report_missing_address(cluster, links[0], wrong.node, wrong.value)
+        yield item
+
+
+def check_name_addresses(cluster: Cluster) -> list[Finding]:
+    """Return the findings on wrong addresses for a change of the names alone."""
+    return [_grade(cluster, wrong, [cluster.layout.primary]) for wrong in cluster.layout.wrong_addresses]
+
+
+def check_cluster(cluster: Cluster) -> list[Finding]:
+    """Return the errors on nodes of another cluster, for commands that do not apply all rules."""
+    return [row.to_finding() for row in find_mismatches(cluster) if row.kind is Kind.CLUSTER]
+
+
+def _grade(cluster: Cluster, wrong: WrongAddress, needed: Collection[str]) -> Finding:
+    is_error = wrong.node in cluster.members and wrong.network in needed and not _is_rescue(cluster)
+    return Mismatch.from_address(wrong).to_finding(ERROR if is_error else WARNING)
 
 
 def _is_rescue(cluster: Cluster) -> bool:

@@ -22,6 +22,7 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import Changes, Report, normalize_report
 from pve_corosync.results import Result
 from pve_corosync.rules import nodes as node_rules
+from pve_corosync.rules.pillar_match import check_cluster, check_name_addresses
 from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Outage, Run
@@ -56,7 +57,9 @@ class Phase(Run):
         observed, findings = super().gather()
         if console := self.request.console:
             self.request = self.request.without_nodes(set(self.request.nodes) - {console.node})
-        return observed, findings + check_guards(self.request, observed)
+        return observed, findings + check_cluster(self.request.view(observed)) + check_guards(
+            self.request, observed
+        )
 
     def skip_unmounted(self, cluster: Cluster) -> list[str]:
         """Go on without the nodes that have no ``/etc/pve``, and return them; the report names them."""
@@ -125,6 +128,7 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
         wanted = phases.wanted_primary(run.request.layout)
         run.report["primary"] = {"network": network, "addresses": wanted}
     observed = _wait_for_links(run, observed)
+    findings += check_name_addresses(run.request.view(observed))
     if run.refused([*findings, *_check_links(run.request, observed)]):
         # only the steps that restore quorum do without a member that the pillar lacks
         run.add_findings(*node_rules.members(run.request.view(observed)), first=True)
@@ -341,6 +345,8 @@ def reload_services(run: Phase, always: bool = False, reloaded: Collection[str] 
     :param reloaded: nodes that have just done so, for their new certificates.
     """
     observed = run.gather()[0]
+    if run.refused(check_cluster(run.request.view(observed))):
+        return "refused"
     run.skip_unmounted(observed)
     good, bad = _refresh_services(run, [name for name in run.request.nodes if name not in reloaded], always)
     run.free_replication(observed)

@@ -1,0 +1,45 @@
+"""Finding a member that the pillar lacks, by what the other nodes still know of it."""
+
+from __future__ import annotations
+
+from pve_corosync import addresses as ip
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.response_schemas import FACTS, LAST_PILLAR, checked
+from pve_corosync.members.nodelist_entry import is_listed
+from pve_corosync.members.procedure import Procedure
+from pve_corosync.pillar import reader
+
+
+def locate_node(run: Procedure, name: str, cluster: Cluster) -> tuple[Cluster, set[str]]:
+    """Return the cluster with the node's facts if its minion answers, and all addresses that it may have."""
+    pillars = [run.request.config.raw_pillar]
+    if name not in run.request.minions and is_listed(cluster, name):
+        pillars += _read_node_pillars(run, [*cluster.answered])
+        if node := _ask_likely_minions(run, name, pillars):
+            cluster = cluster.with_nodes(node)
+    addresses = {row.get(name) for pillar in pillars for row in reader.list_networks(pillar)}
+    for peer in cluster.answered.values():
+        rows = [*peer.running.values(), *peer.configured.values(), peer.published]
+        addresses.update([*(row.get(name) for row in rows), *peer.resolved(name)])
+    # a replacement may have taken over an address
+    taken = {at for peer in cluster.answered.values() if peer.name != name for at in peer.own}
+    return cluster, {address for address in addresses - taken if address and ip.parse(address)}
+
+
+def _read_node_pillars(run: Procedure, nodes: list[str]) -> list[dict]:
+    """Return the nodes' own pillars; one that was not refreshed still has the member."""
+    answers = run.ask(nodes, "corosync.fleet_facts", {"brief": True})[0]
+    return [row["pillar"] for value in answers.values() if (row := checked(value, LAST_PILLAR)[0])]
+
+
+def _ask_likely_minions(run: Procedure, name: str, pillars: list[dict]) -> Node | None:
+    """Return the node if a minion answers as that member: by an old pillar's id, or one like its peers'."""
+    minions = {reader.map_minions(pillar).get(name, name) for pillar in pillars}
+    minions |= {minion.replace(peer, name, 1) for peer, minion in run.request.minions.items()}
+    for minion in sorted(minions - {*run.request.minions.values()}):
+        event = run.backend.call_outside_minion(minion, "corosync.facts", {}, run.settings["gather_timeout"])
+        node = Node(name, checked((event or {}).get("return"), FACTS)[0] or {})
+        if node.called == name and run.request.config.cluster_name in node.clusters:
+            return node
+    return None
