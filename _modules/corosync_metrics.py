@@ -34,6 +34,9 @@ if TYPE_CHECKING:
 
 __virtualname__ = "corosync"
 
+#: as much of an existing file is searched for the name of a metric.
+RECOGNIZED_BYTES = 4096
+
 
 def __virtual__() -> str | tuple[bool, str]:
     return shell.virtual(__virtualname__, "corosync-cfgtool", "corosync")
@@ -46,7 +49,7 @@ def metrics(path: Path | None = None) -> str:
 
     path
         The file to write, for the textfile collector of the node exporter. It is replaced atomically, and
-        everyone can read it.
+        everyone can read it. A file with other content is not replaced.
 
     Returns the text, or the path if one is given. Raises CommandExecutionError if the file cannot be
     written.
@@ -88,6 +91,11 @@ def metrics(path: Path | None = None) -> str:
     )
     if path is None:
         return text
+    old = files.read(files.path(path), RECOGNIZED_BYTES)
+    if old and metrics_of.PREFIX.encode() not in old:
+        raise CommandExecutionError(
+            f"{path} holds other data than these metrics, and is kept. Name another file in corosync_metrics"
+        )
     try:
         files.replace(files.path(path), text.encode("utf-8"))
     except FileNotFoundError as exc:

@@ -23,11 +23,17 @@ metrics of corosync:
     - name: pve-corosync-metrics
     - persist: true
 {%- endif %}
-{#- the exporter would go on telling what a file said last that nobody writes any more #}
-{%- for old in job.get('args', []) if old != path %}
+{#- The exporter would keep serving a file that nobody writes. The job may name a folder, or another program's file. #}
+{%- for old in job.get('args', []) if old != path and not (path and old == salt['file.dirname'](path)) %}
 
 {{ old }}:
   file.absent:
+    - onlyif:
+      - fun: file.file_exists
+        path: {{ old | json }}
+      - fun: file.search
+        path: {{ old | json }}
+        pattern: '^# TYPE pve_corosync_'
     - require:
       - schedule: metrics of corosync
 {%- endfor %}
