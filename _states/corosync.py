@@ -113,7 +113,7 @@ def ring_layout(
     if result.pop("has_backup", False) and not __opts__["test"]:
         __context__[BACKUP] = layout, options
     if misplaced := find_misplaced_keys(__pillar__):
-        result["warnings"] = [f"{item['text']}: {item['remedy']}" for item in misplaced]
+        result.setdefault("warnings", []).extend(f"{item['text']}: {item['remedy']}" for item in misplaced)
     return result
 
 

@@ -75,7 +75,8 @@ def primary(
         }
         what = " and ".join(text for key, text in parts.items() if key in held["changes"])
         comment = f"{what} would be changed" if __opts__["test"] else f"{what} changed"
-    return _ended(held, comment or "names and address are those of the primary network", held["notes"])
+    ret = _ended(held, comment or "names and address are those of the primary network", held["notes"])
+    return ret | {"warnings": held["warnings"]} if held.get("warnings") else ret
 
 
 @state

@@ -14,6 +14,7 @@ from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import NodeRun
 from pve_corosync.plan.plan import Plan
 from pve_corosync.report import Report, has_failed_midway
+from pve_corosync.rules import all_rules
 from pve_corosync.rules.nodes import members
 from pve_corosync.run.backend import NodeBackend
 from pve_corosync.run.survey import complete_facts
@@ -79,9 +80,16 @@ class HighstateRun(NodeRun):
             if item["data"]["node"] in missing:
                 self.add_findings(item | {"severity": "warning"})
 
+    def _report_warnings(self) -> None:
+        """Add the rules' warnings on the cluster as a change has left it; those of its plan are outdated."""
+        findings = all_rules.check(self.request.view(self.observed))
+        self.add_findings(*(item for item in findings if item["severity"] == "warning"))
+
     def final_report(self) -> Report:
         """If a change has failed, name the master's command: the state's result is read there."""
         self._report_missing_members()
+        if self.result == "reached" and not self.joined:
+            self._report_warnings()
         report = super().final_report()
         if has_failed_midway(report) and not self.degraded and not self.request.console.over_ssh:
             verdict.attach_fault(

@@ -5,13 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from pve_corosync.findings import refusal
+from pve_corosync.findings import format_with_remedy, refusal
 from pve_corosync.highstate.auto_failback import FailbackDecision
 from pve_corosync.highstate.rebuild_request import request_rebuild
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import last_good
 from pve_corosync.render import state_comments
 from pve_corosync.report import Report
+
+#: codes of the warnings that the state's comment has, and of those that the state of the names mends.
+IN_COMMENT = (last_good.INVALID, "node-not-in-cluster")
+OF_NAMES = ("name-astray", "name-not-primary", "names-differ", "datacenter-network-elsewhere")
 
 
 def enforce_layout(
@@ -148,7 +152,14 @@ def _build_result(report: Report, test: bool) -> dict[str, Any]:
         "result": None if would_change else is_good,
         "comment": _join(state_comments.format_comment(report), *map(state_comments.wrap_comment, warnings)),
         "has_backup": bool(report.get("backup_links")),
-    }
+    } | (_describe_warnings(report) if is_good else {})
+
+
+def _describe_warnings(report: Report) -> dict[str, list[str]]:
+    """Return the state's ``warnings``, if it has any."""
+    items = [item for item in report.get("findings", ()) if item["severity"] == "warning"]
+    texts = [format_with_remedy(item) for item in items if item["code"] not in (*IN_COMMENT, *OF_NAMES)]
+    return {"warnings": texts} if texts else {}
 
 
 def _join(*parts: str) -> str:

@@ -2,6 +2,8 @@
 """Messages on a pillar that is valid, and does not describe a machine or its cluster."""
 
 TEXT = """
+pillar-none/machine | {host} belongs to no cluster, and its minion {minion!r} has no pillar `corosync`
+    -> check the target; if {host} is a new node, give it the pillar in the pillar's top file
 pillar-mismatch/cluster | {key} is {value}, but {node} belongs to the cluster {actual}
     -> check corosync:nodes:{node}:minion and the pillar's top file; if {node} is meant, correct {key}
 pillar-mismatch/stranger | {key} has {value}, but neither the minion {actual} nor an address of {node}

@@ -1,0 +1,41 @@
+"""The request by which highstate moves the names, once it has asked the other nodes."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+
+from pve_corosync.cluster.layouts.active_layout import rebase_config
+from pve_corosync.findings import Finding
+from pve_corosync.highstate import enforced_layout
+from pve_corosync.masterless.backend import Sight
+from pve_corosync.masterless.node_request import NodeRequest
+from pve_corosync.rules.nodes import in_clear
+from pve_corosync.rules.pillar_match import check_name_addresses
+
+
+def confirm_request(
+    request: NodeRequest, functions: Mapping[str, Callable]
+) -> tuple[NodeRequest, list[Finding]]:
+    """Return the request by the records and addresses of all nodes, and the findings on its move.
+
+    This node's own record is old if it has missed a run. A state that names a layout needs no record.
+
+    :param functions: ``__salt__``.
+    """
+    for pause in enforced_layout.ASK_AFTER_S:
+        time.sleep(pause)
+        observed = Sight(request, functions).gather()[0]
+        unread = [] if request.named_layout else enforced_layout.check_members_answered(request, observed)
+        if not unread:
+            break
+    if problems := unread or enforced_layout.check_record(request, observed):
+        return request, problems
+    if request.named_layout:
+        config = rebase_config(request.config, observed)
+        request = replace(request, config=config, layout=config.get_layout(request.named_layout))
+    else:
+        request = enforced_layout.select_enforced_layout(request, observed)[0]
+    cluster = request.view(observed)
+    return request, [*check_name_addresses(cluster), *in_clear(cluster)]
