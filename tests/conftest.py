@@ -60,6 +60,12 @@ def pytest_addoption(pluginmanager):
     pluginmanager.register(kept_results)
 
 
+def pytest_plugin_registered(plugin, plugin_name):
+    """Bind the log server of pytest-salt-factories, which every session starts, to loopback."""
+    if plugin_name == "saltfactories-log-server":
+        plugin.log_host = "127.0.0.1"
+
+
 def pytest_configure():
     """Let Ctrl-C work as on a terminal, and give all messages other words if WORDS=other is set."""
     # a shell script starts its background jobs with SIGINT ignored, and their children inherit that
