@@ -10,11 +10,10 @@ import textwrap
 import threading
 import time
 
-import salt.config
-import salt.loader
 from pve_corosync.node import etc_pve
 
 from lab.patience import patient
+from tests.support.salt_loaders import build_minion_opts, load_minion
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 REFUSING = """
@@ -178,16 +177,5 @@ class World:
         The execution modules, loaded as a minion does it.
         """
         if self._mods is None:
-            opts = salt.config.DEFAULT_MINION_OPTS.copy()
-            opts.update(
-                cachedir=str(self.root / "cache"),
-                extension_modules=str(self.root / "cache/extmods"),
-                module_dirs=[str(REPO / "_modules")],
-                utils_dirs=[str(REPO / "_utils")],
-                file_client="local",
-                pve_corosync={"root": str(self.root)},
-                grains={},
-                id="pve1",
-            )
-            self._mods = salt.loader.minion_mods(opts)
+            self._mods = load_minion(build_minion_opts(self.root)).modules
         return self._mods

@@ -6,13 +6,12 @@ import json
 import shutil
 import threading
 
-import salt.config
-import salt.loader
 from _corosync_world import PUBLIC, VRACK, Node, conf
-from _pve_world import REPO, put
+from _pve_world import put
 from pve_corosync.conf import parse
 
 from lab.patience import patient
+from tests.support.salt_loaders import build_minion_opts, load_minion, load_state_functions, load_state_run
 
 ADDRESSES = {name: {"vrack": VRACK[name], "public": PUBLIC[name]} for name in VRACK}
 PILLAR = {
@@ -103,39 +102,24 @@ class Pair:
         return (self.one, self.two)
 
     def opts(self, test=False):
-        opts = salt.config.DEFAULT_MINION_OPTS.copy()
-        opts.update(
-            cachedir=str(self.one.root / "cache"),
-            extension_modules=str(self.one.root / "cache/extmods"),
-            module_dirs=[str(REPO / "_modules")],
-            utils_dirs=[str(REPO / "_utils")],
-            states_dirs=[str(REPO / "_states")],
-            file_client="local",
-            pve_corosync={"root": str(self.one.root)},
-            grains={},
-            id="pve1",
-            test=test,
-            pillar={"corosync": self.pillar},
-        )
-        return opts
+        return build_minion_opts(self.one.root, test=test, pillar={"corosync": self.pillar})
 
     def call(self, function, *args, **kwargs):
         """
         Call an execution function on pve1.
         """
-        self.context = {}
-        return salt.loader.minion_mods(self.opts(), context=self.context)[function](*args, **kwargs)
+        loaders = load_minion(self.opts())
+        self.context = loaders.context
+        return loaders.modules[function](*args, **kwargs)
 
     def state(self, function, name, test=False, lowstate=(), **kwargs):
         """
         Call a state function on pve1; ``lowstate`` has the states of the same run.
         """
         opts = self.opts(test)
-        functions = salt.loader.minion_mods(opts)
-        utils = salt.loader.utils(opts)
-        states = salt.loader.states(opts, functions, utils, {})
-        states.inject_globals = {"__lowstate__": lowstate}
-        return states[function](name, **kwargs)
+        if lowstate or opts["file_client"] != "local":
+            return load_state_functions(load_minion(opts), lowstate)[function](name, **kwargs)
+        return load_state_run(opts).states[function](name, **kwargs).filtered
 
     def quorum(self, yes, dead=()):
         """

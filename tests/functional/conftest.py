@@ -1,8 +1,21 @@
+import functools
+import importlib.metadata
+
 import pytest
 from _corosync_world import Node
 from _steps import local
 from _two_nodes import Pair
 from pve_corosync.adapters import base
+
+from tests.support.salt_loaders import load_state_run
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _cache_entry_points():
+    """Each of Salt's loaders reads the metadata of every package, and nothing is installed meanwhile."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(importlib.metadata, "entry_points", functools.cache(importlib.metadata.entry_points))
+        yield
 
 
 @pytest.fixture
@@ -18,6 +31,24 @@ def pair(tmp_path, monkeypatch):
     monkeypatch.setattr("socket.gethostname", lambda: "pve1.example")
     monkeypatch.setattr(base, "SETTLE_S", 3.0)
     return Pair(tmp_path, monkeypatch)
+
+
+@pytest.fixture
+def loaders(pair):
+    """``Loaders`` of pytest-salt-factories on pve1 of ``pair``, with the pillar that ``pair`` begins with."""
+    return load_state_run(pair.opts())
+
+
+@pytest.fixture
+def modules(loaders):
+    """The execution modules of pve1, as in ``modules.corosync.facts()``."""
+    return loaders.modules
+
+
+@pytest.fixture
+def states(loaders):
+    """The states of pve1, as in ``states.corosync.ring_layout("links")``; ``state.single`` applies them."""
+    return loaders.states
 
 
 @pytest.fixture

@@ -6,6 +6,8 @@ import pytest
 from _corosync_world import Node
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
+from tests.support.salt_loaders import build_minion_opts, load_state_run
+
 PEM = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----"
 STORE = "etc/corosync/qdevice/net/nssdb"
 #: corosync-qdevice-net-certutil: -i wants no store, -r and -M want one.
@@ -31,6 +33,17 @@ esac
 #: corosync-qdevice-tool -s
 WORKS = """printf 'Qdevice-net information\\nQNetd host:\\t\\t192.0.2.7:5403\\n'
 printf 'Tie-breaker:\\t\\tNode with node ID 2\\n'"""
+#: a unit is active if ``/run`` has a file of its name.
+SYSTEMCTL = """
+for unit; do :; done
+file="$WORLD/root/run/${unit%.service}"
+case "$1" in
+    --version) echo "systemd 257 (257)" ;;
+    is-active) test -e "$file" ;;
+    is-enabled) echo enabled ;;
+    start) touch "$file" ;;
+esac
+"""
 
 
 @pytest.fixture
@@ -95,3 +108,24 @@ def test_the_certificates_of_a_service_that_runs_stay(node):
     node.tool("systemctl", '[ "$1" != is-active ]')
     assert node.salt["corosync.device_stop"]()["active"] is False
     assert node.salt["corosync.device_forget"]()["store"] is False
+
+
+@pytest.mark.slow
+def test_the_sls_starts_the_service_only_with_a_certificate_and_beside_corosync(node, monkeypatch):
+    monkeypatch.setattr("salt.utils.systemd.booted", lambda _context=None: True)
+    monkeypatch.setattr("salt.utils.systemd.offline", lambda _context=None: False)
+    node.tool("systemctl", SYSTEMCTL)
+    grains = {"kernel": "Linux", "os": "Debian", "os_family": "Debian", "osrelease": "13", "init": "systemd"}
+    opts = build_minion_opts(node.root, grains=grains) | {"systemd.scope": False}
+
+    def apply_sls():
+        rows = load_state_run(opts).modules.state.apply("corosync.device")
+        assert not rows.failed, rows
+        return node.calls("systemctl start")
+
+    assert apply_sls() == []
+    node.file(f"{STORE}/authority", PEM)
+    node.file(f"{STORE}/own", "prod")
+    assert apply_sls() == [], "the service would also start Corosync"
+    node.file("run/corosync", "")
+    assert apply_sls() == ["systemctl start corosync-qdevice"]

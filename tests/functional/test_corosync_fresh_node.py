@@ -7,12 +7,12 @@ import threading
 import time
 
 import pytest
-import salt.loader
 from _corosync_world import conf
 from _pve_world import put
 from _two_nodes import INTERFACES
 
 from lab.patience import patient
+from tests.support.salt_loaders import load_minion, load_state_functions
 
 pytestmark = pytest.mark.slow
 
@@ -35,17 +35,15 @@ def reinstalled(pair):
 
 def asked(pair, answer, test=False, answer_wait=None, again=None, **kwargs):
     """Run the state with a master that is there; return the events and the result."""
-    opts, events = pair.opts(test), []
-    functions = salt.loader.minion_mods(opts)
+    loaders, events = load_minion(pair.opts(test)), []
 
     def send(tag, data):
         events.append((tag, data))
         answer()
         return True
 
-    functions._dict["event.send"] = send
-    states = salt.loader.states(opts, functions, salt.loader.utils(opts), {})
-    state = states["corosync.ring_layout"]
+    loaders.modules["event.send"] = send
+    state = load_state_functions(loaders)["corosync.ring_layout"]
     rebuild_request = sys.modules["pve_corosync.highstate.rebuild_request"]  # the one that Salt has loaded
     with pytest.MonkeyPatch.context() as patch:
         if answer_wait is not None:

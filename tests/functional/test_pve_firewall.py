@@ -6,17 +6,12 @@ import re
 import subprocess
 
 import pytest
-import salt.channel.client
-import salt.crypt
-import salt.exceptions
-import salt.loader
-import salt.utils.event
-import salt.utils.yaml
 from _firewall_node import CLUSTER_FW, MANAGEMENT, NETWORKS, PEERS, apply, build_node, turn_on
-from _pve_world import REPO
 from pve_corosync.node import etc_pve_client
 from pve_corosync.tools import firewall
 from salt.exceptions import CommandExecutionError, SaltInvocationError
+
+from tests.support.salt_loaders import build_minion_opts, load_state_run
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
@@ -141,7 +136,7 @@ def test_a_cluster_fw_that_cannot_be_read_changes_nothing(node, fault):
         apply(node, ssh="open")
     with pytest.raises(CommandExecutionError, match="nothing was changed"):
         node.salt["pve_firewall.remove"]()
-    ret = states(node)["pve_firewall.managed"]("x", NETWORKS, management=MANAGEMENT)
+    ret = states(node)["pve_firewall.managed"]("x", networks=NETWORKS, management=MANAGEMENT)
     assert ret["result"] is False and ret["changes"] == {} and "nothing was changed" in ret["comment"]
     listing = subprocess.run(
         [node.bin / "nft", "-j", "list", "table", "inet", firewall.TABLE], capture_output=True, text=True
@@ -204,7 +199,7 @@ def test_a_cluster_fw_that_pve_wrote_anew_in_its_own_order_is_no_change(node):
     for test in (True, False):
         done = apply(node, test=test)
         assert (done["changed"], done["diff"]) == (False, ""), done
-    ret = states(node)["pve_firewall.managed"]("x", NETWORKS, management=MANAGEMENT)
+    ret = states(node)["pve_firewall.managed"]("x", networks=NETWORKS, management=MANAGEMENT)
     assert (ret["result"], ret["changes"]) == (True, {})
     assert path.read_text() == fresh
 
@@ -226,7 +221,7 @@ def test_of_two_nodes_that_write_the_same_cluster_fw_one_reports_the_change(node
     done = apply(node)
     assert done["changed"] is False and done["seen"]["cluster_fw"]["ours"]
     path.write_text(CLUSTER_FW)
-    ret = states(node)["pve_firewall.managed"]("x", NETWORKS, management=MANAGEMENT)
+    ret = states(node)["pve_firewall.managed"]("x", networks=NETWORKS, management=MANAGEMENT)
     assert (ret["result"], ret["changes"]) == (True, {}), ret
     assert path.read_text() == theirs and written == [path.stat().st_ino] * 2, "it was not written again"
 
@@ -297,18 +292,17 @@ def test_remove_takes_table_file_and_unit(node):
 
 
 def states(node, test=False):
-    opts = dict(node.salt.opts, test=test, states_dirs=[str(REPO / "_states")])
-    return salt.loader.states(opts, node.salt, {}, {})
+    return load_state_run(build_minion_opts(node.root, test=test)).states
 
 
 def test_state_tells_then_changes_then_has_nothing_to_do(node):
-    ret = states(node, test=True)["pve_firewall.managed"]("x", NETWORKS, management=MANAGEMENT)
+    ret = states(node, test=True)["pve_firewall.managed"]("x", networks=NETWORKS, management=MANAGEMENT)
     assert ret["result"] is None and ret["changes"]
-    ret = states(node)["pve_firewall.managed"]("x", NETWORKS, management=MANAGEMENT)
+    ret = states(node)["pve_firewall.managed"]("x", networks=NETWORKS, management=MANAGEMENT)
     assert ret["result"] is True and ret["changes"] and "read back" in ret["comment"]
-    ret = states(node)["pve_firewall.managed"]("x", NETWORKS, management=MANAGEMENT)
+    ret = states(node)["pve_firewall.managed"]("x", networks=NETWORKS, management=MANAGEMENT)
     assert ret["result"] is True and ret["changes"] == {}
-    ret = states(node)["pve_firewall.managed"]("x", {"vrack": {"pve1": "nonsense"}})
+    ret = states(node)["pve_firewall.managed"]("x", networks={"vrack": {"pve1": "nonsense"}})
     assert ret["result"] is False and "nonsense" in ret["comment"]
     assert states(node, test=True)["pve_firewall.absent"]("x")["result"] is None
     assert states(node)["pve_firewall.absent"]("x")["changes"]["removed"]
@@ -327,15 +321,15 @@ def give_pillar(node, firewall, **options):
         "layout": "nominal",
         "firewall": firewall,
     }
-    node.salt["pve_firewall.apply"].__globals__["__pillar__"] = {"corosync": pillar}
+    node.pillar = {"corosync": pillar}
+    node.salt["pve_firewall.apply"].__globals__["__pillar__"] = node.pillar
 
 
 def run_sls(node):
     """Return the result of the one state that firewall.sls holds."""
-    rows = salt.utils.yaml.safe_load((REPO / "states/corosync/firewall.sls").read_text())
-    ((name, row),) = rows.items()
-    ((function, arguments),) = row.items()
-    return states(node)[function](name, **{key: value for row in arguments for key, value in row.items()})
+    loaders = load_state_run(build_minion_opts(node.root, pillar=getattr(node, "pillar", {})))
+    (ret,) = loaders.modules.state.apply("corosync.firewall")
+    return ret.filtered
 
 
 def test_the_sls_takes_networks_and_firewall_from_the_pillar(node):

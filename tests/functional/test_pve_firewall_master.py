@@ -10,12 +10,13 @@ import pytest
 import salt.channel.client
 import salt.crypt
 import salt.exceptions
-import salt.loader
 import salt.utils.event
 import salt.utils.yaml
 from _firewall_node import MANAGEMENT, apply, build_node, turn_on
 from _pve_world import REPO
 from salt.exceptions import CommandExecutionError, SaltInvocationError
+
+from tests.support.salt_loaders import build_minion_opts, load_minion
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
@@ -122,8 +123,8 @@ def test_the_masters_own_answer_counts_and_not_that_of_the_minion_here(mastered,
         def send(self, *_args, **_kwargs):
             raise salt.exceptions.SaltReqTimeoutError("Message timed out")
 
-    salt_s = salt.loader.minion_mods({**mastered.salt.opts, "file_client": "remote", "__cli": "salt-minion"})
-    send = salt_s["event.send"]
+    opts = build_minion_opts(mastered.root, file_client="remote") | {"__cli": "salt-minion"}
+    send = load_minion(opts).modules["event.send"]
     monkeypatch.setitem(send.__globals__["__opts__"], "master_uri", "tcp://192.0.2.1:4506")
     monkeypatch.setattr(salt.utils.event, "MinionEvent", Bus)
     monkeypatch.setattr(salt.crypt, "SAuth", Bus)
