@@ -24,7 +24,7 @@ from lab import requirements, seed
 from lab.host import REPO
 from lab.marks import Keeper
 from lab.naming import SHORT, Naming
-from lab.network import NETWORKS, address, check_name
+from lab.network import NETWORKS, PUBLIC, address, check_name
 from lab.patience import SYNC_S, patient
 from lab.shell import LabError, note, run, wait_for
 from lab.simulated_node import programs
@@ -99,9 +99,7 @@ class Lab:
         self._configure()
         self.begin()
         note(f"a Salt master and the minions of {', '.join(self.nodes)} start")
-        for machine in (MASTER, *self.nodes):
-            self._start(machine)
-        wait_for(self._connected, 30, what="the minions to connect")
+        self._start_daemons()
         note("they get the code of this repository")
         self.sync()
 
@@ -138,6 +136,20 @@ class Lab:
         self.world.create({node: {name: address(node, name) for name in NETWORKS} for node in self.nodes})
         for node in self.nodes:
             self.exec(node, ["pvecm", "updatecerts"], check=True)
+
+    def reinstall(self, node: str) -> None:
+        """Leave a node as a new installation does: in no cluster, with new keys. Its minion keeps running."""
+        root = Path(self.world.root(node))
+        for name in (cluster.LOCAL, cluster.SHARED, cluster.AUTHKEY):
+            (root / name).unlink()
+        for name in ("root/.ssh", "run/pve-corosync", "var/lib/pve-corosync"):
+            shutil.rmtree(root / name, ignore_errors=True)
+        disk = seed.Disk(str(root))
+        disk.write("/etc/hosts", f"127.0.0.1 localhost\n{address(node, PUBLIC)} {node}.lab {node}\n")
+        disk.write("/etc/ssh/ssh_host_rsa_key.pub", f"ssh-rsa BBBB{node} root@{node}\n")
+        with self.world.change() as state:
+            state["nodes"][node]["running"] = None
+            state["nodes"][node]["units"]["corosync"] = 0
 
     def _program(self, machine, name, command):
         path = self.folder / machine / "bin" / name
@@ -202,6 +214,11 @@ class Lab:
         places = {"root_dir": folder / "salt", "sock_dir": folder / "sock", "pidfile": folder / "pid"}
         (folder / "salt").mkdir(parents=True, exist_ok=True)
         (folder / kind).write_text(json.dumps(settings | {key: str(path) for key, path in places.items()}))
+
+    def _start_daemons(self) -> None:
+        for machine in (MASTER, *self.nodes):
+            self._start(machine)
+        wait_for(self._connected, 30, what="the minions to connect")
 
     def _start(self, machine):
         program = "salt-master" if machine == MASTER else "salt-minion"

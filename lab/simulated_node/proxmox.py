@@ -93,9 +93,71 @@ def touch(node: Node, words: list[str]) -> int:
 
 
 def pvecm(node: Node, words: list[str]) -> int:
-    """``pvecm updatecerts [--force]``: the node's certificate and its host key for the others."""
-    if words[:1] != ["updatecerts"]:
+    """``pvecm add`` and ``pvecm updatecerts``."""
+    commands = {"add": _join_cluster, "updatecerts": _update_certificates}
+    if not words or words[0] not in commands:
         return fail(f"a simulated node has no pvecm {' '.join(words)}", 255)
+    return commands[words[0]](node, words[1:])
+
+
+def _join_cluster(node: Node, words: list[str]) -> int:
+    """``pvecm add HOST --use_ssh --linkN ADDRESS… [--nodeid ID] [--votes N]``, as ``lab/standins`` has it."""
+    from lab.standins.pve_lib import corosync_conf
+
+    world, state = node.world, node.world.read()
+    host, *rest = [word for word in words if word != "--use_ssh"]
+    options = dict(zip(rest[::2], rest[1::2]))
+    member = next((name for name, rows in state["addresses"].items() if host in rows.values()), None)
+    if os.path.exists(f"{node.root}/{cluster.LOCAL}"):
+        return fail("corosync config file already exists", 255)
+    if not member or not cluster.reaches(state, node.name, member, host) or not _is_admitted(node, member):
+        return fail("unable to copy ssh ID: exit code 1", 255)
+    if not cluster.quorate(state, member):
+        return fail("cluster not ready - no quorum?\nunable to add node: command failed", 255)
+
+    shared = os.path.realpath(f"{world.root(member)}/{cluster.SHARED}")
+    with open(shared, encoding="latin-1") as file:
+        conf = corosync_conf.parse(file.read())
+    entries = corosync_conf.nodes(conf)
+    entry = entries.get(node.name) or {
+        "name": node.name,
+        "nodeid": options["--nodeid"],
+        "quorum_votes": options.get("--votes", "1"),
+    }
+    entry |= {f"ring{number}_addr": options[f"--link{number}"] for number in corosync_conf.link_numbers(conf)}
+    conf["nodelist"]["node"] = [row for _name, row in sorted((entries | {node.name: entry}).items())]
+    conf["totem"]["config_version"] = str(int(conf["totem"]["config_version"]) + 1)
+    data = corosync_conf.render(conf).encode("latin-1")
+    cluster.replace(shared, data)
+    world.distribute(member)
+
+    with open(f"{world.root(member)}/{cluster.AUTHKEY}", "rb") as file:
+        cluster.replace(f"{node.root}/{cluster.AUTHKEY}", file.read())
+    cluster.replace(f"{node.root}/{cluster.LOCAL}", data)
+    os.symlink(shared, f"{node.root}/{cluster.SHARED}")
+    with world.change() as state:
+        own = state["nodes"][node.name]
+        own["running"], own["published"] = cluster.parsed(data), world.resolve(node.name, node.name)[0]
+        own["units"] |= dict.fromkeys(("corosync", "pve-cluster"), time.monotonic_ns() // 1000)
+    if code := _update_certificates(node, ["--force"]):
+        return code
+    print(f"successfully added node '{node.name}' to cluster.")
+    return 0
+
+
+def _is_admitted(node: Node, member: str) -> bool:
+    """Return whether root of a node may log in on a member."""
+    try:
+        with open(f"{node.root}/root/.ssh/id_rsa.pub", encoding="ascii") as file:
+            key = file.read().split()[1]
+        with open(f"{node.world.root(member)}/root/.ssh/authorized_keys", encoding="ascii") as file:
+            return key in file.read().split()
+    except FileNotFoundError:
+        return False
+
+
+def _update_certificates(node: Node, words: list[str]) -> int:
+    """``pvecm updatecerts [--force]``: the node's certificate and its host key for the others."""
     if not cluster.quorate(node.world.read(), node.name):
         return fail("got timeout when trying to ensure cluster certificates: no quorum (yet)", 4)
     folder = f"{node.root}/etc/pve/nodes/{node.name}"

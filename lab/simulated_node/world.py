@@ -15,6 +15,7 @@ import os
 import time
 
 LOCAL, SHARED = "etc/corosync/corosync.conf", "etc/pve/corosync.conf"
+AUTHKEY = "etc/corosync/authkey"
 #: what Proxmox VE starts on a node, and systemd reports.
 UNITS = ("corosync", "pve-cluster", "networking", "pve-firewall", "pvestatd", "pvedaemon", "pveproxy")
 

@@ -1,22 +1,11 @@
 """The first day on an ordinary master: the steps of docs/install.md, as far as they need no cluster."""
 
-import pathlib
-import tempfile
-
 import pytest
 
 from lab.patience import patient
+from tests.support.package_layout import REPO
 
 pytestmark = pytest.mark.nightly
-
-REPO = pathlib.Path(__file__).resolve().parents[2]
-
-
-@pytest.fixture(scope="session")
-def salt_factories_config():
-    """The daemons have sockets, whose paths must be short: pytest's own folders are too deep."""
-    with tempfile.TemporaryDirectory() as folder:
-        yield {"code_dir": str(REPO), "start_timeout": patient(60), "root_dir": folder}
 
 
 @pytest.fixture(scope="module")

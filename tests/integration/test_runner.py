@@ -64,10 +64,12 @@ def test_a_tab_in_the_pillar_hides_no_outage(site):
 
 
 def test_events_tell_the_steps(site):
-    with site.heard() as event:
+    with site.reacting("webhook"), site.heard() as event:
         ret = site.run("corosync.apply", "degraded")
         assert ret.returncode == 0, ret
         assert event(f"corosync/prod/run/{ret.data['jid']}/1")
+        wait_for(lambda: site.webhook.received, 30, what="a notification")
+    assert site.webhook.received[0]["text"].startswith("prod: ")
 
 
 def test_a_hangup_does_not_end_a_run(site):

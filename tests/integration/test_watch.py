@@ -72,8 +72,9 @@ def test_an_event_starts_a_process_that_asks_decides_and_acts(site):
     """Heard, looked at twice, and acted upon by real processes: nobody types anything but the event."""
     site.write_pillar(watch={"failover": "degraded", "hold": 1})
     site.cut("vrack")
-    with site.heard() as event:
-        assert site.run("corosync_heard.event", "pve1.lab.internal", "change", "True").data == "started"
+    with site.reacting("watch"), site.heard() as event:
+        change = {"id": "pve1.lab.internal", "wrong": ["no quorum"]}
+        site.fire_event("salt/beacon/pve1.lab.internal/corosync/change", change)
         first = event("corosync/prod/watch/watch-second-look")
         assert first["do"] == "wait" and "vrack" in first["text"], first
         end = event("corosync/prod/watch/ended")
