@@ -1,18 +1,11 @@
 """The simulated cluster of the tests: a run asks its nodes as it asks real ones.
 
-A test makes a cluster, breaks it, lets a run loose on it, and reads the report and the daemons::
-
-    from tests.support.simulated_cluster import cluster, run
-
-    def test_the_others_fail_over_without_a_node_that_is_off():
-        ports = cluster("degraded", nodes=("pve1", "pve2", "pve3"), skip=["pve3"])
-        backend.sim.harm("pve3", "it is off")
-        assert run(ports)["result"] == "reached"
-        assert backend.sim.partitions() == [["pve1", "pve2"]]
+A test makes a cluster with ``cluster``, breaks it, calls ``run``, and reads the report and the daemons.
+``tests/unit/run/test_apply_example.py`` is the shortest one.
 
 ``backend.sim`` is the model of daemons, files, votes and networks (``simulation.py``, whose ``FAULTS`` have
-names); ``ports`` are what ``run/backend.py`` lists, and keep what was done to the nodes. Only waiting moves
-the clock. What else a test can give, and faults that begin during a run, are attributes: see ``__init__``.
+names); ``backend`` has what ``run/backend.py`` lists, and keeps what was done to the nodes. Only waiting
+moves the clock. Other inputs, and faults that begin during a run, are attributes: see ``__init__``.
 
 A node does here what a real one does, and refuses what that refuses. A fault that a new test needs is taught
 to this cluster, not to one of the test's own.
@@ -622,13 +615,13 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     def corosync_keep_undo(self, name, txn, entries):
         self.clock += 0.01
         self.undo[name] = {"txn": txn, "since": self.clock, "undo": json.loads(json.dumps(entries))}
-        return {}
+        return True
 
     def corosync_drop_undo(self, name):
-        return {"dropped": self.undo.pop(name, None) is not None}
+        return self.undo.pop(name, None) is not None
 
-    def pve_probe_answer(self, name, call):
-        return self.pve_probe_links(name, **json.loads(bytes.fromhex(call)))
+    def pve_probe_answer(self, name, request):
+        return self.pve_probe_links(name, **json.loads(bytes.fromhex(request)))
 
     def pve_firewall_admit(self, name, networks, ports):
         opened = {way for way in self.shut if way[2] == name and way[0].split()[1] in networks}
