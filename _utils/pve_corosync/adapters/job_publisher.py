@@ -7,16 +7,15 @@ survives a restart of the master. This module does not import Salt: client and e
 from __future__ import annotations
 
 import collections
+import contextlib
 import time
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import KW_ONLY, dataclass, field
 from typing import Any
 
+from pve_corosync.adapters.job_returns import MOST_S, Answer, AnswerReader, Job, JobCache
 from pve_corosync.node import files
 
-#: the shortest wait for an event, in seconds, as to Salt 0 is without end; and the longest.
-LEAST_S = 0.01
-MOST_S = 1.0
 #: seconds in which answers are read that came in time, from the moment at which the time is seen to be over:
 #: a process that got no processor until then has not read them.
 DRAIN_S = 0.3
@@ -60,6 +59,14 @@ class JobPublisher:
     reached: Callable[[list[str]], set[str]] = lambda minions: set()
     stuck: set[str] = field(default_factory=set)  #: minions that were given up though their machines are up
     called: set[str] = field(default_factory=set)  #: all minions that were called so far
+    jobs: dict[str, Job] = field(default_factory=dict)  #: all jobs that were published so far, by their ids
+    job_cache: JobCache | None = None  #: proves who has sent an answer
+
+    @contextlib.contextmanager
+    def subscribe(self) -> Iterator[AnswerReader]:
+        """Read the answers to the jobs that are published in this context."""
+        with self.bus() as bus:
+            yield AnswerReader(bus, self.jobs, self.job_cache)
 
     def started(self) -> float:
         """Return when the master was started, in seconds of the epoch; 0 if that is not known."""
@@ -97,7 +104,7 @@ class JobPublisher:
         connect to it: their silence proves nothing before.
         """
         self.called.update(ids)
-        with self.bus() as bus:
+        with self.subscribe() as answers:
             # the bus is subscribed before the publish, so that no answer is lost
             call = Call(self, fun, kwarg)
             if not call.publish(ids):
@@ -125,15 +132,16 @@ class JobPublisher:
                     if deadline.draining:
                         break
                     left = deadline.begin_drain()
-                tag, data = _next_event(bus, min(left, liveness.seconds_left() or MOST_S))
-                if call.answered_by(tag) and data.get("id") in pending:
-                    pending.discard(data["id"])
-                    events[data["id"]] = data
+                answer = answers.read_next(min(left, liveness.seconds_left() or MOST_S))
+                if answer and answer.jid in call.jids and answer.minion in pending:
+                    pending.discard(answer.minion)
+                    events[answer.minion] = answer.event
                     if grace:
                         deadline.shorten(grace)
                     if on_response:
-                        on_response(data["id"], data)
-                liveness.handle_event(tag, data)
+                        on_response(answer.minion, answer.event)
+                elif answer and answer.jid == liveness.question:
+                    liveness.handle_answer(answer)
                 gone = {}
                 if not (deadline.draining or connecting):
                     gone = liveness.ask(pending - set(optional))
@@ -157,18 +165,11 @@ class JobPublisher:
         a new id each time; a minion carries out what has one id once (``Minion._handle_decoded_payload``).
         """
         more = {"tgt_type": "list", "kwarg": kwarg, "listen": False}
-        jid = jid or self.new_jid()
-        return (self.client.run_job(list(ids), fun, list(arg), jid=jid, **more) or {}).get("jid")
-
-
-def _next_event(bus: Any, wait: float) -> tuple[str, dict]:
-    """Return tag and data of the next event of any job, both empty if none comes in time.
-
-    One subscription serves a call and the questions about it: the bus drops what it is not asked for.
-    """
-    wait = max(LEAST_S, min(wait, MOST_S))
-    event = bus.get_event(wait=wait, tag="salt/job/", match_type="startswith", full=True)
-    return (event["tag"], event["data"]) if event else ("", {})
+        minions = list(ids)
+        published = self.client.run_job(minions, fun, list(arg), jid=jid or self.new_jid(), **more)
+        if jid := (published or {}).get("jid"):
+            self.jobs.setdefault(jid, Job(fun)).minions.update(minions)
+        return jid
 
 
 def _make_lost_events(reasons: dict[str, str], code: str = "") -> dict[str, dict]:
@@ -232,9 +233,6 @@ class Call:
         self.repeat_at = time.monotonic() + REPEAT_S
         return bool(jid)
 
-    def answered_by(self, tag: str) -> bool:
-        return any(tag.startswith(f"salt/job/{jid}/ret/") for jid in self.jids)
-
 
 class LivenessCheck:
     """Whether minions still work on a call, asked when it has been silent for a while.
@@ -258,14 +256,12 @@ class LivenessCheck:
         """Return the seconds until the next question."""
         return max(0.0, self.due - time.monotonic())
 
-    def handle_event(self, tag: str, data: dict) -> None:
-        """Take an event of the bus, if it is an answer to the last question."""
-        if not self.question or not tag.startswith(f"salt/job/{self.question}/ret/"):
-            return
-        minion = data["id"]
+    def handle_answer(self, answer: Answer) -> None:
+        """Take an answer to the last question."""
+        minion = answer.minion
         self.unanswered.discard(minion)
         self.responsive.add(minion)
-        if data.get("return") or not data.get("success", True):
+        if answer.event.get("return") or not answer.event.get("success", True):
             del self.doubts[minion]
         else:
             if self.call.fun in READS:  # a minion that was reconnecting has never got the call

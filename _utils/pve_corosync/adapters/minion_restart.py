@@ -41,7 +41,7 @@ def await_restarts(publisher: JobPublisher, mines: Mapping[str, Mapping[str, Any
     if not deadlines:
         return
     log.warning(format_message("minion-restarting", minions=sorted(deadlines)))
-    with publisher.bus() as bus:
+    with publisher.subscribe() as answers:
         asked: set[str | None] = set()
         jid = None  # a minion runs a job of one id once, so a slow one is not flooded
         ask_at = now
@@ -50,12 +50,11 @@ def await_restarts(publisher: JobPublisher, mines: Mapping[str, Mapping[str, Any
                 jid = publisher.call(pending, "file.file_exists", [MARK], jid=jid)
                 asked.add(jid)
                 ask_at = time.time() + ASK_S
-            event = bus.get_event(wait=ASK_S / 4, tag="salt/job/", match_type="startswith", full=True)
-            answer = event["data"] if event else {}
-            if answer.get("jid") not in asked or answer.get("id") not in pending:
+            answer = answers.read_next(ASK_S / 4)
+            if not answer or answer.jid not in asked or answer.minion not in pending:
                 continue
-            if answer.get("return") is True:  # the old minion
+            if answer.event.get("return") is True:  # the old minion
                 jid = None
             else:
-                del deadlines[answer["id"]]
-                publisher.call([answer["id"]], "mine.delete", [MINE_KEY])
+                del deadlines[answer.minion]
+                publisher.call([answer.minion], "mine.delete", [MINE_KEY])

@@ -26,6 +26,7 @@ import salt.utils.minions
 import salt.utils.network
 from pve_corosync import addresses, commands, render
 from pve_corosync.adapters import master, notices, pillar_inputs, salt_caller, salt_pillar, terminal
+from pve_corosync.adapters.master_job_cache import LocalJobCache
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError, refuse_unknown
 from pve_corosync.api.public_function import PublicFunction
@@ -90,6 +91,7 @@ def of(runner: dict) -> master.Master:
         command=orchestrated.get("command") or "",
         code=node_files.code(runner["__file__"]),
         new_jid=lambda: salt.utils.jid.gen_jid(opts),
+        job_cache=LocalJobCache(opts),
         collect_inputs=lambda minions, one_is_enough=False: inputs.collect(minions, one_is_enough),
         without_grains=lambda minions: [minion for minion in minions if not inputs.get_grains(minion)],
         served=Served(opts).findings,

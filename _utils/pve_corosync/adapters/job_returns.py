@@ -1,0 +1,102 @@
+"""Reading the minions' answers to published jobs from the master's event bus.
+
+Any accepted minion can fire an event with the tag and the ``id`` of another minion's return. So an event only
+announces an answer, and the answer itself is read from the job cache. This module does not import Salt.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple, Protocol
+
+log = logging.getLogger(__name__)
+
+#: the shortest wait for an event, in seconds, as to Salt 0 is without end; and the longest.
+LEAST_S = 0.01
+MOST_S = 1.0
+BACKOFF = 1.2
+#: functions whose answers grant access. Even on a full disk, they count only if the job cache has them.
+GRANTING = ("corosync.device_request", "corosync.rebuild_wanted", "pvecm.identity")
+
+
+class JobCache(Protocol):
+    """Where Salt stores returns; ``master_job_cache.LocalJobCache`` explains the methods."""
+
+    def is_enabled(self, jid: str) -> bool: ...
+
+    def read_return(self, jid: str, minion: str) -> dict | None: ...
+
+    def may_lose_returns(self, minions: Collection[str]) -> bool: ...
+
+
+@dataclass
+class Job:
+    """A published job."""
+
+    function: str
+    minions: set[str] = field(default_factory=set)
+
+
+class Answer(NamedTuple):
+    """A minion's answer to a job."""
+
+    jid: str
+    minion: str
+    event: dict  #: ``{"id", "return", "retcode", "success"}``
+
+
+class AnswerReader:
+    """The answers on one subscription, which serves all jobs: the bus drops what it is not asked for.
+
+    :param jobs: ``{jid: job}`` of the jobs that were published, and will be.
+    :param cache: None if there is none; then an event is taken for the answer.
+    """
+
+    def __init__(self, bus: Any, jobs: Mapping[str, Job], cache: JobCache | None):
+        self.bus = bus
+        self.jobs = jobs
+        self.cache = cache
+        #: ``{(jid, minion): the latest event}`` of the answers that the cache does not have yet
+        self.announced: dict[tuple[str, str], dict] = {}
+        self.poll_s = LEAST_S  #: until the cache is read again; a false announcement is never stored
+
+    def read_next(self, wait: float) -> Answer | None:
+        """Return the next answer; None after any other event, and after ``wait`` seconds at the latest."""
+        if answer := self._take_proven():
+            return answer
+        wait = max(LEAST_S, min(wait, self.poll_s if self.announced else MOST_S))
+        self.poll_s = min(self.poll_s * BACKOFF, MOST_S)
+        if event := self.bus.get_event(wait=wait, tag="salt/job/", match_type="startswith", full=True):
+            jid, _, minion = event["tag"].removeprefix("salt/job/").partition("/ret/")
+            if jid in self.jobs and minion in self.jobs[jid].minions and event["data"].get("id") == minion:
+                self.announced[jid, minion] = event["data"]
+                self.poll_s = LEAST_S
+        return self._take_proven()
+
+    def _take_proven(self) -> Answer | None:
+        for (jid, minion), event in self.announced.items():
+            if (proven := self._prove(jid, minion, event)) is not None:
+                del self.announced[jid, minion]
+                return Answer(jid, minion, proven)
+        return None
+
+    def _prove(self, jid: str, minion: str, event: dict) -> dict | None:
+        """Return the answer that an event announces, or None if it must still be proven.
+
+        A cache that does not work proves nothing, and must not stop a failover.
+        """
+        if not self.cache or not self.cache.is_enabled(jid):
+            return event
+        try:
+            stored = self.cache.read_return(jid, minion)
+        except OSError as exc:
+            log.warning("the answer of %s to job %s cannot be proven: %s", minion, jid, exc)
+            return event
+        if stored is not None:
+            return stored | {"id": minion}
+        if self.jobs[jid].function in GRANTING:
+            return None
+        called = {name for job in self.jobs.values() for name in job.minions}
+        return event if self.cache.may_lose_returns(called) else None

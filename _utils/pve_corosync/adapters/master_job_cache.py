@@ -1,0 +1,98 @@
+"""The returns in the master's local job cache, as the proof that an answer is no event of another minion.
+
+Salt passes on any tag and ``id`` in a minion's list of events (``_minion_event`` in
+salt/daemons/masterapi.py). It stores only returns, each just after its event (``store_job`` in
+salt/utils/job.py). Salt's ``get_jid`` would read the returns of all minions for each one, so this module
+reads the single file (salt/returners/local_cache.py).
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Collection, Mapping
+from pathlib import Path
+from typing import Any
+
+import salt.payload
+import salt.utils.jid
+from pve_corosync.node import files
+from salt.exceptions import SaltDeserializationError
+
+log = logging.getLogger(__name__)
+
+RETURN_FILE = "return.p"
+#: with less free space, Salt may publish a job and then fail to store its returns.
+MIN_FREE_BYTES = 2**20
+
+
+class LocalJobCache:
+    """The job cache of a master, for one command; it implements ``job_returns.JobCache``."""
+
+    def __init__(self, opts: Mapping[str, Any]):
+        self.opts = opts
+        self.folder = Path(opts.get("cachedir") or "", "jobs")
+        self._is_restart_pending: bool | None = None
+
+    def is_enabled(self, jid: str) -> bool:
+        """Return whether the configuration has Salt store the returns of a job here."""
+        opts = self.opts
+        is_local = opts.get("master_job_cache") == "local_cache" and not opts.get("ext_job_cache")
+        # in a cluster of masters, a peer may receive the return
+        if not (is_local and opts.get("job_cache")) or opts.get("cluster_id"):
+            return False
+        return os.path.isdir(self._get_job_folder(jid))
+
+    def read_return(self, jid: str, minion: str) -> dict | None:
+        """Return a minion's ``return``, ``retcode`` and ``success``; None if Salt has not stored them.
+
+        :raises OSError: they are stored, and cannot be read.
+        """
+        path = self._get_job_folder(jid) / minion / RETURN_FILE
+        try:
+            with path.open("rb") as file:
+                stored = salt.payload.load(file)
+        except FileNotFoundError:
+            return None
+        except SaltDeserializationError as exc:
+            raise OSError(f"{path} is damaged") from exc
+        if not isinstance(stored, dict):
+            raise OSError(f"{path} is damaged")
+        return stored
+
+    def may_lose_returns(self, minions: Collection[str]) -> bool:
+        """Return whether the disk is full, or the running master has not enabled the cache yet.
+
+        :param minions: those whose stored returns show that the cache works.
+        """
+        if self._is_restart_pending is None:
+            started = files.changed(self.opts.get("pidfile") or "")
+            is_edited = started and self._find_last_edit() > started
+            self._is_restart_pending = bool(is_edited) and not self._has_return_since(started, minions)
+            if self._is_restart_pending:
+                log.info("the master's configuration is newer than its process, which has stored no return")
+        return self._is_restart_pending or self._is_disk_full()
+
+    def _get_job_folder(self, jid: str) -> Path:
+        return Path(salt.utils.jid.jid_dir(jid, str(self.folder), self.opts["hash_type"]))
+
+    def _find_last_edit(self) -> float:
+        """Return when the master's configuration was last changed; the folder shows a deleted drop-in."""
+        main = Path(self.opts["conf_file"])
+        drop_ins = main.with_name("master.d")
+        return max(files.changed(str(path)) for path in (main, drop_ins, *drop_ins.glob("*.conf")))
+
+    def _has_return_since(self, since: float, minions: Collection[str]) -> bool:
+        paths = self.folder.glob(f"*/*/*/{RETURN_FILE}")
+        try:
+            return any(path.parent.name in minions and files.changed(str(path)) >= since for path in paths)
+        except OSError:  # Salt is deleting old jobs
+            return False
+
+    def _is_disk_full(self) -> bool:
+        try:
+            disk = os.statvfs(self.folder)
+        except OSError:
+            return True
+        free_blocks = disk.f_bavail if os.geteuid() else disk.f_bfree
+        return free_blocks * disk.f_frsize < MIN_FREE_BYTES or disk.f_ffree == 0 < disk.f_files
