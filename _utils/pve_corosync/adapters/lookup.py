@@ -3,6 +3,9 @@
 A pillar costs the master between 0.06 s and more than a second, and a fleet has hundreds. So an index on disk
 says where to look first, and one pillar of the cluster proves it right. The index is a hint and is never
 believed: where it is wrong, or does not know the cluster, all pillars are looked at, and it is corrected.
+
+While a pillar is broken, the nodes' last good copy stands in. A second file has the members of each cluster,
+from the last pillar that compiled here, so that no other minion can supply that copy.
 """
 
 from __future__ import annotations
@@ -24,15 +27,17 @@ from pve_corosync.node import files
 from pve_corosync.pillar import last_good, reader
 from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.pillar.misplaced_keys import find_misplaced_keys
+from pve_corosync.pillar.reported_copies import ReportedCopies
 
 log = logging.getLogger(__name__)
 
 FILE = "index.json"
 FLEET = "fleet.json"
 ENVIRONMENTS = "environments.json"
+MEMBERS = "members.json"
 FORMAT = 1
 #: file: the key of what is kept in it.
-KEYS = {FILE: "minions", FLEET: "clusters", ENVIRONMENTS: "minions"}
+KEYS = {FILE: "minions", FLEET: "clusters", ENVIRONMENTS: "minions", MEMBERS: "clusters"}
 #: a folder's name may have 255 bytes; a longer one ends in a digest.
 NAME_MAX = 200
 
@@ -118,9 +123,10 @@ def fleet(master: Master, glob: str, again: Iterable[str] = ()) -> dict[str, str
     for minion in again:
         lookup.known.pop(minion, None)
     lookup.claims(lookup.unknown())
+    lookup.keep()  # what follows is only the minions' own word
+    lookup.known |= {minion: name for minion, (name, _own) in lookup.pillars.items() if name is not None}
     for name, minions in lookup.by_nodes().items():
         lookup.known |= dict.fromkeys(minions, name)
-    lookup.keep()
     owners = {minion: name for minion, name in sorted(lookup.known.items()) if name is not None}
     if not owners:
         raise RunError(lookup.unrendered(lookup.broken) or found("cluster-none", words={"glob": glob}))
@@ -149,6 +155,29 @@ class _Lookup:
         #: ``{minion: warnings on misplaced keys, and on an invalid pillar that was replaced}``
         self.warnings: dict[str, list[Finding]] = {}
         self.findings: list[Finding] = []
+        self.members = get(master.state_dir(), MEMBERS)
+        self.copies = ReportedCopies(self.last, self._list_recorded_members())
+        #: ``{minion: who has sent the last good copy of its pillar}``, where one was needed
+        self.senders: dict[str, str] = {}
+
+    def _list_recorded_members(self) -> dict[str, list[str]]:
+        """Return ``{cluster: its minions}``. Without a record, those count that have its pillar."""
+        recorded: dict[str, list[str]] = {}
+        for minion, name in self.known.items():
+            if name is not None:
+                recorded.setdefault(name, []).append(minion)
+        for name in recorded.keys() & self.members.keys():
+            stored = self.members[name] if isinstance(self.members[name], list) else []
+            recorded[name] = [minion for minion in stored if minion in self.keys] or recorded[name]
+        return recorded
+
+    def _record_members(self, name: str, source: str) -> None:
+        """Record the members of a cluster, if the master itself has compiled a valid pillar for it."""
+        own = self.pillars[source][1]
+        minions = sorted(reader.map_minions(own).values())
+        is_compiled = source not in self.broken and source not in self.senders
+        if is_compiled and self.members.get(name) != minions and not parse_pillar(own).errors:
+            put(self.master.state_dir(), MEMBERS, self.members | {name: minions})
 
     def keep(self) -> None:
         """Write what the look taught into the index."""
@@ -185,6 +214,7 @@ class _Lookup:
         source = self._undisputed(name, claims[name], bool(proven))
         own = self._pillar(source)[1]
         self.findings += self._check_render_errors(source, own) + self.warnings[source]
+        self._record_members(name, source)
         return name, own
 
     def _check_render_errors(self, source: str, own: dict) -> list[Finding]:
@@ -253,7 +283,8 @@ class _Lookup:
             name = None
             if own is not None:
                 name = str(own.get("cluster_name")) if isinstance(own, dict) else "?"
-            if name is not None or not errors:
+            sender = self.senders.get(minion)
+            if (name is not None or not errors) and (not sender or self.copies.is_confirmed(sender)):
                 self.known[minion] = name
             self.pillars[minion] = name, own
         return self.pillars[minion]
@@ -270,6 +301,7 @@ class _Lookup:
     def _find_last(self, minion: str) -> dict | None:
         """Return the newest answer of ``Master.last_pillars`` with a valid pillar that has a minion.
 
+        Only the answers of its cluster's members count.
         All nodes of its cluster are asked at once, by the index; one may have missed the last change.
         """
         if self.master.without_grains([minion]):  # it has just failed to report them
@@ -278,16 +310,18 @@ class _Lookup:
             alike = [other for other in self.keys if self.known.get(other) == self.known.get(minion)]
             self.asked |= set(alike)
             self.last |= self.master.last_pillars(alike)
-        rows = [row for row in self.last.values() if minion in reader.map_minions(row["pillar"]).values()]
-        valid = [row for row in rows if parse_pillar(row["pillar"]).config]
-        return max(valid, key=lambda row: row["since"] or 0, default=None)
+        if not (sender := self.copies.find_newest(minion)):
+            return None
+        self.senders[minion] = sender
+        return self.last[sender]
 
     def by_nodes(self) -> Claims:
         """Return the clusters of minions without a good pillar, by what their nodes run or by the index."""
         clusters: dict[str, dict] = {}
         for minion in [minion for minion in self.broken if self.pillars[minion][0] is None]:
             row = self.last.get(minion) or {}
-            if name := row.get("cluster") or self.known.get(minion):
+            name = row.get("cluster")
+            if name := name if name and self.copies.may_belong(minion, name) else self.known.get(minion):
                 clusters.setdefault(name, {})[row.get("node") or minion] = {"minion": minion}
         for name, nodes in clusters.items():
             own = {"cluster_name": name, "nodes": nodes}
