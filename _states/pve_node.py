@@ -70,6 +70,7 @@ def primary(
             "firewall": "the failover's entries in cluster.fw",
             "members": "the address in /etc/pve/.members (pve-cluster restarts)",
             "datacenter": "the network of replication and migration in datacenter.cfg",
+            "datacenter_record": "the record of what a failover replaced in datacenter.cfg",
             "services": "the addresses or the certificate that services hold on to",
             "replication": "the state of replication jobs that were cut off",
         }

@@ -419,6 +419,8 @@ def test_replication_does_not_return_to_a_network_that_is_down_unless_forced(nod
     config = node.file("etc/pve/datacenter.cfg", text)
     bulk = {"pve1": "10.77.0.1", "pve2": "10.77.0.2"}
     cut(monkeypatch, bulk["pve2"])
+    card = {"ifname": "eth2", "addr_info": [{"local": bulk["pve1"], "prefixlen": 24}]}
+    node.tool("ip", f"echo '{json.dumps([card])}'")
     node.salt["pve_node.data_network"]("avoid-bulk", "nominal", [*bulk.values()], networks=[bulk])
     with pytest.raises(CommandExecutionError, match=bulk["pve2"]):
         node.salt["pve_node.data_network"](**HOME)

@@ -14,6 +14,8 @@ phase-failed/ssh | {node} has not moved its names: {error}
     -> {again}
 links-not-ready | layout {layout}: {open:;}
     -> first: {again}
+datacenter-network-none/gone | datacenter.cfg: {used_by} stays on the network of the node names, because {network} is gone
+    -> to give it a network again, set in /etc/pve/datacenter.cfg: `{used_by}: secure,network={successor}`
 datacenter-unread | {node}: the networks of datacenter.cfg could not be checked: {error}
 firewall-opened | the firewall accepts SSH and the web interface from all of {subnets}, because the node names are there
     -> to prevent that, add the nodes' addresses to the IP set management, and set the alias local_network in cluster.fw
@@ -64,7 +66,7 @@ names-to/services | {network}, but services still need a reload
 names-to/data | {network}, but the network of replication in datacenter.cfg could not be changed
 names-to/failed | /etc/hosts could not be changed on every node; pve-cluster was not restarted
 names-to/stopped | stopped at {node}; the next nodes were not touched
-data-network | datacenter.cfg: network of replication and migration
+data-network | check and update datacenter.cfg
 data-network/replaced | ; datacenter.cfg: replication and migration leave {networks}
 data-network/restored | ; datacenter.cfg: replication and migration return to {networks}
 move-refused | {users} cannot move: {node} reaches {peers:and} at {old:and}, but not at {new:and}. Repair that network, or add {add:force=primary-dead}

@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Sequence
 
 from pve_corosync.cluster import response_schemas
-from pve_corosync.cluster.networks.move_guard import Addresses
+from pve_corosync.cluster.networks.move_guard import OVERRIDE, Addresses
 from pve_corosync.node import cluster_file, etc_pve_client, files, primary_network, stored_records
 from pve_corosync.tools import datacenter
 
@@ -18,6 +18,7 @@ _RECORD_SCHEMA = {
     response_schemas.text: {
         "value! layout!": response_schemas.text,
         "addresses": {response_schemas.text: response_schemas.text},
+        "pillar": response_schemas.TEXTS,
     }
 }
 #: the lock that PVE's API holds to write datacenter.cfg (PVE/Cluster.pm cfs_lock_file).
@@ -46,7 +47,9 @@ def switch_networks(
     except stored_records.DamagedRecord:
         replaced = {}
         damaged = RECORD
-    new, still_replaced = datacenter.follow(old, replaced, layout, home, left, networks, regained)
+    own = primary_network.list_own_addresses() if replaced else []
+    gone = datacenter.list_gone_subnets(replaced, own, networks, OVERRIDE in force)
+    new, still_replaced = datacenter.follow(old, replaced, layout, home, left, networks, regained, gone)
     if new != old:
         guard = primary_network.build_guard(names or (), force)
         if test and names and names != guard.names:  # a preview: the names have not moved yet
@@ -65,7 +68,13 @@ def switch_networks(
         _write(RECORD, record, _encode_record(still_replaced))
     if damaged and layout == home:
         raise files.Failed(_describe_damage(damaged))
-    return datacenter.changed(old, new)
+    result = datacenter.changed(old, new)
+    forgotten = {key: row for key, row in replaced.items() if key not in still_replaced}
+    if forgotten and new == old:
+        result["forgotten"] = sorted(forgotten)
+    if gone and (rows := datacenter.describe_gone_subnets(new, forgotten, own, networks)):
+        result["gone"] = rows
+    return result
 
 
 def _describe_damage(name: str) -> str:

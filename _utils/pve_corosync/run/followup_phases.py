@@ -28,7 +28,7 @@ from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Outage, Run
 from pve_corosync.run.stalled_transfers import free_replication
 from pve_corosync.run.write_guards import check_guards
-from pve_corosync.tools import pve
+from pve_corosync.tools import datacenter, pve
 from pve_corosync.tools.ssh import is_job_broken
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
@@ -248,6 +248,7 @@ def _data_network(run: Phase, observed: Cluster, changes: Changes, test: bool = 
     texts = []
     for row in good.values():
         changes["datacenter"] = row["diff"]
+        run.add_findings(*datacenter.report_gone_subnets(row))
         for change in ("replaced", "restored"):
             if row[change]:
                 texts.append(format_message(f"data-network/{change}{'/test' * test}", networks=row[change]))

@@ -136,9 +136,11 @@ def follow(
     left: Collection[str],
     networks: Sequence[dict[str, str]] = (),
     regained: Collection[str] = (),
+    gone: Collection[str] = (),
 ) -> tuple[str, dict[str, dict]]:
     """Return datacenter.cfg as a layout needs it, and what is replaced in it: ``{"migration":
-    {"value": text of the line, "layout": where it gets it back, "addresses": {node: address}}}``.
+    {"value": text of the line, "layout": where it gets it back, "addresses": {node: address},
+    "pillar": [all addresses of the pillar at that time]}}``.
 
     A value that somebody changed meanwhile stays.
 
@@ -146,6 +148,7 @@ def follow(
     :param left: the addresses of the nodes on the networks that the layout leaves.
     :param networks: ``{node: address}`` of each network of the pillar.
     :param regained: the addresses of networks that return, whichever layout the pillar had when they left.
+    :param gone: the subnets of :func:`list_gone_subnets`; they are forgotten instead of restored.
     """
     still: dict[str, dict] = {}
     for user in _USERS:
@@ -162,13 +165,61 @@ def follow(
             if not leads_to(now.get("network", ""), left):
                 continue
             own = {"value": value, "layout": home, "addresses": find_addresses(now["network"], networks)}
-        if own["layout"] == layout or leads_to(_properties(own["value"]).get("network", ""), regained):
-            value = own["value"]
+            own["pillar"] = _list_addresses(networks)
+        if own["layout"] == layout or leads_to(_get_subnet(own), regained):
+            value = value if _get_subnet(own) in gone else own["value"]
         else:
             value = REPLACED
             still[user] = own
         text = text[:start] + value + text[end:]
     return text, still
+
+
+def _get_subnet(row: dict) -> str:
+    return _properties(row["value"]).get("network", "")
+
+
+def _list_addresses(networks: Iterable[dict[str, str]]) -> list[str]:
+    return sorted({address for network in networks for address in network.values()})
+
+
+def list_gone_subnets(
+    replaced: dict[str, dict], own: Collection[str], networks: Sequence[dict[str, str]], is_forced: bool
+) -> list[str]:
+    """Return the replaced subnets that the nodes do not have any more.
+
+    This node has no address in them. If the pillar still has one, a card may only have failed, and the guard
+    against moves decides; with ``force``, nothing else would.
+
+    :param own: this node's addresses, with their prefix lengths. :param networks: empty if not known.
+    """
+    present = [text.partition("/")[0] for text in own]
+    return [
+        subnet
+        for subnet in map(_get_subnet, replaced.values())
+        if not leads_to(subnet, present)
+        and (is_forced or (networks and not leads_to(subnet, _list_addresses(networks))))
+    ]
+
+
+def describe_gone_subnets(
+    text: str, forgotten: dict[str, dict], own: Collection[str], networks: Sequence[dict[str, str]]
+) -> list[dict[str, str]]:
+    """Return ``{"key", "network", "successor"}`` of each line that stays without its subnet.
+
+    The successor is the one subnet that this node and the pillar have gained since, or else "".
+
+    :param forgotten: the rows that :func:`follow` has dropped from its record. :param text: its result.
+    """
+    present = settings(text)
+    rows = []
+    for key, row in forgotten.items():
+        added = set(_list_addresses(networks)).difference(row["pillar"]) if row.get("pillar") else set()
+        subnets = {ip.network(address) for address in own if address.partition("/")[0] in added}
+        if present.get(key) == _properties(REPLACED):
+            successor = subnets.pop() if len(subnets) == 1 else ""
+            rows.append({"key": key, "network": _get_subnet(row), "successor": successor})
+    return rows
 
 
 def list_replaced_subnets(text: str, record: str) -> list[str]:
@@ -186,11 +237,25 @@ def map_replaced_subnets(text: str, record: str) -> dict[str, str]:
         return {
             subnet: str(row["layout"])
             for user, row in json.loads(record or "{}").items()
-            if (subnet := _properties(row["value"]).get("network"))
-            and present.get(user) == _properties(REPLACED)
+            if (subnet := _get_subnet(row)) and present.get(user) == _properties(REPLACED)
         }
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
         return {}
+
+
+def report_gone_subnets(answer: dict) -> list[Finding]:
+    """Return a finding for each row of ``gone`` in an answer of ``pve_node.data_network``."""
+    return [
+        found(
+            "datacenter-network-none",
+            "gone",
+            words={"successor": row["successor"] or "SUBNET"},
+            network=row["network"],
+            used_by=row["key"],
+            addresses=[],
+        )
+        for row in answer.get("gone", ())
+    ]
 
 
 def changed(old: str, new: str) -> dict:
