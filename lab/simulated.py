@@ -98,9 +98,9 @@ class Lab:
         self.world = cluster.World(str(self.folder))
         self._configure()
         self.begin()
-        note(f"a Salt master and the minions of {', '.join(self.nodes)} start")
+        note(f"starting a Salt master and the minions of {', '.join(self.nodes)}")
         self._start_daemons()
-        note("they get the code of this repository")
+        note("syncing this repository's code to them")
         self.sync()
 
     def down(self) -> None:
@@ -351,7 +351,7 @@ def python_with_salt() -> str:
     salt = requirements.format_requirement(SUITE)
     key = requirements.build_cache_key(SUITE)
     if not ready.exists() or ready.read_text() != key:
-        note(f"installing {salt} in {folder}, once: a minute or two")
+        note(f"installing {salt} in {folder}. This happens once, and takes a minute or two")
         run([sys.executable, "-m", "venv", "--clear", folder], timeout=60)
         variables = [f"{name}={value}" for name, value in requirements.build_pip_variables().items()]
         pip = ["env", *variables, python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
