@@ -201,6 +201,16 @@ def a_run_that_nobody_has_confirmed(goal, world):
     world["nodes"]["pve2"]["back"] = {"txn": "t1", "layout": "degraded", "due": BUSY_SINCE}
 
 
+@breaks("warning disk-low", data={"node": "pve2", "lacks": "inodes"})
+def few_free_inodes(goal, world):
+    world["nodes"]["pve2"]["low_disks"] = [{"folder": "/", "lacks": "inodes", "percent": 4}]
+
+
+@breaks("warning disk-low", data={"node": "pve2", "lacks": "space"})
+def little_free_space(goal, world):
+    world["nodes"]["pve2"]["low_disks"] = [{"folder": "/var", "lacks": "space", "percent": 9}]
+
+
 @breaks("error disk-full", data={"node": "pve2"})
 def disk_full(goal, world):
     world["nodes"]["pve2"]["disk"] = "/etc/corosync: No space left on device"

@@ -304,6 +304,7 @@ _FACTS = {
     "database": {"version! mtime!": COUNT, "files!": {text: text}},
     "package": {"version! release!": text},
     "datacenter": {text: {text: text}},
+    "low_disks": [{"folder!": text, "lacks!": one_of("space", "inodes"), "percent!": COUNT}],
     "replaced": [text],
     "replaced_for": {text: text},
     "pings": PINGS,

@@ -6,14 +6,17 @@ failover the node names follow (:mod:`.node_names`), and then a backup link is r
 
 from __future__ import annotations
 
+from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.cluster.layouts.layout_record import HIGHSTATE
 from pve_corosync.diagnosis.diagnosis import diagnose_request
 from pve_corosync.diagnosis.failover_notes import describe_failover
+from pve_corosync.findings import Finding
 from pve_corosync.history import journal
 from pve_corosync.masterless import node_names
 from pve_corosync.masterless.layout_change import change_layout
+from pve_corosync.masterless.manual_work import find_manual_work
 from pve_corosync.masterless.node_run import NameScope, NodeRun
 from pve_corosync.masterless.rejoin import end_as_member, start_corosync
 from pve_corosync.messages import format_message
@@ -37,6 +40,9 @@ def apply_on_node(run: NodeRun) -> Report:
         if run.stays_out():
             run.joined, run.verdict = True, {}
             result = run.ends("already", format_message("alone-skipped", node=run.node_name))
+        elif manual_work := _find_manual_work(run):
+            run.verdict = {}
+            result = run.ends("refused", format_message("nothing-changed"), manual_work)
         elif run.choice and not run.choice.layout:
             run.joined = True
             result = run.ends("already", run.choice.reason)
@@ -67,6 +73,13 @@ def apply_on_node(run: NodeRun) -> Report:
     if run.verdict:
         report["verdict"] = run.verdict
     return report
+
+
+def _find_manual_work(run: NodeRun) -> Finding | None:
+    """Return why a highstate must not act. Whoever types a command has decided that already."""
+    if run.by != HIGHSTATE:
+        return None
+    return find_manual_work(run.observed, run.local_node, run.request.console.command(commands.REJOIN))
 
 
 def _ends_change(run: NodeRun, result: Result) -> bool:

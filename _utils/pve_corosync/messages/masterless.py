@@ -23,6 +23,10 @@ alone-to-follow | not yet as layout {layout} needs it: {items}
     -> once quorum is back: {finish}; without a master: {local}
 alone-to-follow/peer | {node} has yet to move its names; its own Salt could not be asked: {error}
     -> {again}
+manual-work/local-mode | pmxcfs runs in local mode on {node} (pmxcfs -l), so highstate starts nothing there
+    -> when that work is done, end that pmxcfs; then on {node}: systemctl start pve-cluster
+manual-work/votes | highstate leaves Corosync stopped on {node}: its start would undo `pvecm expected` on {peers:and}
+    -> when that work is done, on {node}: {command}
 alone-not-started | {node}: Corosync is stopped, and it is not safe to start it: {why:;}
     -> by hand: put the same /etc/corosync/corosync.conf, with config_version {version}, on every node; then on every node: systemctl start corosync
 alone-not-started/network | {node}: Corosync is stopped, and it is not safe to start it: {why:;}

@@ -23,6 +23,13 @@ def check_noout(cluster: Cluster) -> Iterator[Finding]:
             yield found("ceph-noout", node=name, osds=node.noout, words={"minion": node.minion or name})
 
 
+def check_free_space(cluster: Cluster) -> Iterator[Finding]:
+    """No node is about to run out of space or inodes: with a full disk, it cannot fail over."""
+    for name, node in cluster.nodes.items():
+        for row in () if node.disk else node.low_disks:
+            yield found("disk-low", row["lacks"], node=name, **row)
+
+
 def report_damaged(damaged: Iterable[Mapping[str, Any]], node: str | None = None) -> Iterator[Finding]:
     """Yield a finding for each damaged file of a node, or else of the master."""
     for file in damaged:

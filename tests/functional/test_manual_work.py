@@ -1,0 +1,84 @@
+"""Highstate leaves a node alone that somebody has taken out on purpose."""
+
+import pytest
+from pve_corosync.commands import REJOIN
+
+from tests.support.incidents.sequence import Sequence
+from tests.support.incidents.world import build_world
+from tests.support.simulated_machine import Machine
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def starts(monkeypatch):
+    """The units that the nodes start or restart."""
+    units, systemctl = [], Machine._systemctl
+
+    def record(machine, words):
+        units.extend(words[1:] if words[0] in ("start", "restart") else ())
+        return systemctl(machine, words)
+
+    monkeypatch.setattr(Machine, "_systemctl", record)
+    return units
+
+
+def open_cluster(size):
+    return build_world(Sequence.parse(f"recommended/{size}/generated"))
+
+
+def stop_corosync(world, name):
+    world.nodes.service_stop(name, "corosync")
+    world.settle()
+
+
+def change_facts(world, node, key, changes):
+    read = world.sim.facts
+
+    def read_changed(name, group):
+        facts = read(name, group)
+        return facts | {key: facts[key] | changes} if name == node else facts
+
+    world.sim.facts = read_changed
+
+
+def expect_one_vote(world, name):
+    world.sim.daemons[name].needs = 1
+    change_facts(world, name, "quorum", {"expected": 1, "highest_expected": 1})
+
+
+def start_local_pmxcfs(world, node):
+    """In local mode, ``/etc/pve`` is writable, and ``.members`` has neither a cluster nor nodes."""
+    local, members = {"nodename": node, "version": 0}, world.sim.members
+    world.sim.members = lambda name, group=None: local if name == node else members(name, group)
+    changes = {"writable": True, "members": local | {"cluster": None, "nodelist": {}}}
+    change_facts(world, node, "pmxcfs", changes)
+
+
+def test_highstate_starts_a_stopped_corosync_if_nothing_shows_a_purpose(starts):
+    with open_cluster(2) as world:
+        stop_corosync(world, "pve2")
+        assert world.highstate("pve2")["corosync.ring_layout"]["result"]
+        assert starts == ["corosync.service"]
+
+
+def test_highstate_does_not_undo_pvecm_expected_and_names_the_command_that_does(starts):
+    with open_cluster(2) as world:
+        stop_corosync(world, "pve2")
+        expect_one_vote(world, "pve1")
+        state = world.highstate("pve2")["corosync.ring_layout"]
+        assert (state["result"], state["changes"], starts) == (False, {}, [])
+        assert REJOIN in " ".join(state["comment"].split())
+        world.type(f"salt-call --local {REJOIN}", ["pve2"])
+        assert starts == ["corosync.service"]
+
+
+@pytest.mark.parametrize("is_corosync_stopped", [True, False])
+def test_highstate_starts_nothing_beside_a_pmxcfs_in_local_mode(starts, is_corosync_stopped):
+    with open_cluster(3) as world:
+        if is_corosync_stopped:
+            stop_corosync(world, "pve3")
+        start_local_pmxcfs(world, "pve3")
+        state = world.highstate("pve3")["corosync.ring_layout"]
+        assert (state["result"], state["changes"], starts) == (False, {}, [])
+        assert "systemctl start pve-cluster" in " ".join(state["comment"].split())
