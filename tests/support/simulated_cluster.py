@@ -244,6 +244,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     def read_kept_facts(self, name):
         """The facts of a node that are not its daemon's: its own records, and its copy of datacenter.cfg."""
         facts = {"undo": self.undo.get(name), "reached": self.reached.get(name), "replaced_for": {}}
+        if note := facts["undo"]:  # the facts of every moment have the same time
+            facts["undo"] = note | {"since": simulation.NOW - (self.clock - note["since"])}
         facts["manages_firewall"] = self.sim.has_firewall_rules(name) or self.manages_firewall
         if name in self.sim.daemons:
             facts["stable"] = json.loads(self.sim.daemons[name].disk.get(runs.STABLE, "null"))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import os
 import time
 from collections.abc import Sequence
 from typing import Any
@@ -9,6 +11,7 @@ from typing import Any
 from pve_corosync.cluster import response_schemas
 from pve_corosync.node import files, stored_records, subprocesses
 from pve_corosync.tools import ceph
+from pve_corosync.tools.corosync import OutputError
 
 CONF = "/etc/pve/ceph.conf"
 #: the OSDs on which a run has set ``noout``. It is a file of its own beside HA's undo note, because a master
@@ -16,6 +19,8 @@ CONF = "/etc/pve/ceph.conf"
 UNDO = f"{files.STATE_DIR}/undo-ceph.json"
 #: seconds for one command; an election of the monitors delays the answer by about five.
 TIMEOUT_S = 12.0
+RECHECK_S = 900
+RECHECK_TIMEOUT_S = 2.0
 
 
 def survey() -> dict[str, Any]:
@@ -34,6 +39,24 @@ def read_undo_record() -> list[str]:
     except OSError:  # it must not keep the node from reporting its facts
         return []
     return note["noout"] if note else []
+
+
+def drop_removed_flags() -> None:
+    """Take the OSDs out of the note whose flag somebody has removed: a later flag is the operator's.
+
+    Ceph may not answer in an outage, so it is asked briefly, and only once in :data:`RECHECK_S`. The note of
+    a run that has yet to set the flag is younger than that.
+    """
+    path = files.path(UNDO)
+    if not (osds := read_undo_record()) or 0 <= time.time() - files.changed(path) < RECHECK_S:
+        return
+    with contextlib.suppress(OSError, files.Failed, OutputError):
+        os.utime(path)
+        flagged = ceph.list_noout(subprocesses.output(_build_command(["osd", "dump"]), RECHECK_TIMEOUT_S))
+        if remaining := [name for name in osds if name in flagged]:
+            files.write_json(path, {"noout": remaining})
+        else:
+            files.remove(path)
 
 
 def set_noout(osds: Sequence[str]) -> None:

@@ -27,6 +27,7 @@ from pve_corosync.node import (
     database,
     etc_pve_client,
     files,
+    free_space,
     pong_sample,
     replication_state,
     runs,
@@ -36,6 +37,7 @@ from pve_corosync.node import (
     subprocesses,
     systemd_timer,
     transfers,
+    undo_notes,
 )
 from pve_corosync.tools import (
     bonds,
@@ -83,6 +85,12 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     report["servers"] = _describe_servers(node, rows, routes) if node.mounted else None
     report["refused"] = _find_refusal(node)
     report["disk_folder"], report["disk"] = files.find_unwritable(map(files.path, files.WRITTEN))
+    if low_disks := free_space.list_low_disks(map(files.path, (*files.WRITTEN, database.CONFIG_DB))):
+        report["low_disks"] = low_disks
+    if undo_notes.drop_fulfilled_ha_note(node):
+        report["undo"] = None
+    if node.quorate and not quick:
+        ceph.drop_removed_flags()
     report["noout"] = ceph.read_undo_record()
     report["damaged"] = _find_damaged()
     # the log cannot tell a short pause from a flap, so it only stands in for the beacon

@@ -10,6 +10,7 @@ from typing import Any, cast
 
 from pve_corosync.cluster import ha
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.ha_undo import ARM
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan.request import Request
@@ -79,10 +80,10 @@ class HaGuard:
             words = {"why": decision["text"], "status": format_command(self.request, "status")}
             return [found("ha-guard", "refuse", words=words)]
         undo = decision["after"]
+        if any(node.disarmed for node in observed.answered.values()):  # by the operator, unless inherited
+            undo = [entry for entry in undo if entry["function"] != ARM]
         known = [(entry["function"], entry["nodes"]) for entry in undo]
         undo += [entry for entry in self.undo if (entry["function"], entry["nodes"]) not in known]
-        if not undo:
-            return []
         findings = self._release(decision["before"], undo)
         if findings:
             run.report["summary"] = format_message("ha-not-released")
@@ -92,7 +93,7 @@ class HaGuard:
         """Carry out entries up to the first that fails, after every node has noted what is to be undone."""
         call = {"txn": self.run.backend.jid, "entries": undo}
         function = "corosync.keep_undo"
-        if bad := self.run.ask(self.request.nodes, function, call)[1]:
+        if undo and (bad := self.run.ask(self.request.nodes, function, call)[1]):
             return [
                 found("ha-guard", "note", node=name, function=function, words={"error": error})
                 for name, error in bad.items()
@@ -160,7 +161,7 @@ class HaGuard:
                 findings.append(_not_in_service("", [command], words, node=name, function=entry["function"]))
         if not findings:
             self.undo = []
-            # a node that does not hear of it keeps the note: the next run arms again, which changes nothing
+            # a node that does not hear of it drops the note when it sees HA in service
             self.run.ask(self.request.nodes, "corosync.drop_undo", {}, self.run.settings["gather_timeout"])
         return findings
 

@@ -67,6 +67,17 @@ def survey_daemons(node: str, run_all: RunAll, now: float) -> dict[str, Any]:
     }
 
 
+def list_noout(dump: str) -> list[str]:
+    """Return the OSDs that have the flag ``noout`` in the output of ``ceph osd dump``.
+
+    :raises OutputError: it is not understood.
+    """
+    try:
+        return [f"osd.{row['osd']}" for row in json.loads(dump)["osds"] if "noout" in row["state"]]
+    except (ValueError, KeyError, TypeError) as exc:
+        raise OutputError("ceph", str(exc), "its answer is not understood") from None
+
+
 def _has_failed(result: Any) -> bool:
     return result.rc not in (0, *REFUSALS)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.ha_undo import is_undo_pending
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
@@ -14,7 +15,7 @@ def find_pending_undo(cluster: Cluster) -> tuple[list[dict], dict[str, str]]:
 
     Of two runs the later one counts: it has taken over what the first one left. No run may be under way.
     """
-    noted = {name: node.undo for name, node in cluster.answered.items() if node.undo}
+    noted = {name: node.undo for name, node in cluster.answered.items() if is_undo_pending(node)}
     latest: dict = max(noted.values(), key=lambda row: row["since"], default={"undo": []})
     return list(latest["undo"]), {name: row["txn"] for name, row in noted.items()}
 

@@ -286,3 +286,23 @@ def test_ha_that_somebody_disarmed_by_hand_is_told_and_left():
     observed["nodes"]["pve1"]["ha"]["disarm"] = {"mode": "freeze"}
     (item,) = check_ha_released(backend.request.layout, as_cluster(observed))
     assert item["remedy"].endswith("salt pve1.site.example ha_manager.arm")
+
+
+def test_a_note_does_not_arm_an_ha_that_is_disarmed_in_a_mode_that_no_run_uses():
+    backend = cluster("nominal", dead=())
+    entry = {"function": "ha_manager.arm", "nodes": ["pve1"], "kwargs": {}, "text": "arm HA again"}
+    backend.undo = {"pve2": {"txn": "1", "since": 1.0, "undo": [entry]}}
+    disarm(backend, "ignore")
+    assert run(backend)["result"] == "already" and backend.ha_done == []
+
+
+def test_a_restart_does_not_arm_an_ha_that_the_operator_was_disarming():
+    backend = armed()
+    disarm(backend, "freeze")
+    assert run(backend)["result"] == "reached"
+    assert ("wait_released", "pve1") in backend.ha_done and ("arm", "pve1") not in backend.ha_done
+
+
+def disarm(backend, mode):
+    for daemon in backend.sim.daemons.values():
+        daemon.ha = daemon.ha | {"disarm": {"mode": mode}}

@@ -1,0 +1,26 @@
+"""Ending this node's notes of what a run has yet to undo, once somebody else has done it."""
+
+from __future__ import annotations
+
+import contextlib
+
+from pve_corosync.cluster import ha_undo
+from pve_corosync.cluster.node import Node
+from pve_corosync.node import files, runs, subprocesses
+
+
+def drop_fulfilled_ha_note(node: Node) -> bool:
+    """Remove the note on HA if HA is in service; return whether it was removed.
+
+    :param node: this node, with its present facts.
+    """
+    if not ha_undo.may_be_fulfilled(node):
+        return False
+    units = {ha_undo.UNITS.get(entry["function"]) for entry in node.undo["undo"]}
+    queries = {unit: ["systemctl", "is-active", "--quiet", unit] for unit in units if unit}
+    active = [unit for unit, result in subprocesses.run_all(queries, timeout=1.0).items() if result.rc == 0]
+    with contextlib.suppress(OSError):  # a read-only disk must not cost the facts
+        # a run may have written a new note since the facts were read
+        is_same = (files.read_json(files.path(runs.UNDO)) or {}).get("since") == node.undo["since"]
+        return is_same and ha_undo.is_undo_fulfilled(node, active) and files.remove(files.path(runs.UNDO))
+    return False
