@@ -14,8 +14,10 @@ from collections.abc import Iterator
 from typing import Any
 
 from pve_corosync.node import files
+from pve_corosync.tools.file_digests import compute_digests
 
 CONFIG_DB = "/var/lib/pve-cluster/config.db"
+AUTHKEY = "/etc/corosync/authkey"
 HALVES = f"{files.STATE_DIR}/halves"
 HALVES_KEPT = 10
 #: seconds to wait for pmxcfs's own lock.
@@ -30,7 +32,9 @@ class DatabaseError(OSError):
 
 
 def index() -> dict | None:
-    """Return ``{"version", "mtime", "files": {path: sha256}}`` of the database, None where there is none.
+    """Return ``{"version", "mtime", "files": {path: digest}}`` of the database, None where there is none.
+
+    ``tools.file_digests`` explains the digests.
 
     :raises DatabaseError: it cannot be read.
     """
@@ -103,7 +107,7 @@ def _rows(path: str) -> list[tuple]:
 
 def _index(rows: list[tuple]) -> dict:
     version, mtime = next(((row[2], row[3]) for row in rows if row[0] == 0), (0, 0))
-    digests = {path: files.sha256(data) for path, data in _contents(rows).items()}
+    digests = compute_digests(_contents(rows), files.read(files.path(AUTHKEY)) or os.urandom(32))
     return {"version": version, "mtime": mtime, "files": digests}
 
 

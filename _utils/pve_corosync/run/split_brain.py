@@ -50,9 +50,18 @@ class Merge:
         saved = self.saved
         if not saved:
             return
-        now = next(filter(None, self.run.ask(list(saved), "pmxcfs.index", {}, SAVE_S)[0].values()), None)
+        current = self.run.ask(list(saved), "pmxcfs.index", {}, SAVE_S)[0]
+        now = next(filter(None, current.values()), None)
         ids = {name: row.nodeid for name, row in self.run.request.layout.nodes.items()}
         survivor = votes.survived(saved, now) if now else votes.leader(saved, ids)
-        for node, paths in (votes.lost_files(saved, survivor) if survivor else {}).items():
+        if not survivor:
+            return
+        lost = votes.lost_files(saved, survivor)
+        for node, paths in votes.list_incomparable(saved, survivor).items():
+            before = saved[node]["files"]
+            after = (current.get(node) or {}).get("files", {})  # a node's own digests compare
+            if changed := [path for path in paths if after.get(path) != before[path]]:
+                lost[node] = sorted([*lost.get(node, ()), *changed])
+        for node, paths in lost.items():
             data = {"node": node, "survivor": survivor, "files": paths, "folder": saved[node]["folder"]}
             yield found("halves-lost", words={"first": votes.first_ones(paths)}, **data)

@@ -1,5 +1,7 @@
 """config.db: read as pmxcfs writes it, and copied with every file."""
 
+import hashlib
+import hmac
 import os
 import sqlite3
 
@@ -71,3 +73,63 @@ def test_only_the_latest_copies_are_kept_and_always_the_new_one(root):
         os.utime(folder, (4e9 + number,) * 2)  # the clock is set back after each
     kept = {path.name for path in folder.parent.iterdir()}
     assert kept == {f"run{number}" for number in range(2, database.HALVES_KEPT + 2)}
+
+
+PASSWORD = b"marker-of-a-password\n"
+CA_KEY = b"marker of a private key " * 10
+
+
+def write_files(root, contents):
+    """Replace the files of the database by ``{path: content}``."""
+    inodes, rows = {"": 0}, []
+    for path, data in contents.items():
+        parts = path.split("/")
+        for depth, name in enumerate(parts, 1):
+            own, parent = "/".join(parts[:depth]), "/".join(parts[: depth - 1])
+            if own not in inodes:
+                inodes[own] = len(inodes)
+                kind, content = (database.FILE, data) if own == path else (database.DIRECTORY, None)
+                rows.append((inodes[own], inodes[parent], 1, 1, 1, kind, name, content))
+    with sqlite3.connect(root / database.CONFIG_DB.lstrip("/")) as base:
+        base.execute("DELETE FROM tree WHERE inode")
+        base.executemany("INSERT INTO tree VALUES (?,?,?,?,?,?,?,?)", rows)
+    base.close()
+
+
+@pytest.mark.parametrize(
+    ("path", "content"),
+    [
+        ("priv/storage/backup.pw", PASSWORD),
+        ("priv/realm/ldap.pw", PASSWORD),
+        ("priv/notifications.cfg", b"smtp: mail\n\tpassword " + PASSWORD),
+        ("nodes/pve1/priv/own", PASSWORD),
+        ("datacenter.cfg", b"http_proxy: http://user:marker@proxy.example:3128\n"),
+        ("sdn/ipams.cfg", b"netbox: main\n\ttoken marker\n"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_no_digest_lets_its_reader_test_a_guessed_password(root, path, content):
+    write_files(root, {path: content, "priv/pve-root-ca.key": CA_KEY})
+    for index in (database.index(), database.save("run1")):
+        reported_keys = [bytes.fromhex(index["files"]["priv/pve-root-ca.key"]), b""]
+        guesses = [hashlib.sha256(content), *(hmac.new(key, content, "sha256") for key in reported_keys)]
+        assert not [guess for guess in guesses if guess.hexdigest() in index["files"][path]]
+
+
+@pytest.mark.parametrize("key_file", ["etc/corosync/authkey", "priv/pve-root-ca.key"])
+def test_the_digest_of_a_password_changes_only_with_it_or_with_the_key(root, key_file):
+    def compute_digest(password, key=CA_KEY):
+        (root / key_file).parent.mkdir(parents=True, exist_ok=True)
+        (root / key_file).write_bytes(key)
+        write_files(root, {"priv/storage/backup.pw": password, key_file: key})
+        return database.index()["files"]["priv/storage/backup.pw"]
+
+    first = compute_digest(PASSWORD)
+    assert first == compute_digest(PASSWORD)
+    assert first not in (compute_digest(b"another"), compute_digest(PASSWORD, b"another key"))
+
+
+def test_files_without_a_password_keep_the_digest_of_earlier_releases(root):
+    paths = ("datacenter.cfg", "nodes/pve1/qemu-server/100.conf", "priv/authorized_keys", "priv/authkey.key")
+    write_files(root, dict.fromkeys(paths, b"keyboard: de\n"))
+    assert database.index()["files"] == dict.fromkeys(paths, files.sha256(b"keyboard: de\n"))

@@ -1,0 +1,53 @@
+"""Digests of the files in ``/etc/pve``, by which the two sides of a split brain are compared. Pure.
+
+A digest goes to Salt's job cache, and the plain SHA-256 of a password lets a reader test guesses. So a file
+that may hold one gets an HMAC, with a key that only the nodes have. Up to 0.10.0, all digests are plain.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import re
+from collections.abc import Mapping
+
+KEYED_PREFIX = "hmac-"
+#: Proxmox VE creates it with the cluster, and never rotates it.
+CA_KEY = "priv/pve-root-ca.key"
+#: HMAC replaces a long key by its SHA-256, and nodes report that of Corosync's key. This makes it another.
+_KEY_LABEL = b"pve-corosync file digest\0"
+#: private files that are public keys, random keys or this project's notes. Their plain digests give nothing
+#: away, and compare with those of every release.
+_UNGUESSABLE = re.compile(
+    r"priv/(?:authorized_keys|known_hosts|authkey\.key|pve-root-ca\.key|ceph[^/]*\.keyring|pve-corosync[^/]*)"
+)
+#: a password outside of ``priv``: in a URL, such as ``http_proxy``, or as an option of a section.
+_PASSWORD = re.compile(
+    rb"://[^/\s]*:[^/\s]*@|^[ \t]+(?:[\w-]*(?:password|secret|token|key))[ \t]", re.MULTILINE
+)
+
+
+def compute_digests(contents: Mapping[str, bytes], spare_key: bytes) -> dict[str, str]:
+    """Return ``{path: digest}`` of all files.
+
+    :param contents: by the path below ``/etc/pve``.
+    :param spare_key: a secret of the cluster, in case the files lack the CA's key.
+    """
+    key = _KEY_LABEL + (contents.get(CA_KEY) or spare_key)
+    return {
+        path: KEYED_PREFIX + hmac.new(key, data, "sha256").hexdigest()
+        if _may_hold_password(path, data)
+        else hashlib.sha256(data).hexdigest()
+        for path, data in contents.items()
+    }
+
+
+def can_compare(*digests: str | None) -> bool:
+    """Return whether digests of one path show if the files are equal; None is a missing file."""
+    return len({digest.startswith(KEYED_PREFIX) for digest in digests if digest}) < 2
+
+
+def _may_hold_password(path: str, data: bytes) -> bool:
+    if "priv" in path.split("/")[:-1]:
+        return not _UNGUESSABLE.fullmatch(path)
+    return _PASSWORD.search(data) is not None
