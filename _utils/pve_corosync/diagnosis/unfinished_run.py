@@ -185,4 +185,4 @@ def _describe_run(diagnosis: Diagnosis, run: PastRun) -> str:
 
 
 def _build_journal_command(run: PastRun) -> str:
-    return f"salt-run corosync.journal {run['jid']}"
+    return f"salt-run corosync.journal {shlex.quote(run['jid'])}"

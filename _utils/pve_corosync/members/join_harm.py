@@ -7,7 +7,6 @@ and deletes their replicas without checking that the source has the disks (pve-g
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Collection, Iterator
 from typing import Any
 
@@ -90,7 +89,7 @@ def check_failback(survey: GuestSurvey, cluster: Cluster, node: str, online: lis
         jobs = [name for name, job in guest["jobs"].items() if node in job["nodes"]]
         steps = format_message("release-container", command=release)
         if jobs and (move.unreplicated or move.storages):
-            steps = format_message("after-replication", job=shlex.quote(jobs[0]), node=source, step=steps)
+            steps = format_message("after-replication", job=jobs[0], node=source, step=steps)
         obstacles = move.describe_obstacles(inventory)
         words = {"obstacles": obstacles, "hold": hold, "release": release, "steps": steps}
         words["would"] = describe_certainty(service)

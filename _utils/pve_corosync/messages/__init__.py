@@ -19,7 +19,8 @@ Commands for the master are fields too, and may contain other fields::
     {sync:{minion}}                       how minions get this project's code
 
 In any other command, such as ``pvesm free {volume}``, a text is quoted for the shell: it may come from a
-node's file or from an error. A command begins with one of :data:`PROGRAMS`.
+node's file or from an error. Between the template's own single quotes, only its single quotes are escaped.
+A command begins with one of :data:`PROGRAMS`.
 """
 
 from __future__ import annotations
@@ -39,15 +40,17 @@ from pve_corosync.texts import clean
 COMMAND_FIELDS = ("salt-run", "add", "go-on", "sync")
 #: the programs of the commands that messages name.
 PROGRAMS = (
-    "salt salt-call salt-run salt-ssh pvecm pvesh pvesm pvesr ha-manager qm pct zfs zpool lvs"
-    " lvchange vgchange ceph mount ip ifup ss getent ssh-copy-id systemctl journalctl hostnamectl"
-    " rm mv cp ls df grep"
+    "salt salt-call salt-key salt-run salt-ssh pvecm pvenode pvesh pvesm pvesr pveum ha-manager qm pct zfs"
+    " zpool lvs lvchange vgchange ceph mount ip ifup ifquery ifreload ethtool nft ss getent ssh-copy-id"
+    " ssh-keygen systemctl journalctl hostnamectl corosync-cfgtool corosync-cmapctl corosync-quorumtool"
+    " rm mv cp ls df grep chown chmod"
 ).split()
 #: the fields that hold a whole target of ``salt``, such as ``-L pve1,pve2``, which is quoted already.
 TARGET_FIELDS = ("target", "minions")
 #: the start of a command, up to one of its arguments. Punctuation ends it, and so does "on NODE".
 _BEFORE_ARGUMENT = re.compile(
-    rf"(?<![\w/-])(?:{'|'.join(PROGRAMS)}|ssh -\w)(?: (?!on )[^\s;,()`]+)* (?:[^\s;,]*[/=@])?$"
+    rf"(?<![\w/-])(?:{'|'.join(PROGRAMS)}|(?:ssh|ping|corosync) -\w+)"
+    r"(?: (?!on )[^\s;,()`]+)* (?:[^\s;,]*[/=@:'])?$"
 )
 #: the message files of this package
 CATALOGS = [importlib.import_module(f"{__name__}.{file.name}") for file in pkgutil.iter_modules(__path__)]
@@ -109,11 +112,18 @@ def _format_template(text: str, values: dict[str, Any]) -> str:
         elif name is not None:
             value = formatter.get_field(name, (), values)[0]
             value = formatter.convert_field(value, conversion)
-            if isinstance(value, str) and name not in TARGET_FIELDS and _BEFORE_ARGUMENT.search(outline):
-                value = value and shlex.quote(value)
+            if isinstance(value, str) and (command := _BEFORE_ARGUMENT.search(outline)):
+                value = _quote_argument(name, clean(value), command[0])
             result += formatter.format_field(value, spec or "")
         outline += "X"
     return clean(result)
+
+
+def _quote_argument(field: str, value: str, command: str) -> str:
+    """Return the value of a field as the shell needs it after the start of a command."""
+    if command.count("'") % 2:
+        return value.replace("'", "'\"'\"'")
+    return shlex.quote(value) if value and field not in TARGET_FIELDS else value
 
 
 def _format_command(field: str, text: str, values: dict[str, Any]) -> str:
