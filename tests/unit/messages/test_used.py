@@ -1,96 +1,108 @@
-"""Each message has a place that says it, and gets its values there: also where no test comes by."""
+"""Each use of a message has a key that exists and the values that it needs, even if no test reaches it."""
 
 import ast
+import fnmatch
+import functools
+import pathlib
 import re
 import string
+import textwrap
 
-from pve_corosync import messages
+import pytest
+from pve_corosync import findings, messages
 
-from tests.support.package_layout import CORE
-from tests.support.source_trees import nodes
+from tests.support.message_uses import UNKNOWN, list_uses
+from tests.support.package_layout import CORE, REPO
+from tests.support.source_trees import nodes, tree
 
-#: arguments of ``found`` that are no values of a message.
-OPTIONS = {"severity", "forceable", "remedy", "command", "words"}
-PACKAGES = ("run", "plan", "cluster", "verification", "diagnosis", "adapters")
-CALLS = [
-    (path.relative_to(CORE), function, node)
-    for package in PACKAGES
-    for path in sorted((CORE / package).glob("*.py"))
-    for function in nodes(path)
-    if isinstance(function, ast.FunctionDef)
-    for node in ast.walk(function)
-    if isinstance(node, ast.Call)
-    and getattr(node.func, "id", "") in ("found", "format_message")
-    and node.args
-]
+SOURCES = sorted([*CORE.rglob("*.py"), *REPO.glob("_*/*.py"), *REPO.glob("saltext/**/*.py")])
+#: code and variant depend on the same condition, which the scan does not follow.
+IMPOSSIBLE_KEYS = {"watch-daemon/upgrade"}
 
 
-def keys(call):
-    """Return the keys that a call may have, as far as they are written in it."""
-
-    def texts(node):
-        if isinstance(node, ast.IfExp):
-            return texts(node.body) + texts(node.orelse)
-        return [node.value] if isinstance(node, ast.Constant) else []
-
-    first = texts(call.args[0])
-    if call.func.id == "format_message" or len(call.args) < 2:
-        return first
-    return [f"{code}/{case}" if case else code for code in first for case in texts(call.args[1])]
+@functools.cache
+def list_source_uses():
+    return list_uses({path.relative_to(REPO): tree(path) for path in SOURCES})
 
 
-def fields(key):
-    """Return the names of the values in a message."""
-    code, texts = key.split("/")[0], messages.MESSAGES[key]
-    general = messages.MESSAGES.get(code, texts)
-    return names_in(" ".join(one or other for one, other in zip(texts, general)))
+@functools.cache
+def list_fields(key):
+    """Return the names of the values in a message; a missing line is that of its code."""
+    lines = messages.MESSAGES[key]
+    general = messages.MESSAGES.get(key.split("/")[0], lines)
+    return list_names(" ".join(line or fallback for line, fallback in zip(lines, general)))
 
 
-def names_in(text):
-    """Return the names of the values in a text, and in the commands in it."""
-    found = set()
+def list_names(text):
+    """Return the names of the values in a text, and in its commands."""
+    names = set()
     for _text, name, spec, _conversion in string.Formatter().parse(text):
         if name:
-            found |= names_in(spec) if name in messages.COMMAND_FIELDS else {re.split(r"[.\[]", name)[0]}
-    return found
-
-
-def given(function, call):
-    """Return the names of the values that a call gives; a name counts with every key that it gets."""
-    names = {word.arg for word in call.keywords if word.arg} - (OPTIONS if call.func.id == "found" else set())
-    for word in call.keywords:
-        if word.arg in (None, "words"):
-            variables = {node.id for node in ast.walk(word.value) if isinstance(node, ast.Name)}
-            dicts = [word.value, *(row for name in variables for row in values(function, name))]
-            names |= {key.value for row in dicts for key in getattr(row, "keys", []) if key}
+            names |= list_names(spec) if name in messages.COMMAND_FIELDS else {re.split(r"[.\[]", name)[0]}
     return names
 
 
-def values(function, name):
-    """Yield the dicts that a function gives a name."""
-    for node in ast.walk(function):
-        if isinstance(node, (ast.Assign, ast.AugAssign, ast.AnnAssign)):
-            for target in getattr(node, "targets", None) or [node.target]:
-                pairs = [(target, node.value)]
-                if isinstance(target, ast.Tuple) and isinstance(node.value, ast.Tuple):
-                    pairs = zip(target.elts, node.value.elts)
-                yield from (row for one, row in pairs if getattr(one, "id", "") == name)
+def list_served_keys(use):
+    """Return the keys that a use may have, and whose values it passes."""
+    keys = (
+        fnmatch.filter(messages.MESSAGES, use.key)
+        if UNKNOWN in use.key
+        else {use.key} & messages.MESSAGES.keys()
+    )
+    return [key for key in keys if UNKNOWN in use.values or list_fields(key) <= use.values]
 
 
-def test_each_call_has_the_values_of_its_message():
-    wrong = []
-    for path, function, call in CALLS:
-        for key in keys(call):
-            if key not in messages.MESSAGES:
-                wrong.append(f"{path}:{call.lineno}: no message {key}")
-            elif lacking := fields(key) - given(function, call):
-                wrong.append(f"{path}:{call.lineno}: {key} lacks {', '.join(sorted(lacking))}")
-    assert not wrong, "\n".join(wrong)
+def list_wrong_uses(uses):
+    return [use for use in uses if use.key not in IMPOSSIBLE_KEYS and not list_served_keys(use)]
 
 
-def test_the_scan_finds_the_calls():
+def test_each_use_has_a_message_and_passes_its_values():
+    assert list_wrong_uses(list_source_uses()) == []
+
+
+def test_each_message_has_a_use_that_passes_its_values():
+    """This checks the keys that are computed: their variable part must be a word of the source."""
+    constants = (node.value for path in SOURCES for node in nodes(path) if isinstance(node, ast.Constant))
+    catalogs = {catalog.TEXT for catalog in messages.CATALOGS}
+    texts = {text for text in constants if isinstance(text, str) and text not in catalogs}
+    words = {text.replace(" ", "-") for text in texts} | {word for text in texts for word in text.split()}
+    served = set()
+    for use in list_source_uses():
+        pattern = re.compile("(.*)".join(map(re.escape, use.key.split(UNKNOWN))))
+        keys = [key for key in list_served_keys(use) if use.key != UNKNOWN or key in findings.CODES]
+        served |= {key for key in keys if words.issuperset(pattern.fullmatch(key).groups())}
+    codes = {key.split("/")[0] for key in served}  # a code's lines stand in for those that a variant lacks
+    assert sorted(messages.MESSAGES.keys() - served - codes) == []
+
+
+def test_the_scan_covers_the_whole_source():
     """After a rename or a move, it would pass without checking anything."""
-    checked = [(path.parts[0], call.func.id) for path, _function, call in CALLS if keys(call)]
-    assert {package for package, _name in checked} == set(PACKAGES)
-    assert {name for _package, name in checked} == {"found", "format_message"}
-    assert len(checked) > 280
+    uses = list_source_uses()
+    exact = [use for use in uses if UNKNOWN not in use.key]
+    assert len(exact) > 1500 and len(exact) > 0.95 * len(uses)
+    folders = {pathlib.Path(use.place).parent.name for use in exact}
+    assert folders >= {"members", "watch", "rules", "masterless", "networks", "_runners", "_states"}
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        'format_message("TYPO")',
+        'format_message("dropped-files", node=1, TYPO=2)',
+        'findings.found("quorate-halves", "equal" if a else "TYPO", groups=1)',
+        'key = "answer"\nif a:\n    key = "TYPO"\nformat_message(key)',
+        'format_message(f"TYPO/{a}")',
+        'for key, rows in {"answer": 1, "TYPO": 2}.items():\n    format_message(key)',
+        'def choose():\n    return "TYPO", 1\nkey, count = choose()\nformat_message(key)',
+        'def say(key, **values):\n    format_message(key, **values)\nsay("dropped-files", node=1, TYPO=2)',
+        'words = {"TYPO": 1}\nfindings.found("quorate-halves", "equal", words=words)',
+    ],
+)
+def test_the_scan_notices_a_typo(code):
+    head = (
+        "from pve_corosync import findings\nfrom pve_corosync.messages import format_message\ndef run(a):\n"
+    )
+    trees = {path: tree(path) for path in (CORE / "findings.py", CORE / "messages/__init__.py")}
+    trees[CORE / "example.py"] = ast.parse(head + textwrap.indent(code, "    "))
+    (wrong,) = list_wrong_uses(list_uses(trees))
+    assert "TYPO" in (*wrong.key.split("/"), *wrong.values)
