@@ -15,6 +15,7 @@ ALL = ["pve1", "pve2", "pve3"]
 def site():
     """Three nodes with one network, so that no failover helps."""
     with build_site(Design(("lan",), "lan")) as site:
+        site.backend.cluster_fw = None  # Proxmox VE's firewall would drop SSH from a new subnet
         site.highstate()
         yield site
 
@@ -46,7 +47,9 @@ def test_new_addresses_need_one_edit_and_one_command(site, moved, console):
     assert world.follow(world.ask_status(console)["command"])["result"] == "reached"
     assert world.ask_status(console)["kind"] == "healthy"
     assert new.items() <= world.nodes.published().items()
-    assert not any(row["changes"] or not row["result"] for row in world.highstate("pve3").values())
+    states = world.highstate("pve3")
+    assert all(row["result"] for row in states.values())
+    assert [name for name, row in states.items() if row["changes"]] == ["pve_firewall.managed"]
 
 
 @pytest.mark.parametrize("moved", [ALL, ["pve3"]], ids=["all", "one"])

@@ -197,7 +197,7 @@ def test_without_an_outage_a_console_refuses(site, words):
 def test_without_an_outage_highstate_fails(site):
     site.highstate()  # it notes that it has nothing to do
     add_typo(site)
-    (state,) = site.world.highstate("pve1").values()
+    state = site.world.highstate("pve1")["corosync.ring_layout"]
     assert state["result"] is False and "10 minutes" in state["comment"]
 
 
@@ -214,7 +214,7 @@ def test_after_a_finished_failover_highstate_fails_and_names_the_key(site, dead,
     before = site.state()
     serve_pillar(site, site.good | {"failback": "Auto"})
     for name in site.nodes:
-        (state,) = site.world.highstate(name).values()
+        state = site.world.highstate(name)["corosync.ring_layout"]
         assert state["result"] is False and "corosync:failback" in state["comment"]
     assert site.state() == before
 
@@ -225,6 +225,7 @@ def test_highstate_finishes_a_failover_before_it_fails(site):
     assert site.type("salt-run corosync.apply degraded")["result"] == "reached"
     for name in site.nodes:
         states = site.world.highstate(name)
+        assert states.pop("pve_firewall.managed")["result"] is False
         assert all(state["result"] for state in states.values())
         assert "corosync:failback_after" in states["corosync.ring_layout"]["comment"]
     assert site.traffic()["names"] == "public"

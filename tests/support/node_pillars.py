@@ -1,31 +1,51 @@
-"""A simulated node that gets another pillar than its peers."""
+"""The pillar of each simulated node: what the master compiles for it, and what its minion has in memory."""
 
 import copy
 
 from pve_corosync.pillar.digest import compute_digest
 
 
-def override_pillar(world, node, path, value):
-    """Give one node of a ``World`` its own value at a path such as ``firewall:ssh``; a refresh keeps it."""
-    report_facts, get_minion = world.nodes.report_facts, world._get_minion
-    *parents, key = (int(part) if part.isdigit() else part for part in path.split(":"))
+class NodePillars:
+    """The pillars of a ``World``. Unless a test says otherwise, each edit reaches all minions at once."""
 
-    def compile_pillar(name):
-        pillar = section = copy.deepcopy(world.pillar)
-        if name == node:
-            for parent in parents:
-                section = section.setdefault(parent, {})
-            section[key] = value
+    def __init__(self, world):
+        self.world = world
+        self.edits = {}  # node -> the function that changes the pillar which the master compiles for it
+        self.cached = {}  # node -> the pillar in its minion's memory, until the next refresh
+
+    def compile(self, name):
+        """Return the pillar that the master gives a node now."""
+        if name not in self.edits:
+            return self.world.pillar
+        pillar = copy.deepcopy(self.world.pillar)
+        self.edits[name](pillar)
         return pillar
 
-    def get_own_minion(name):
-        minion = get_minion(name)
-        minion.pillar = compile_pillar(name)
-        return minion
+    def get_own(self, name):
+        """Return the pillar by which a minion runs a function."""
+        return self.cached[name] if name in self.cached else self.compile(name)
 
-    world.master_fields["pillar"] = lambda minion: {"corosync": compile_pillar(world.node_of[minion])}
-    world.nodes.report_facts = lambda name: (
-        report_facts(name) | {"pillar": compute_digest(compile_pillar(name))}
-    )
-    world.nodes.saltutil_refresh_pillar = lambda name, wait: True
-    world._get_minion = get_own_minion
+    def freeze(self):
+        """Have each minion keep its present pillar until it is refreshed, as when a file is only saved."""
+        self.cached = {name: copy.deepcopy(self.get_own(name)) for name in self.world.sim.daemons}
+
+    def refresh(self, name):
+        if name in self.cached:
+            self.cached[name] = copy.deepcopy(self.compile(name))
+        return True
+
+    def report_digest(self, name):
+        """Return the fact ``pillar``; none while all pillars are the same."""
+        return {"pillar": compute_digest(self.get_own(name))} if self.edits or self.cached else {}
+
+
+def override_pillar(world, node, path, value):
+    """Give one node of a ``World`` its own value at a path such as ``firewall:ssh``; a refresh keeps it."""
+    *parents, key = (int(part) if part.isdigit() else part for part in path.split(":"))
+
+    def set_value(section):
+        for parent in parents:
+            section = section.setdefault(parent, {})
+        section[key] = value
+
+    world.pillars.edits[node] = set_value

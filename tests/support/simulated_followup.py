@@ -113,6 +113,9 @@ class FollowupFunctions(WaitFunctions):
             return {"changed": True}
         return {"changed": True, "gate": self.corosync_primary_gate(name, {name: address}, timeout)}
 
+    def corosync_secure_authkey(self, name, path, test=False):
+        return {"changes": {}} if self.sim.daemons[name].key else f"{path}: No such file or directory"
+
     def corosync_primary_gate(self, name, addresses, timeout):
         published = {peer: None if name in self.stale else ip for peer, ip in self.published().items()}
         missing = [f".members has another address of {p}" for p in addresses if published[p] != addresses[p]]

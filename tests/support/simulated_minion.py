@@ -15,15 +15,15 @@ from collections.abc import Mapping
 
 from pve_corosync.adapters import salt_module
 from pve_corosync.node import peers, subprocesses
+from pve_corosync.setup.install import STATES
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
+from tests.support.simulated_highstate import compile_states, run_states
 from tests.support.simulated_machine import Clock, on_node, replaced
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 #: the simulator's methods for these only stand in for the modules where Salt is missing.
 NEVER_SIMULATED = {"corosync.follow_layout", "corosync.ping", "pve_node.names", "pve_node.data_network"}
-#: the states of ``states/corosync/init.sls`` that depend on the layout; each requires the one before.
-HIGHSTATE = ("corosync.ring_layout", "pve_node.primary", "pve_node.trusted", "corosync.backup_link_removed")
 #: what ssh says while the other node has no ``/etc/pve``, which holds root's ``authorized_keys``.
 DENIED = subprocesses.Result(255, "", "root@pve: Permission denied (publickey).", 0.0)
 
@@ -56,14 +56,15 @@ class Minion(Mapping):
 
     :param pillar: the value of the key ``corosync``.
     :param is_local: it has no master, as with ``salt-call --local``.
+    :param minion_id: by default, the one in the pillar.
     """
 
-    def __init__(self, backend, name, pillar, is_local=False):
+    def __init__(self, backend, name, pillar, is_local=False, minion_id=None):
         self.backend = backend
         self.name = name
         self.pillar = pillar
         self.is_local = is_local
-        self.id = pillar["nodes"].get(name, {}).get("minion", name)
+        self.id = minion_id or pillar["nodes"].get(name, {}).get("minion", name)
 
     def call(self, function, *args, **kwargs):
         """Return what a function returns; its errors are raised."""
@@ -77,15 +78,18 @@ class Minion(Mapping):
         except (CommandExecutionError, SaltInvocationError) as error:
             return {"return": f"ERROR: {error}", "retcode": 1, "success": False}
 
-    def highstate(self):
-        """Apply :data:`HIGHSTATE` up to the first state that fails, and return ``{state: result}``."""
-        results = {}
+    def highstate(self, names=STATES):
+        """Apply SLS files, by default those of setup's top file, and return ``{state function: result}``."""
+        chunks = []
+        with self._running(chunks):
+            states = compile_states(self, names)
+            chunks += [state.to_chunk() for state in states]
+            return run_states(states, load_folder("_states")[1])
+
+    def apply_state(self, function, **arguments):
+        """Return the result of one state by itself, as of ``state.single``."""
         with self._running():
-            for state in HIGHSTATE:
-                results[state] = load_folder("_states")[1][state](state)
-                if not results[state]["result"]:
-                    break
-        return results
+            return load_folder("_states")[1][function](function, **arguments)
 
     def __getitem__(self, function):
         if self.is_simulated(function):
@@ -114,7 +118,7 @@ class Minion(Mapping):
         return value
 
     @contextlib.contextmanager
-    def _running(self):
+    def _running(self, chunks=()):
         opts = {
             "id": self.id,
             "file_client": "local" if self.is_local else "remote",
@@ -124,7 +128,7 @@ class Minion(Mapping):
         }
         modules = [*load_folder("_modules")[0], *load_folder("_states")[0]]
         dunders = {"salt": self, "opts": opts, "pillar": {"corosync": self.pillar}, "grains": {}}
-        dunders["lowstate"] = [dict(zip(("state", "fun"), state.split("."))) for state in HIGHSTATE]
+        dunders["lowstate"] = chunks
         changes = set_dunders(modules, Clock(self.backend), context={}, **dunders)
         # the master takes the event by which a node tests its new firewall rules
         with_master = collections.ChainMap({"event.send": lambda *_event, **_how: True}, self)
@@ -150,6 +154,8 @@ class PeerSsh:
     def ask(self, name, address, command, timeout, data):
         if self.machine.connect(address):
             return subprocesses.Result(255, "", f"ssh: connect to host {address}: Connection timed out", 0.0)
+        if self.machine.find_owner(address)[1] != name:  # ssh looks the host key up by the node's name
+            return subprocesses.Result(255, "", "Host key verification failed.", 0.0)
         if command[0] != "salt-call":
             return subprocesses.Result(0, name if command == ["sh", "-s"] else "", "", 0.0)
         function, *words = [word for word in command[1:] if not word.startswith("--")]

@@ -38,6 +38,7 @@ from tests.support import simulated_cluster, simulation
 from tests.support.incidents import outages
 from tests.support.incidents.sequence import DESIGNS
 from tests.support.network_designs import build_site
+from tests.support.node_pillars import NodePillars
 from tests.support.simulated_cluster import SimulatedCluster
 from tests.support.simulated_machine import Clock, replace_everywhere, replaced
 from tests.support.simulated_minion import Minion, load_folder, set_dunders
@@ -71,6 +72,7 @@ class Nodes(HangingSteps, SimulatedCluster):
         self.failures = collections.Counter()  # how often each was
         self.faulty_since = {}  # of read_beacon
         self.first_release = set()  # the nodes that run it
+        self.pillars = None  # the world's ``NodePillars``
 
     def report_facts(self, name):
         if name in self.sim.planned:
@@ -82,6 +84,7 @@ class Nodes(HangingSteps, SimulatedCluster):
         daemon = self.sim.daemons[name]
         current |= {"uptime": self.clock - daemon.booted}
         facts = current | super().report_facts(name) | {"time": Clock(self).time()}
+        facts |= self.pillars.report_digest(name) if self.pillars else {}
         if daemon.has_quit and name not in self.first_release:
             facts["quit_on_old_file"] = True
         for peer, links in (facts.get("links") or {}).items():
@@ -156,6 +159,9 @@ class Nodes(HangingSteps, SimulatedCluster):
         self.sim.settle()
         return error
 
+    def saltutil_refresh_pillar(self, name, wait):
+        return self.pillars.refresh(name)
+
     def service_stop(self, name, unit):
         self.sim.daemons[name].runs, self.sim.daemons[name].unit = False, "inactive"
 
@@ -215,7 +221,9 @@ class Master(master.Master):
             client=None,
             bus=None,
             accepted=lambda target, kind: {id for id in world.node_of if kind != "list" or id in target},
-            pillar=lambda minion: {"corosync": copy.deepcopy(world.pillar)},
+            pillar=lambda minion: {
+                "corosync": copy.deepcopy(world.pillars.compile(world.node_of.get(minion)))
+            },
             fire=lambda data, tag: world.events.append((tag, json.loads(json.dumps(data)))),
             jid=str(next(world.jids)),
             command=command,
@@ -243,6 +251,7 @@ class World:
         self.nodes.on_step = lambda: self.is_on_node and self.on_change()
         self.nodes.is_called_by_master = lambda: not self.is_on_node
         self.nodes.get_pillar = lambda: self.pillar
+        self.pillars = self.nodes.pillars = NodePillars(self)
         self.cache = cache
         self.node_of = {row["minion"]: name for name, row in self.pillar["nodes"].items()}
         self.jids = itertools.count(20261218000000000001)
@@ -400,11 +409,15 @@ class World:
         return {"return": value, "retcode": int(is_error), "success": not is_error}
 
     def _get_minion(self, name):
-        return Minion(self.nodes, name, self.pillar, is_local=not self.is_connected(name))
+        minion_id = next((minion for minion, node in self.node_of.items() if node == name), None)
+        return Minion(self.nodes, name, self.pillars.get_own(name), not self.is_connected(name), minion_id)
 
     def highstate(self, name):
         self._begin_command(on_node=True)
-        results = self._get_minion(name).highstate()
+        minion = self._get_minion(name)
+        if name in self.pillars.cached and not minion.is_local:  # a state run gets a pillar of its own
+            minion.pillar = self.pillars.compile(name)
+        results = minion.highstate()
         self.on_effect()
         return results
 
