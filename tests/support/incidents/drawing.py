@@ -2,6 +2,7 @@
 
 import random
 
+from tests.support.incidents import pillar_mistakes
 from tests.support.incidents.absences import add_absence
 from tests.support.incidents.conditions import add_conditions
 from tests.support.incidents.instability import add_instability
@@ -29,6 +30,8 @@ def draw_sequence(seed):
     for _ in range(rng.randint(4, 10)):
         events += drawer.draw_events()
     sequence = Sequence(name, count, rng.choice(PILLARS), tuple(events), routed, uncabled)
+    if seed in pillar_mistakes.SEEDS:
+        return pillar_mistakes.draw_mistakes(sequence, seed)
     if seed in NODE_SEEDS or (seed >= NODE_SEEDS.stop and seed % 5 == 0):
         sequence = draw_node_fault(sequence, seed)
     else:

@@ -1,5 +1,6 @@
 """Playing a sequence on a world, and shrinking one that breaks a rule."""
 
+import copy
 import dataclasses
 import functools
 import itertools
@@ -15,6 +16,7 @@ from tests.support.incidents import (
     lossy_links,
     node_faults,
     pillar_edits,
+    pillar_mistakes,
     watch_duty,
 )
 from tests.support.incidents.rules import GRAVE_RULES, BrokenRule
@@ -59,6 +61,7 @@ EVENTS = {
     **instability.EVENTS,
     **lossy_links.EVENTS,
     **node_faults.EVENTS,
+    **pillar_mistakes.EVENTS,
 }
 
 
@@ -68,6 +71,7 @@ class Player(
     instability.Instability,
     lossy_links.LossyLinks,
     node_faults.NodeFaults,
+    pillar_mistakes.PillarMistakes,
 ):
     """The events of a sequence, and the operator who responds to them.
 
@@ -90,12 +94,14 @@ class Player(
         self.substitutes = set()  # of the failovers that were typed
         self.is_over = False  # all is repaired
         self.troubled = set()  # the networks that have failed, or on which work was announced
+        self.first_pillar = copy.deepcopy(world.pillar)
         world.on_change = self._count_change
         world.on_report = self._judge_screen
         world.on_effect = self._judge_effect
 
     def _judge_effect(self):
         self.is_untouched = False
+        self.check_mistakes()
         self.calm.observe()
         # a step cannot know that a network has failed since the one before
         self.judge.check_harm(spares_quorum=not self.is_disturbed)
@@ -127,6 +133,7 @@ class Player(
         self.is_over = self.world.has_master = True
         self.end_absences()
         self.end_node_faults()
+        self.end_mistakes()
         self.world.nodes.sleep(3600 * WORK_HOURS * self.has_announced_work)
         edits, self.held_edits = self.held_edits, set()
         pillar_edits.choose_layout(self.world, "nominal")
@@ -147,6 +154,7 @@ class Player(
     def happen(self, event):
         self.is_disturbed = False
         self.calm.begin_event()
+        self.calm.is_calm &= not self.has_wish
         self.world.nodes.sleep(60)
         self.world.sim.lasting_losses = self.world.sim.losses
         if self.is_untouched:  # a link that has counted its pongs meanwhile is no command's doing
@@ -169,6 +177,7 @@ class Player(
         self.world.settle()
         self.is_untouched = True
         self.judge.accept_state()
+        self.accept_ssh()
         self.calm.observe()
 
     # ---- the hardware, the pillar and the master
@@ -241,7 +250,10 @@ class Player(
         for name in self.world.running:
             if node in (None, name):
                 results = self.world.highstate(name)
-                self.log(f"    {name}: " + " | ".join(row["comment"] for row in results.values()))
+                self.log(
+                    f"    {name}: " + " | ".join(row["comment"] for row in results.values() if row["comment"])
+                )
+                self.check_warnings(results)
                 self.calm.check()
 
     def watch(self):

@@ -78,9 +78,10 @@ def _check_verdict(world, verdict):
 
 
 def _check_health(world, skip):
-    """All nodes but the skipped ones have quorum, and their links and their traffic work."""
+    """All members but the skipped ones have quorum, and their links and their traffic work."""
     sim = world.sim
-    nodes = [name for name in sim.daemons if name not in skip]
+    listed = max(sim.daemons.values(), key=lambda daemon: daemon.version).votes
+    nodes = [name for name in sim.daemons if name in listed and name not in skip]
     for name in nodes:
         if not sim.has_quorum(name):
             yield f"it is called healthy, and {name} has no quorum"
