@@ -7,12 +7,12 @@ include:
 {%- endfor %}
 
 {#- A target that is too wide must not make a node of a machine. One that was never synced lacks the function. #}
-{%- if salt['file.file_exists']('/etc/corosync/corosync.conf') %}
-{%-   set problems = [] %}
-{%- elif 'corosync.check_new_node' in salt %}
+{%- if 'corosync.check_new_node' in salt %}
 {%-   set problems = salt['corosync.check_new_node']() %}
+{%- elif 'corosync' in pillar or salt['file.file_exists']('/etc/corosync/corosync.conf') %}
+{%-   set problems = [] %}
 {%- else %}
-{%-   set problems = [] if 'corosync' in pillar else ['This machine has no pillar `corosync`. Check the target.'] %}
+{%-   set problems = ['This machine belongs to no cluster, and has no pillar `corosync`. Check the target.'] %}
 {%- endif %}
 {%- if problems %}
 
