@@ -30,6 +30,21 @@ class Node:
         return {**os.environ, "PATH": path, "RING_ROOT": self.root}
 
 
+def show_key_as_roots(node: Node) -> None:
+    """Let a process without root find the cluster's key owned by root, to whom it cannot give the file."""
+    key, chown = f"{node.root}/{cluster.AUTHKEY}", os.chown
+
+    def with_owner(read_status):
+        def read(path, **how):
+            status = read_status(path, **how)
+            return os.stat_result([*status[:4], 0, 0, *status[6:]]) if path == key else status
+
+        return read
+
+    os.stat, os.lstat = with_owner(os.stat), with_owner(os.lstat)
+    os.chown = lambda path, *owner, **how: None if path == key else chown(path, *owner, **how)
+
+
 def fail(text: str, code: int = 1) -> int:
     """Print an error, and return the exit code."""
     print(text, file=sys.stderr)

@@ -13,7 +13,7 @@ if __name__ == "__main__":
 
 from lab.simulated_node import corosync, proxmox
 from lab.simulated_node import world as cluster
-from lab.simulated_node.process import Node, fail
+from lab.simulated_node.process import Node, fail, show_key_as_roots
 
 #: what sshd wrote on a node, one object of journalctl a line.
 LOGINS = "var/log/sshd.json"
@@ -24,6 +24,8 @@ def salt(node: Node, program: str, words: list[str]) -> int:
     from lab.simulated_node.network import enter
 
     enter(node)
+    if os.geteuid():
+        show_key_as_roots(node)
     sys.executable, sys.dont_write_bytecode = f"{node.programs}/python3", False
     os.environ.update(node.environment())
     del sys.path[0]  # an installed Salt extension is not to be looked for in this repository

@@ -63,6 +63,7 @@ class FactorySite(Site):
     def up(self):
         self.webhook = self.started.enter_context(Webhook())
         self.settings |= {"reactor": list_reactors("rebuild"), "pve_corosync_webhook": self.webhook.url}
+        self.settings["engines"] = [{"reactor": {}}]  # the runner reactor.add insists on it
         super().up()
 
     def down(self):
