@@ -5,9 +5,6 @@ import os
 import threading
 
 import pytest
-import salt.config
-import salt.loader
-import salt.template
 from _corosync_world import Node
 from _pve_world import REPO
 from pve_corosync.cluster import writes
@@ -15,6 +12,7 @@ from pve_corosync.node import etc_pve, timed_write
 from salt.exceptions import CommandExecutionError
 
 from tests.support.fake_proc import add_process
+from tests.support.salt_loaders import build_minion_opts, load_minion
 
 pytestmark = pytest.mark.releases
 
@@ -92,16 +90,9 @@ def test_what_else_keeps_the_file_from_being_written_is_told_alone(node):
 def stated(tmp_path, pillar, written=None):
     """Return what the state does as ``{(function, name)}``; written: the file that the job writes now."""
     jobs = {"pve-corosync-metrics": {"args": [written]}} if written else {}
-    functions = {
-        "pillar.get": lambda key, default: pillar.get(key, default),
-        "schedule.list": lambda return_yaml: jobs,
-        "file.dirname": os.path.dirname,
-    }
-    opts = salt.config.DEFAULT_MINION_OPTS.copy()
-    opts.update(cachedir=str(tmp_path), extension_modules=str(tmp_path), renderer="jinja|yaml")
-    path = str(REPO / "states/corosync/metrics.sls")
-    rend = salt.loader.render(opts, functions)
-    rows = salt.template.compile_template(path, rend, "jinja|yaml", [], [])
+    modules = load_minion(build_minion_opts(tmp_path / "root", pillar=pillar)).modules
+    modules["schedule.list"] = lambda return_yaml: jobs
+    rows = modules.slsutil.renderer(str(REPO / "states/corosync/metrics.sls"))
     named = [(key, fun, args) for key, row in rows.items() for fun, args in row.items()]
     return {(fun, next((a["name"] for a in args if "name" in a), key)) for key, fun, args in named}
 

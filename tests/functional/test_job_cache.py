@@ -1,13 +1,11 @@
 """The minion's cache of jobs: the state ``corosync.minion`` does not ask for it, and clears what is there."""
 
 import pytest
-import salt.config
-import salt.loader
 import yaml
 from pve_corosync.adapters import job_cache
 
-from lab.host import REPO
 from lab.seed import read_minion_settings
+from tests.support.salt_loaders import build_minion_opts, load_state_run
 
 #: runs the unit's command at once, with the substitution that systemd makes.
 SYSTEMD_RUN = """
@@ -26,21 +24,11 @@ class Minion:
         self.cache = node.file("cache/minion_jobs/20260101000000000000/return.p", "").parents[1]
         node.tool("systemd-run", SYSTEMD_RUN)
         node.tool("systemctl", 'test -e "$WORLD/unit-runs"')
-        self.opts = salt.config.DEFAULT_MINION_OPTS.copy() | {
-            "conf_file": str(main),
-            "cachedir": str(self.cache.parent),
-            "cache_jobs": True,  # it has not been restarted yet
-            "module_dirs": [str(REPO / "_modules")],
-            "states_dirs": [str(REPO / "_states")],
-            "file_client": "local",
-            "grains": {},
-            "id": "pve1",
-        }
+        # it has not been restarted yet
+        self.opts = build_minion_opts(node.root, conf_file=str(main), cache_jobs=True)
 
     def clear(self, test=False):
-        opts = self.opts | {"test": test}
-        states = salt.loader.states(opts, salt.loader.minion_mods(opts), {}, {})
-        return states["corosync.job_cache_cleared"]("cache")
+        return load_state_run(self.opts).states.corosync.job_cache_cleared("cache", test=test).filtered
 
 
 @pytest.fixture
