@@ -100,7 +100,7 @@ def test_ha_that_a_run_has_disarmed_fails_the_last_check_of_a_failover():
     report_on_pve2(ha=ha(fencing="disarmed"))(backend)
     assert checks.verify_layout(backend.request, backend, ends_run=True)["retcode"] == 0
     arm = {"function": "ha_manager.arm", "nodes": ["pve1"], "kwargs": {}, "text": "arm HA"}
-    backend.undo["pve1"] = {"txn": "an earlier run", "undo": [arm]}
+    backend.undo["pve1"] = {"txn": "an earlier run", "since": 0.0, "undo": [arm]}
     assert checks.verify_layout(backend.request, backend, ends_run=True)["retcode"] == 1
 
 
