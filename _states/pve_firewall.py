@@ -12,7 +12,10 @@ renew(globals())
 
 from pve_corosync.adapters.salt_module import state
 from pve_corosync.api.arguments import Data, Name, Names, Seconds, one_of
+from pve_corosync.cluster.pillar_match import CODE as MISMATCH
+from pve_corosync.render import state_comments
 from pve_corosync.timespec import convert_duration
+from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__, __pillar__, __salt__
@@ -38,6 +41,9 @@ def managed(
 ) -> dict:
     """
     Ensure that only the cluster's nodes can reach Corosync's UDP ports, and optionally restrict SSH.
+
+    The members are always admitted at the addresses in use. If the pillar is invalid or meant for other
+    machines, the state only adds these addresses to its existing rules, and fails.
 
     name
         The ID of the state. It has no effect.
@@ -71,7 +77,28 @@ def managed(
     if confirm is None:
         confirm = convert_duration(__pillar__.get("corosync_confirm"))
     how = {"management": management, "ssh": ssh, "test": __opts__["test"]}
-    done = __salt__["pve_firewall.apply"](networks, **how, confirm=confirm or None)
+    try:
+        done = __salt__["pve_firewall.apply"](networks, **how, confirm=confirm or None)
+    except SaltInvocationError as error:
+        return _admit_members(str(error))
+    warnings = [f"{item['text']}: {item['remedy']}" for item in done["findings"] if item["code"] == MISMATCH]
+    return _describe(done) | ({"warnings": warnings} if warnings else {})
+
+
+def _admit_members(refusal: str) -> dict:
+    """Return the failure of a state whose values cannot be applied, after admitting the members anyway."""
+    changes = {}
+    try:
+        done = __salt__["pve_firewall.admit_members"](test=__opts__["test"])
+        if done["changed"]:
+            changes = {"diff": done["diff"]}
+            refusal += f"\nOnly the members' addresses {'would be' if __opts__['test'] else 'were'} added."
+    except (CommandExecutionError, SaltInvocationError) as error:
+        refusal += f"\nThe members' addresses were not checked: {error}"
+    return {"changes": changes, "result": False, "comment": state_comments.wrap_comment(refusal)}
+
+
+def _describe(done: dict) -> dict:
     notes = "".join(f"; {note}" for note in done["notes"])
     if not done["changed"]:
         return {"comment": f"{done['backend']} lets the peers in already{notes}"}

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 from _spaces import Spaces
-from pve_corosync.tools import firewall
+from pve_corosync.tools import firewall_table
 
 from lab.patience import patient
 
@@ -76,16 +76,20 @@ def test_without_the_table_everybody_gets_through(node):
 
 
 def test_peers_and_administrators_get_through_and_strangers_do_not(node):
-    node.nft("node", firewall.nft_text(firewall.nft_wanted([NODE, "198.18.2.2"], ["198.18.4.0/24"])))
+    node.nft(
+        "node", firewall_table.nft_text(firewall_table.nft_wanted([NODE, "198.18.2.2"], ["198.18.4.0/24"]))
+    )
     assert ask(node, "peer") == OPEN
     assert ask(node, "stranger") == dict(CLOSED, **{"22": False})
     assert ask(node, "admin") == CLOSED
-    dropped = firewall.counters(node.run("node", "nft", "-j", "list", "table", "inet", "pve_corosync").stdout)
+    dropped = firewall_table.counters(
+        node.run("node", "nft", "-j", "list", "table", "inet", "pve_corosync").stdout
+    )
     assert dropped["corosync from strangers"] == 6 and dropped["ssh from strangers"] >= 1
 
 
 def test_ssh_left_open_is_open(node):
-    node.nft("node", firewall.nft_text(firewall.nft_wanted([NODE, "198.18.2.2"], ssh="open")))
+    node.nft("node", firewall_table.nft_text(firewall_table.nft_wanted([NODE, "198.18.2.2"], ssh="open")))
     assert ask(node, "stranger") == CLOSED
 
 
@@ -103,7 +107,24 @@ def test_a_session_that_runs_survives_the_closing(node):
         text=True,
     )
     assert session.stdout.readline() == "up\n"
-    node.nft("node", firewall.nft_text(firewall.nft_wanted([NODE, "198.18.2.2"], ["198.18.4.0/24"])))
+    node.nft(
+        "node", firewall_table.nft_text(firewall_table.nft_wanted([NODE, "198.18.2.2"], ["198.18.4.0/24"]))
+    )
     out, _err = session.communicate("go\n", timeout=patient(10))
     assert out == "0\n"  # every byte was acknowledged
     assert ask(node, "stranger")["22"] is False
+
+
+def test_an_address_that_corosync_sends_to_gets_corosyncs_ports_and_nothing_else(node):
+    wanted = firewall_table.nft_wanted([NODE], [])
+    node.nft("node", firewall_table.nft_text(wanted))
+    ping = (
+        "import os, socket, sys; os.setuid(int(sys.argv[2])); s = socket.socket(2, 2);"
+        " s.bind(('0.0.0.0', 5406)); s.sendto(b'x', (sys.argv[1], 5406))"
+    )
+    node.run("node", sys.executable, "-c", ping, "198.18.2.2", "0")
+    node.run("node", sys.executable, "-c", ping, "198.18.3.3", "65534")
+    assert ask(node, "peer") == dict(OPEN, **{"22": False})
+    assert ask(node, "stranger") == dict(CLOSED, **{"22": False})
+    listing = node.run("node", "nft", "-j", "list", "table", "inet", "pve_corosync").stdout
+    assert firewall_table.listed(listing) == wanted and '"expires"' in listing

@@ -51,6 +51,10 @@ class Site:
         rows = [row for name in self.names for row in self.world.highstate(name).values()]
         assert [row["comment"] for row in rows if not row["result"]] == []
 
+    def apply_rules(self):
+        for name in self.names:
+            self.world.type("salt-call pve_firewall.apply", [name])
+
     def list_rules(self, name):
         files = self.sim.read_etc_pve(name)
         cluster, host = (
@@ -139,12 +143,41 @@ def test_only_the_nodes_gain_access_through_two_failovers_and_the_failback(build
     assert site.cluster_fw == cluster_fw
 
 
-@pytest.mark.parametrize("text", ["[OPTIONS]\nenable: 0\n", f"{ON}policy_in: ACCEPT\n"])
-def test_a_firewall_that_drops_nothing_is_left_alone(build, text):
+@pytest.mark.parametrize("text", [None, "[OPTIONS]\nenable: 0\n", f"{ON}policy_in: ACCEPT\n"])
+def test_a_firewall_that_drops_nothing_is_as_before_after_the_failback(build, text):
     site = build()
     site.configure(text)
-    assert site.run("failover degraded")["retcode"] == 0
+    assert [site.run(command)["retcode"] for command in ("failover degraded", "failback")] == [0, 0]
     assert site.cluster_fw == text
+
+
+@pytest.mark.parametrize("has_rules", [False, True], ids=["bare", "our rules"])
+@pytest.mark.parametrize("host_fw", ["", NFTABLES], ids=["iptables", "nftables"])
+def test_access_stays_with_the_lan_if_the_firewall_is_turned_on_during_a_failover(build, host_fw, has_rules):
+    site = build("recommended")
+    site.configure(None)
+    assert site.run("failover avoid-lan-via-bulk")["retcode"] == 0
+    site.configure(ON + site.cluster_fw, host_fw)
+    if has_rules:
+        site.apply_rules()
+    assert site.can_nodes_connect() and site.list_visitors() == site.on_all("lan")
+    assert ruleset.list_errors(site.cluster_fw) == []
+    assert site.run("failback")["retcode"] == 0
+    assert site.list_visitors() == site.on_all("lan") and firewall.FAILOVER_MARK not in site.cluster_fw
+
+
+@pytest.mark.parametrize("alias", ["", "[ALIASES]\nlocal_network 192.168.7.0/28\n"], ids=["plain", "alias"])
+@pytest.mark.parametrize(
+    ("first", "then"), [("", NFTABLES), (NFTABLES, "")], ids=["to nftables", "to iptables"]
+)
+def test_our_rules_change_no_visitors_access_after_a_switch_of_the_firewall(build, first, then, alias):
+    site = build("recommended")
+    site.configure(ON + alias, then)
+    without_rules = site.list_visitors()
+    site.configure(ON, first)
+    site.apply_rules()
+    site.configure(site.cluster_fw + alias, then)
+    assert site.can_nodes_connect() and site.list_visitors() == without_rules
 
 
 @pytest.mark.parametrize("is_cut", [False, True], ids=["planned", "outage"])
@@ -211,7 +244,7 @@ def test_a_new_primary_network_in_the_pillar_gets_the_access_and_preview_and_run
     assert site.cluster_fw == ON and find_opened(site.run("status")) == []
 
 
-def test_status_names_the_subnet_if_the_firewall_was_turned_on_during_the_failover(build):
+def test_status_names_the_subnet_if_a_failover_lacks_its_entries(build):
     site = build()
     site.configure("")
     site.run("failover degraded")
@@ -233,7 +266,7 @@ def test_the_entries_of_a_removed_node_do_not_outlast_the_failback(build):
 def test_the_older_proxmox_firewall_loads_the_rules_of_the_state_and_keeps_the_local_subnet(build):
     site = build()
     networks = load_config(site.pillar).networks
-    rules = {"management": ["192.0.2.0/24", "192.0.2.7"], "close_ssh": True, "local_network": "10.66.0.0/24"}
+    rules = {"management": ["192.0.2.0/24", "192.0.2.7"], "close_ssh": True}
     site.configure(before := firewall.cluster_fw(ON.encode(), networks, **rules).decode(), NFTABLES)
     for command in ("failover degraded", "failback"):
         assert site.run(command)["retcode"] == 0

@@ -1,12 +1,16 @@
 """Whatever the pillar says, the firewall state leaves the members their links and their SSH."""
 
+import copy
 import itertools
+import json
 
 import pytest
 
+from tests.support import simulation
+from tests.support.firewall_scenes import THREE, apply_state, edit_by_hand, load_table_of_an_earlier_release
 from tests.support.incidents.world import open_plain_world
+from tests.support.simulated_minion import PeerSsh
 
-THREE = ("pve1", "pve2", "pve3")
 ON = "[OPTIONS]\nenable: 1\n"
 BACKENDS = pytest.mark.parametrize("cluster_fw", [None, ON], ids=["nftables", "pve-firewall"])
 
@@ -18,12 +22,164 @@ def world():
         yield world
 
 
+def is_settled(world):
+    return not any(row["changes"] for row in apply_state(world))
+
+
+def has_ssh(world, network="vrack"):
+    return all(world.nodes.passes_ssh(network, *pair) for pair in itertools.permutations(THREE, 2))
+
+
+def is_whole(world):
+    return world.sim.partitions() == [[*THREE]] and has_ssh(world)
+
+
+def replace_text(pillar, old, new):
+    pillar["nodes"] = json.loads(json.dumps(pillar["nodes"]).replace(old, new))
+
+
+def make_foreign(pillar):
+    replace_text(pillar, "10.66.0.", "10.99.0.")
+    pillar["cluster_name"] = "test"
+
+
+def swap_addresses(pillar):
+    one, two = (pillar["nodes"][name]["addresses"] for name in THREE[:2])
+    one["vrack"], two["vrack"] = two["vrack"], one["vrack"]
+
+
+MISTAKES = {
+    "a typo": lambda pillar: replace_text(pillar, "10.66.0.2", "10.66.0.22"),
+    "a new subnet": lambda pillar: replace_text(pillar, "10.66.0.", "10.77.0."),
+    "swapped addresses": swap_addresses,
+    "a member is missing": lambda pillar: pillar["nodes"].pop("pve3"),
+    "another cluster": make_foreign,
+    "invalid": lambda pillar: pillar.update(layout="none"),
+}
+
+
 @BACKENDS
 def test_the_rules_admit_the_members_and_no_stranger(world, cluster_fw):
     world.nodes.cluster_fw = cluster_fw
-    for is_first in (True, False):
-        changed = [world._get_minion(name).call("pve_firewall.apply")["changed"] for name in THREE]
-        assert changed == [is_first] * 3
-    assert all(world.sim.has_quorum(name) for name in THREE)
-    assert all(world.nodes.passes_ssh("vrack", *pair) for pair in itertools.permutations(THREE, 2))
-    assert not world.sim.admits_ssh("10.66.0.200", "pve1")
+    assert all(row["result"] and row["changes"] for row in apply_state(world))
+    assert is_whole(world) and is_settled(world) and not world.sim.admits_ssh("10.66.0.200", "pve1")
+
+
+@BACKENDS
+@pytest.mark.parametrize("has_rules", [False, True], ids=["first rules", "later"])
+@pytest.mark.parametrize("mistake", MISTAKES)
+def test_a_wrong_pillar_shuts_no_member_out(world, cluster_fw, mistake, has_rules):
+    world.nodes.cluster_fw = cluster_fw
+    if has_rules:
+        apply_state(world)
+    MISTAKES[mistake](world.pillar)
+    for name in THREE:
+        apply_state(world, [name])
+        assert is_whole(world)
+    assert is_settled(world)
+
+
+def test_the_state_names_a_wrong_address_of_its_node(world):
+    MISTAKES["a typo"](world.pillar)
+    [result] = apply_state(world, ["pve2"])
+    assert result["result"] and "corosync:nodes:pve2:addresses:vrack" in result["warnings"][0]
+
+
+@BACKENDS
+@pytest.mark.parametrize("mistake", ["another cluster", "invalid"])
+def test_a_pillar_that_cannot_be_applied_still_admits_a_link_that_was_added_by_hand(
+    world, cluster_fw, mistake
+):
+    world.nodes.cluster_fw = cluster_fw
+    apply_state(world)
+    edit_by_hand(world, {0: "vrack", 1: "third"})
+    assert world.sim.up("pve1", "pve2") == {0, 1} and not has_ssh(world, "third")
+    MISTAKES[mistake](world.pillar)
+    results = apply_state(world)
+    assert results[0]["changes"] and not any(row["result"] for row in results)
+    assert has_ssh(world, "third") and not world.sim.admits_ssh("10.99.0.2", "pve1")
+
+
+def test_a_standalone_node_with_the_pillar_of_a_cluster_keeps_its_ssh(world):
+    world.sim.daemons["pve3"].wipe()
+    del world.pillar["nodes"]["pve3"]
+    [result] = apply_state(world, ["pve3"])
+    assert not result["result"] and "corosync:nodes" in result["comment"]
+    assert world.sim.admits_ssh("10.66.0.200", "pve3")
+
+
+@BACKENDS
+def test_an_address_is_closed_once_nothing_uses_it(world, cluster_fw):
+    world.nodes.cluster_fw = cluster_fw
+    edit_by_hand(world, {0: "vrack", 1: "third"})
+    apply_state(world)
+    assert has_ssh(world, "third")
+    edit_by_hand(world, {0: "vrack"})
+    apply_state(world)
+    assert is_whole(world) and not any(world.sim.admits_ssh("192.0.2.2", name) for name in THREE)
+
+
+@BACKENDS
+def test_an_address_that_only_some_daemons_run_stays_until_the_last_has_left_it(world, cluster_fw):
+    world.nodes.cluster_fw = cluster_fw
+    daemons = world.sim.daemons
+    stored = daemons["pve1"].local
+    for name in ("pve1", "pve2"):
+        daemons[name].start(simulation.conf({0: "vrack", 1: "third"}, THREE, daemons[name].version))
+        daemons[name].local = stored
+    for name in ("pve1", "pve2"):
+        apply_state(world)
+        assert is_settled(world) and world.sim.admits_ssh("192.0.2.1", "pve2")
+        daemons[name].start(stored)
+    apply_state(world)
+    assert is_settled(world) and not world.sim.admits_ssh("192.0.2.1", "pve2")
+
+
+@BACKENDS
+def test_nothing_is_closed_while_corosync_does_not_say_what_it_runs(world, cluster_fw):
+    world.nodes.cluster_fw = cluster_fw
+    apply_state(world)
+    replace_text(world.pillar, "198.51.100.", "192.0.2.")
+    for daemon in world.sim.daemons.values():
+        daemon.runs = daemon.name != "pve1"
+    world.sim.harm("pve1", "corosync hangs")
+    apply_state(world, ["pve1"])
+    assert world.sim.admits_ssh("198.51.100.2", "pve1")
+
+
+@BACKENDS
+def test_the_addresses_of_migration_are_asked_for_once_and_admitted(world, cluster_fw, monkeypatch):
+    world.nodes.cluster_fw = cluster_fw
+    world.nodes.datacenter_cfg = "migration: secure,network=198.51.100.0/24\n"
+    right = copy.deepcopy(world.pillar["nodes"])
+    replace_text(world.pillar, "198.51.100.2", "198.51.100.22")
+    apply_state(world)
+    assert has_ssh(world, "public") and is_settled(world)
+    world.pillar["nodes"] = right
+    apply_state(world)
+    assert not world.sim.admits_ssh("198.51.100.22", "pve1")
+    del world.pillar["layouts"]["degraded"]
+    for row in right.values():
+        del row["addresses"]["public"]
+    apply_state(world)
+    monkeypatch.setattr(PeerSsh, "ask", lambda *_: pytest.fail("another node was asked"))
+    assert has_ssh(world, "public") and is_settled(world)
+
+
+def test_rules_in_a_cluster_fw_that_is_off_follow_the_members(world):
+    world.nodes.cluster_fw = ON
+    apply_state(world)
+    world.nodes.cluster_fw = world.nodes.cluster_fw.replace("enable: 1", "enable: 0")
+    edit_by_hand(world, {0: "vrack", 1: "third"})
+    apply_state(world)
+    world.nodes.cluster_fw = world.nodes.cluster_fw.replace("enable: 0", "enable: 1")
+    assert has_ssh(world, "third")
+
+
+@BACKENDS
+def test_one_highstate_without_quorum_replaces_a_table_that_drops_the_members(world, cluster_fw):
+    world.nodes.cluster_fw = cluster_fw
+    load_table_of_an_earlier_release(world, ["10.77.0.1", "10.77.0.2", "10.77.0.3"])
+    assert not any(map(world.sim.has_quorum, THREE))
+    apply_state(world)
+    assert is_whole(world)

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 from _firewall_node import CLUSTER_FW, MANAGEMENT, NETWORKS, PEERS, apply, build_node, turn_on
 from pve_corosync.node import etc_pve_client
-from pve_corosync.tools import firewall
+from pve_corosync.tools import firewall_table
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.salt_loaders import build_minion_opts, load_state_run
@@ -24,13 +24,13 @@ def node(tmp_path, monkeypatch):
 
 def test_nftables_is_loaded_kept_and_read_back(node):
     done = apply(node)
-    wanted = firewall.nft_wanted(PEERS, MANAGEMENT)
+    wanted = firewall_table.nft_wanted(PEERS, MANAGEMENT)
     assert (
         done["backend"] == "nftables" and done["changed"] and done["seen"] == wanted and done["notes"] == []
     )
     kept = pathlib.Path(node.root / "etc/pve-corosync/firewall.nft")
-    assert kept.read_text() == firewall.nft_text(firewall.nft_wanted(PEERS, MANAGEMENT))
-    assert "ExecStart=" in (node.root / f"etc/systemd/system/{firewall.UNIT}").read_text()
+    assert kept.read_text() == firewall_table.nft_text(firewall_table.nft_wanted(PEERS, MANAGEMENT))
+    assert "ExecStart=" in (node.root / f"etc/systemd/system/{firewall_table.UNIT}").read_text()
     told = node.salt["pve_firewall.state"]()
     assert told["nft"] == wanted and told["persistent"] and told["dropped"]["ssh from strangers"] == 0
     assert apply(node)["changed"] is False
@@ -42,7 +42,7 @@ NEW_LINK = {"vrack": {"pve1": "10.77.0.1", "pve2": "10.77.0.2"}}
 def test_a_new_link_is_added_to_the_table_and_nothing_is_closed(node):
     apply(node)
     assert node.salt["pve_firewall.admit"](NEW_LINK, [5406, 5500]) == {"changed": True}
-    wanted = firewall.nft_wanted([*PEERS, *NEW_LINK["vrack"].values()], MANAGEMENT, ports=[5500])
+    wanted = firewall_table.nft_wanted([*PEERS, *NEW_LINK["vrack"].values()], MANAGEMENT, ports=[5500])
     assert node.salt["pve_firewall.state"]()["nft"] == wanted
     assert node.salt["pve_firewall.admit"](NEW_LINK, [5500]) == {"changed": False}
 
@@ -139,9 +139,11 @@ def test_a_cluster_fw_that_cannot_be_read_changes_nothing(node, fault):
     ret = states(node)["pve_firewall.managed"]("x", networks=NETWORKS, management=MANAGEMENT)
     assert ret["result"] is False and ret["changes"] == {} and "nothing was changed" in ret["comment"]
     listing = subprocess.run(
-        [node.bin / "nft", "-j", "list", "table", "inet", firewall.TABLE], capture_output=True, text=True
+        [node.bin / "nft", "-j", "list", "table", "inet", firewall_table.TABLE],
+        capture_output=True,
+        text=True,
     )
-    assert firewall.listed(listing.stdout) == before
+    assert firewall_table.listed(listing.stdout) == before
     assert (node.root / "etc/pve-corosync/firewall.nft").exists()
 
 
@@ -263,9 +265,9 @@ def test_a_node_that_pves_firewall_leaves_alone_has_a_table_of_its_own(node):
     turn_on(node)
     host = node.file("etc/pve/nodes/pve1/host.fw", "[OPTIONS]\n\nlog_level_in: info\nenable: 0\n\n[RULES]\n")
     done = apply(node)
-    assert (done["backend"], done["findings"]) == ("nftables", []) and done["seen"] == firewall.nft_wanted(
-        PEERS, MANAGEMENT
-    )
+    assert (done["backend"], done["findings"]) == ("nftables", []) and done[
+        "seen"
+    ] == firewall_table.nft_wanted(PEERS, MANAGEMENT)
     assert (node.pve / "firewall/cluster.fw").read_text() == CLUSTER_FW
     assert apply(node)["changed"] is False
     host.write_text("[OPTIONS]\nenable: 1\n\n[RULES]\n\n# enable: 0\n")
@@ -284,10 +286,10 @@ def test_what_cannot_be_edited_safely_stays(node):
 def test_remove_takes_table_file_and_unit(node):
     apply(node)
     done = node.salt["pve_firewall.remove"]()
-    assert done["changed"] and firewall.NFT_FILE in done["removed"]
+    assert done["changed"] and firewall_table.NFT_FILE in done["removed"]
     told = node.salt["pve_firewall.state"]()
     assert told["nft"] is None and not told["persistent"]
-    assert not (node.root / f"etc/systemd/system/{firewall.UNIT}").exists()
+    assert not (node.root / f"etc/systemd/system/{firewall_table.UNIT}").exists()
     assert not (node.root / "etc/pve-corosync").exists()
 
 
@@ -336,22 +338,22 @@ def test_the_sls_takes_networks_and_firewall_from_the_pillar(node):
     give_pillar(node, {"management": ["192.0.2.9/24"]})
     ret = run_sls(node)
     assert ret["result"] is True, ret
-    assert node.salt["pve_firewall.state"]()["nft"] == firewall.nft_wanted(PEERS, MANAGEMENT)
+    assert node.salt["pve_firewall.state"]()["nft"] == firewall_table.nft_wanted(PEERS, MANAGEMENT)
     assert run_sls(node)["changes"] == {}
     give_pillar(node, {"ssh": "open"})
     assert run_sls(node)["result"] is True
-    assert node.salt["pve_firewall.state"]()["nft"] == firewall.nft_wanted(PEERS, ssh="open")
+    assert node.salt["pve_firewall.state"]()["nft"] == firewall_table.nft_wanted(PEERS, ssh="open")
 
 
 def test_without_management_in_the_pillar_the_sls_leaves_ssh_alone_and_says_so(node):
     give_pillar(node, {})
     ret = run_sls(node)
     assert ret["result"] is True and "SSH is not restricted" in ret["comment"], ret
-    assert node.salt["pve_firewall.state"]()["nft"] == firewall.nft_wanted(PEERS, ssh="open")
+    assert node.salt["pve_firewall.state"]()["nft"] == firewall_table.nft_wanted(PEERS, ssh="open")
     give_pillar(node, {"management": []})
     ret = run_sls(node)
     assert "not restricted" not in ret["comment"]
-    assert node.salt["pve_firewall.state"]()["nft"] == firewall.nft_wanted(PEERS, [])
+    assert node.salt["pve_firewall.state"]()["nft"] == firewall_table.nft_wanted(PEERS, [])
 
 
 def test_the_port_of_a_link_of_the_pillar_is_open(node):
@@ -389,3 +391,36 @@ def test_the_ports_that_ssh_would_use_are_guarded(node, tmp_path):
     apply(node)
     text = cluster_fw.read_text()
     assert "IN DROP -p tcp -dport 2222 " in text and "-dport 22 " not in text
+
+
+@pytest.mark.parametrize(
+    ("properties", "backend"),
+    [
+        ("ActiveState=activating", "pve-firewall"),
+        ("ActiveState=inactive\\nJob=117", "pve-firewall"),
+        ("ActiveState=inactive\\nJob=", "nftables"),
+    ],
+    ids=["starting", "waits for its turn", "stopped"],
+)
+def test_a_highstate_at_boot_writes_no_table_while_pve_firewall_is_starting(node, properties, backend):
+    turn_on(node)
+    node.tool("systemctl.units", f"printf 'Id=pve-firewall.service\\nLoadState=loaded\\n{properties}\\n'")
+    done = apply(node)
+    assert done["backend"] == backend
+    assert (node.salt["pve_firewall.state"]()["nft"] is None) == (backend == "pve-firewall")
+
+
+def test_the_state_shows_whom_a_new_table_admits_in_a_few_lines(node):
+    diff = states(node)["pve_firewall.managed"]("x", networks=NETWORKS, management=MANAGEMENT)["changes"][
+        "diff"
+    ]
+    assert len(diff.splitlines()) < 10 and all(source in diff for source in (*PEERS, *MANAGEMENT))
+
+
+def test_the_facts_have_the_restrictions_of_the_loaded_table(node):
+    apply(node)
+    assert node.salt["corosync.facts"]()["restrictions"] == [
+        {"service": "ssh", "sources": PEERS + MANAGEMENT}
+    ]
+    subprocess.run([node.bin / "nft", "flush", "ruleset"], check=True)
+    assert "restrictions" not in node.salt["corosync.facts"]()

@@ -256,6 +256,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             facts["replaced"] = datacenter.list_replaced_subnets(text, record)
             facts["replaced_for"] = datacenter.map_replaced_subnets(text, record)
             facts["open_subnet"] = self.find_open_subnet(name)
+        if name in self.sim.daemons:
+            facts |= self.sim.report_firewall(name)
         if name in self.guards:
             facts["guard"] = dict(self.guards[name].record)
         if name in self.sent:

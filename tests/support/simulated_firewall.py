@@ -10,6 +10,8 @@ import ipaddress
 import json
 import re
 
+from pve_corosync.tools import firewall_effect
+
 from lab.standins.firewall_lib import ruleset
 
 CLUSTER_FW = "firewall/cluster.fw"
@@ -78,8 +80,28 @@ def _list_pve_rules(cluster_fw, host_fw, own_address):
     return ruleset.list_rules(ruleset.parse(cluster_fw), ruleset.parse(host_fw), subnet, [])
 
 
+@functools.lru_cache
+def _describe_rules(table_text, cluster_fw):
+    table = _parse_table(table_text)
+    in_effect = cluster_fw.encode("latin-1") if "enable: 1" in cluster_fw else b""
+    restrictions = firewall_effect.list_restrictions(table.format_json() if table else "", in_effect)
+    return {"restrictions": restrictions} if restrictions else {}
+
+
 class Firewalls:
     """A part of ``Sim``, which has ``daemons``."""
+
+    #: networks that are open to the Internet, unless a node has a firewall.
+    exposed: frozenset = frozenset()
+
+    def report_firewall(self, name):
+        """Return the facts ``restrictions`` and ``has_open_ports`` of a node, if it has them."""
+        daemon = self.daemons[name]
+        facts = _describe_rules(self._read_table_text(name), daemon.etc_pve.get(CLUSTER_FW) or "")
+        if self.exposed and not self.has_firewall_rules(name):
+            networks = {self.nets.get(ends.get(name)) for ends in daemon.links.values()}
+            return facts | {"has_open_ports": bool(networks & self.exposed)}
+        return facts
 
     def _read_table_text(self, name):
         disk = self.daemons[name].disk
@@ -127,7 +149,7 @@ class FirewallPrograms:
             return self._nft(arguments, data)
         if program == "pve-firewall" and arguments == ["status"]:
             return 0, "Status: enabled/running\n"
-        if program == "corosync-cmapctl" and arguments == ["nodelist."]:
+        if program == "corosync-cmapctl" and "nodelist." in arguments:
             return self._list_nodelist()
         if program == "systemctl" and arguments[-1] == UNIT:
             disk = {path: text for path, text in self.daemon.disk.items() if path != UNIT_LINK}
@@ -153,6 +175,8 @@ class FirewallPrograms:
         lines = []
         for place, name in enumerate(self.daemon.votes):
             lines.append(f"nodelist.node.{place}.name (str) = {name}\n")
+            lines.append(f"nodelist.node.{place}.nodeid (u32) = {self.sim.daemons[name].nodeid}\n")
+            lines += [f"nodelist.local_node_pos (u32) = {place}\n"] * (name == self.name)
             for number, ends in self.daemon.links.items():
                 if name in ends:
                     lines.append(f"nodelist.node.{place}.ring{number}_addr (str) = {ends[name]}\n")

@@ -324,6 +324,8 @@ _FACTS = {
     "damaged": [{"path! backup!": text, "in_place!": flag}],
     "rolls_back disks_in_doubt lacks_qdevice guards_moves manages_firewall": flag,
     "write_refused open_subnet disks_error": text,
+    "restrictions": [{"service!": text, "sources!": TEXTS}],
+    "has_open_ports": flag,
     "missing_disks": MISSING_DISKS,
     "receiving_guests": [VMID],
     "transfers": [TRANSFER],

@@ -20,6 +20,7 @@ from pve_corosync.cluster.networks.traffic import find_traffic_links
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis
+from pve_corosync.diagnosis.firewall_rules import check_open_ports
 from pve_corosync.diagnosis.moved_names import check_open_subnets
 from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
 from pve_corosync.diagnosis.pillar_fit import check_pillar_fit
@@ -85,6 +86,7 @@ def build_status(
         report["networks"] = state_rows.list_network_states(observed.toward(layouts[wanted], skip))
         report["traffic"] = find_traffic_links(observed.toward(layouts[wanted], skip))
         problems += check_guest_disks(observed.toward(layouts[wanted], skip))
+        problems += check_open_ports(observed.toward(layouts[wanted], skip))
         findings = ordered(findings + problems + check_storages(observed.toward(layouts[wanted], skip)))
         planned = pinned_layout.get_planned_failover(config, observed)
         report["planned"] = planned if planned and time.time() < planned["until"] else None

@@ -18,6 +18,7 @@ from pve_corosync.cluster.node import Presence
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import (
     failover_notes,
+    firewall_rules,
     ha_notes,
     health,
     missed_failover,
@@ -371,6 +372,8 @@ def unapplied_edit(case: Diagnosis) -> Conclusion | None:
     named = "" if edit.layout == case.wanted else edit.layout
     key = "edit/names" if edit.moves_names else "edit/layout" if named else "edit"
     command = case.layout_command(edit.layout) if edit.moves_names else case.apply_command(named, case.skip)
+    if case.config and not case.on_node:
+        command = firewall_rules.find_highstate(case.topology.cluster, edit, case.config.skip) or command
     if silent := sorted(case.networks.unanswered.intersection(needed)):
         text = case.format_message("edit/untested", **about, networks=silent)
         probe = Command(commands.command("probe", edit.layout, case.skip))
@@ -528,6 +531,7 @@ RULES = (
     outage.diagnose_mixed_clusters,
     outage.diagnose_split_brain,
     fresh,
+    firewall_rules.diagnose_dropped_members,
     identity,
     node_faults.diagnose_pauses,
     rejoining,

@@ -27,6 +27,7 @@ from pve_corosync.node import (
     database,
     etc_pve_client,
     files,
+    firewall_facts,
     free_space,
     pong_sample,
     replication_state,
@@ -42,7 +43,6 @@ from pve_corosync.node import (
 from pve_corosync.tools import (
     bonds,
     corosync,
-    firewall,
     firewall_access,
     link_log,
     pause_record,
@@ -116,7 +116,7 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         report["disks_in_doubt"] = True
     if node.conf.qdevice and not os.path.isdir(files.path(qdevice.STORE)):
         report["lacks_qdevice"] = True
-    report["manages_firewall"] = _has_firewall_rules(rows[CLUSTER_FW]) if node.mounted else None
+    report |= firewall_facts.report_firewall(node, rows[CLUSTER_FW].text.encode("latin-1"))
     report["open_subnet"] = _find_open_subnet(node, rows[CLUSTER_FW])
     with contextlib.suppress(OSError):
         report["hosts_changed"] = os.stat(files.path("/etc/hosts")).st_mtime
@@ -178,12 +178,6 @@ def _count_flaps(node: Node) -> dict[str, dict[int, int]]:
         for name, row in node.nodelist.items()
     }
     return {name: links for name, links in flaps.items() if links}
-
-
-def _has_firewall_rules(cluster_fw: node_facts.Row) -> bool:
-    """Return whether this project has rules in cluster.fw, or an nftables table on this node."""
-    tables = (firewall.NFT_FILE, firewall.PENDING_NFT_FILE)
-    return firewall.MARK in cluster_fw.text or any(os.path.exists(files.path(name)) for name in tables)
 
 
 def _find_open_subnet(node: Node, cluster_fw: node_facts.Row) -> str | None:

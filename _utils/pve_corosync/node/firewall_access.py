@@ -1,27 +1,29 @@
 """Access to this node through Proxmox VE's firewall while its name is on another network.
 
 The entries of :mod:`.tools.firewall_access` are added before the name leaves. They are removed after it has
-returned and pve-firewall was reloaded, so that access has no gap.
+returned and pve-firewall was reloaded, so that access has no gap. They are also added while the firewall is
+off, because somebody may turn it on before the failback.
 """
 
 from __future__ import annotations
 
-import random
-import time
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import commands, conf
 from pve_corosync.cluster.facts import CLUSTER_FW
-from pve_corosync.node import cluster_file, etc_pve_client, files, last_pillar, subprocesses
-from pve_corosync.tools import firewall, firewall_access, hosts, pve
+from pve_corosync.node import cluster_file, etc_pve_client, files, firewall_files, last_pillar, subprocesses
+from pve_corosync.tools import firewall_access, hosts, pve
 
-#: the lock that Proxmox VE's API holds to write the file (PVE/Firewall.pm lock_clusterfw_conf).
-LOCK = "firewall-cluster"
 #: seconds for a write, while all other nodes write too.
 WRITE_TIMEOUT = 15.0
+#: the same while the firewall is off.
+OPTIONAL_WRITE_TIMEOUT = 5.0
+
+log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)
@@ -34,6 +36,7 @@ class AccessPlan:
     closed: list[str] = field(default_factory=list)  #: subnets that lose access with the move
     opened: list[str] = field(default_factory=list)  #: subnets that gain it
     diff: str = ""
+    is_filtering: bool = True  #: if not, the move neither needs the entries nor waits for them
 
     def describe(self) -> dict[str, Any]:
         """Return the plan as ``pve_node.names`` reports it."""
@@ -41,8 +44,23 @@ class AccessPlan:
 
     def apply(self) -> None:
         """Write the entries that must be there before the move."""
-        if move := self.move:
-            _edit(lambda data: firewall_access.keep(data, move))
+        if not (move := self.move):
+            return
+        if self.is_filtering:
+            firewall_files.edit_cluster_fw(lambda data: firewall_access.keep(data, move), WRITE_TIMEOUT)
+            return
+        try:
+            firewall_files.edit_cluster_fw(lambda data: _keep_for_all(data, move), OPTIONAL_WRITE_TIMEOUT)
+        except etc_pve_client.NoAnswer as error:
+            log.warning("cluster.fw lacks this node's entries for the failover: %s", error)
+
+
+def _keep_for_all(data: bytes, move: firewall_access.NameMove) -> bytes:
+    """Return cluster.fw with the entries of all nodes if they share a subnet, so that one write is enough."""
+    is_shared = all(ip.is_in(address, move.subnet or "") for address in move.current.values())
+    for node in sorted(move.current.keys() & move.wanted.keys()) if is_shared else [move.node]:
+        data = firewall_access.keep(data, replace(move, node=node))
+    return data
 
 
 def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]], pillar: Any) -> AccessPlan:
@@ -56,20 +74,23 @@ def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]],
     data, published = _read_state()
     current = {name: address for name, address in published.items() if address}
     end = firewall_access.find_end(data, node)
-    if node not in current or (current[node] == wanted[node] and not end) or not is_filtering(data):
+    if node not in current or (current[node] == wanted[node] and not end):
         return AccessPlan()
     own_addresses = list_addresses()
     if _is_lasting(wanted[node], end, pillar):
         old, new = (_find_subnet(addresses[node], own_addresses) for addresses in (current, wanted))
-        return _plan_lasting_move(data, old, None if wanted[node] == end else new)
+        plan = _plan_lasting_move(data, old, None if wanted[node] == end else new)
+        return plan if is_filtering(data) else AccessPlan(diff=plan.diff)
     if current[node] == wanted[node]:
         return AccessPlan()
-    subnet = _detect_local_network() or _find_subnet(current[node], own_addresses)
+    filters = is_filtering(data)
+    subnet = (_detect_local_network() if filters else None) or _find_subnet(current[node], own_addresses)
     move = firewall_access.NameMove(node, current, wanted, subnet if subnet != current[node] else None)
     changed = firewall_access.keep(data, move)
     entries = firewall_access.read_entries(changed)
     kept = firewall_access.list_sources(entries) if changed != data else []
-    return AccessPlan(move if entries else None, kept, diff=_diff(data, changed))
+    diff = _diff(data, changed)
+    return AccessPlan(move if entries else None, kept if filters else [], diff=diff, is_filtering=filters)
 
 
 def _plan_lasting_move(data: bytes, old_subnet: str | None, new_subnet: str | None) -> AccessPlan:
@@ -115,7 +136,10 @@ def _is_lasting(address: str, end: str | None, pillar: Any) -> bool:
 
 
 def list_expired_nodes(pillar: Any = None) -> list[str]:
-    """Return the nodes whose entries can go: this one if its failover has ended, and removed ones."""
+    """Return the nodes whose entries can go: this one if its failover has ended, and removed ones.
+
+    While the firewall is off, the first node that returns also names the others that have.
+    """
     node = files.host()
     data, published = _read_state()
     current = published.get(node)
@@ -126,6 +150,11 @@ def list_expired_nodes(pillar: Any = None) -> list[str]:
     if node in needing and _is_lasting(current, firewall_access.find_end(data, node), pillar):
         listed = hosts.names(files.read(files.path("/etc/hosts")) or b"", [node])[node]
         expired += [node] if current in listed else []
+    if node in expired and not firewall_access.is_filtering(data):  # nobody's access waits for a reload
+        others = sorted(needing - {*expired})
+        expired += [
+            name for name in others if published[name] in (None, firewall_access.find_end(data, name))
+        ]
     return expired
 
 
@@ -137,21 +166,7 @@ def release_expired_entries(pillar: Any = None) -> None:
 
 def release_entries(nodes: list[str]) -> None:
     """Remove nodes from all entries."""
-    _edit(lambda data: firewall_access.release(data, nodes))
-
-
-def find_lasting_subnet(list_addresses: Callable[[], list[str]]) -> str | None:
-    """Return the subnet that the firewall state must put into the set ``management``, if any.
-
-    proxmox-firewall before 1.2.0 accepts the subnet of a node's name only while there is no such set
-    (firewall.rs create_management_ipset, before commit 0d7d42d).
-    """
-    data, published = _read_state()
-    current = published.get(files.host())
-    if not current or not any(row["nftables"] for row in _read_host_options(published)):
-        return None
-    addresses = [address for address in published.values() if address]
-    return firewall_access.find_lasting_subnet(data, addresses, _find_subnet(current, list_addresses()))
+    firewall_files.edit_cluster_fw(lambda data: firewall_access.release(data, nodes), WRITE_TIMEOUT)
 
 
 def is_filtering(data: bytes | None = None) -> bool:
@@ -160,7 +175,7 @@ def is_filtering(data: bytes | None = None) -> bool:
     :param data: cluster.fw, if it was just read.
     """
     data = _read_state()[0] if data is None else data
-    return firewall_access.is_filtering(data) and _read_host_options([files.host()])[0]["enabled"]
+    return firewall_access.is_filtering(data) and firewall_files.read_host_options()["enabled"]
 
 
 def _read_state() -> tuple[bytes, dict[str, str | None]]:
@@ -169,17 +184,12 @@ def _read_state() -> tuple[bytes, dict[str, str | None]]:
         texts = etc_pve_client.read([CLUSTER_FW, ".members"], cluster_file.READ_TIMEOUT)
     except etc_pve_client.NoAnswer:
         return b"", {}
-    text = texts[CLUSTER_FW]
+    text = texts[CLUSTER_FW] or ""
     members = texts[".members"]
-    if not text or not members:
+    if not members:
         return b"", {}
     rows = pve.pmxcfs_members(members)["nodelist"]
     return text.encode("latin-1"), {name: row["ip"] and ip.canonical(row["ip"]) for name, row in rows.items()}
-
-
-def _read_host_options(nodes: Iterable[str]) -> list[dict[str, bool]]:
-    texts = etc_pve_client.read([f"nodes/{node}/host.fw" for node in nodes], cluster_file.READ_TIMEOUT)
-    return [firewall.host_options((text or "").encode("latin-1")) for text in texts.values()]
 
 
 def _detect_local_network() -> str | None:
@@ -199,22 +209,3 @@ def _find_subnet(address: str, own_addresses: list[str]) -> str | None:
 
 def _diff(old: bytes, new: bytes) -> str:
     return conf.diff_changed_lines(old, new, f"/etc/pve/{CLUSTER_FW}")
-
-
-def _read(name: str) -> bytes | None:
-    text = etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]
-    return None if text is None else text.encode("latin-1")
-
-
-def _edit(change: Callable[[bytes], bytes]) -> None:
-    """Change cluster.fw, and start again whenever another node was faster."""
-    end = time.monotonic() + WRITE_TIMEOUT
-    while (old := _read(CLUSTER_FW)) is not None and (new := change(old)) != old:
-        files.back_up("cluster.fw", old)
-        try:
-            etc_pve_client.replace(WRITE_TIMEOUT, CLUSTER_FW, old, new, LOCK)
-            return
-        except etc_pve_client.NoAnswer:
-            if time.monotonic() >= end or _read(CLUSTER_FW) == old:
-                raise
-            time.sleep(random.uniform(0.0, 0.3))

@@ -14,12 +14,14 @@ from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.tools import corosync, hosts
 
 
-def find_own_mismatches(config: ClusterConfig, minion: str | None) -> list[Mismatch]:
+def find_own_mismatches(
+    config: ClusterConfig, minion: str | None, node: Node | None = None
+) -> list[Mismatch]:
     """Return the values of the pillar that this machine contradicts.
 
-    :param minion: its minion id.
+    :param minion: its minion id. :param node: the result of :func:`observe_self`, if the caller has it.
     """
-    node = observe_self(minion)
+    node = node or observe_self(minion)
     return find_mismatches(Cluster({node.name: node}).toward(config.get_layout()))
 
 

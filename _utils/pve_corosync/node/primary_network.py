@@ -70,8 +70,9 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pilla
         result["notes"] += [format_message(key, sources=sources)] if sources else []
     if test:
         return result
-    if access.move:
-        _admit_nodes(access, wanted, replace(guard, admission=Admission.FILTERED))
+    access.apply()
+    if access.move and access.is_filtering:
+        _await_admission(wanted, replace(guard, admission=Admission.FILTERED))
     if new != old:
         result["backup"] = files.back_up("hosts", old)
         _write_hosts(path, new)
@@ -91,12 +92,11 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pilla
     return result
 
 
-def _admit_nodes(access: firewall_access.AccessPlan, wanted: dict[str, str], guard: MoveGuard) -> None:
-    """Write the failover's firewall entries, and wait until the other nodes have loaded them.
+def _await_admission(wanted: dict[str, str], guard: MoveGuard) -> None:
+    """Wait until the other nodes have loaded the failover's firewall entries.
 
     :raises files.Failed: the guard refuses the move even then. The entries of a first failover are removed.
     """
-    access.apply()
     end = time.monotonic() + ADMISSION_TIMEOUT
     while guard.list_unanswered(wanted) and time.monotonic() < end:
         time.sleep(1.0)

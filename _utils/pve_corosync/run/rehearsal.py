@@ -6,7 +6,7 @@ from typing import TypeVar
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import find_active_layouts
-from pve_corosync.diagnosis import next_outage, verdict
+from pve_corosync.diagnosis import firewall_rules, next_outage, verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.findings import errors, found
 from pve_corosync.history import journal
@@ -61,6 +61,8 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     if result == "done":
         tested = run.report["tested"] = _list_tested(run, links, plan)
         run.report["summary"] = _describe_tested([layout.name], tested)
+        if highstate := firewall_rules.find_highstate_for(request, observed):
+            run.report["next"] = [format_message("firewall/pending", command=highstate.line)]
     if not active and layout.name != request.config.default_layout:  # the nodes' metrics are about a failover
         run.give_back(request.nodes, rehearsed={"layout": layout.name, "ok": result == "done"})
     return result

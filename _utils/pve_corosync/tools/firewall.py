@@ -1,21 +1,15 @@
-"""The two firewalls between the nodes: PVE's ``/etc/pve/firewall/cluster.fw``, and a table of our own.
+"""This project's rules in Proxmox VE's ``cluster.fw`` and ``host.fw``; see also :mod:`.firewall_table`.
 
 Facts of cluster.fw (PVE/Firewall.pm): a second ``[IPSET x]`` header empties the set, so an existing one is
 used; a comment at the end of a rule, an entry or an IPSET header survives PVE's own rewriting, one on a line
 of its own does not; the automatic corosync rules open 5404:5405 between the addresses of one link only; ssh
 is let in from the set ``management``. Established connections are accepted before any rule. Other people's
 entries stay.
-
-The table ``inet pve_corosync`` is for nodes where PVE's firewall is off. It only ever speaks about two
-things, corosync's UDP ports and ssh; everything else passes it untouched. An ``accept`` there does not
-overrule a ``drop`` in another table (nft(8), base chains). Loading the text replaces the table in one
-transaction.
 """
 
 from __future__ import annotations
 
 import ipaddress
-import json
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -28,14 +22,20 @@ from pve_corosync.tools.ssh import DEFAULT_PORT
 
 #: one port a link (corosync totemconfig.c), lowest and highest.
 PORTS = (5405, 5412)
+MAX_PORT = 65535
 SET = "pve-corosync"
+#: the set from which Proxmox VE accepts :data:`MANAGEMENT_PORTS` (PVE/Firewall.pm enable_host_firewall).
+MANAGEMENT_SET = "IPSET management"
+MANAGEMENT_PORTS = "-p tcp -dport 22,3128,5900:5999,8006,60000:60050 -log nolog"
+#: a rule may have 15 port numbers, of which a range is two (PVE/Firewall.pm parse_port_name_number_or_range).
+MAX_PORTS = 13
 #: who may use ssh besides the nodes. The set ``management`` would not do: PVE puts the whole network in which
 #: the node's name lies into it (PVE/Firewall.pm local_network).
 SSH_SET = "pve-corosync-ssh"
 MARK = "# pve-corosync"
 #: marks the entries of :mod:`.firewall_access`, which the rest of this module leaves alone.
 FAILOVER_MARK = f"{MARK}-failover"
-#: the comment of the entry for the subnet of the nodes' names.
+#: the comment of the entry for the subnet of the nodes' names, in a set that an earlier release made.
 LOCAL_NETWORK = "local network"
 #: the ports from which Linux opens connections (net.ipv4.ip_local_port_range), and those above them.
 CLIENT_PORTS = "32768:65535"
@@ -44,18 +44,10 @@ _MARKED = re.compile(r"#\s*pve-corosync(:.*)?\s*$")
 _HEADER = re.compile(r"^\s*\[(\w+)(?:\s+(\S+))?\]\s*(?:#.*)?$")
 _OPTION = re.compile(r"^\s*(\w+):\s*(\S+)\s*$")
 _ALIAS = re.compile(r"^\s*local_network\s+(\S+)", re.IGNORECASE)
+_USES_MANAGEMENT = re.compile(r"^[^#]*\+(dc/)?management(\s|$)", re.IGNORECASE)
 _ACCEPTS_SSH = re.compile(r"^\s*IN\s+(SSH\(ACCEPT\)|ACCEPT\s.*-dport\s+(22|ssh)\b)", re.IGNORECASE)
 #: a header of rules takes no comment: this line before it says that we made it.
 _SECTION_NOTE = f"{MARK}: made the next section\n"
-
-FAMILY = "inet"
-TABLE = "pve_corosync"
-#: before the filter chains of others (0), so that counters of ours see what arrives.
-PRIORITY = -10
-NFT_FILE = "/etc/pve-corosync/firewall.nft"
-#: the table that waits for its confirmation: a reboot meanwhile loads the one before it.
-PENDING_NFT_FILE = f"{NFT_FILE}.new"
-UNIT = "pve-corosync-firewall.service"
 
 
 class FirewallError(ValueError):
@@ -149,6 +141,14 @@ def put_first(sections: list[FirewallSection], header: str, ours: Iterable[str])
     sections.insert(1, FirewallSection(kind, name, [*head, *lines, "\n"]))
 
 
+def put_last(sections: list[FirewallSection], header: str, ours: Iterable[str]) -> None:
+    """Put lines of ours last into a section that exists, but before those of a failover."""
+    section = next(section for section in sections if section.has_header(header))
+    used = [bool(line.strip()) and FAILOVER_MARK not in line for line in section.lines]
+    end = len(used) - used[::-1].index(True)
+    section.lines[end:end] = [f"{line}\n" for line in ours]
+
+
 def cluster_fw(
     data: bytes,
     networks: dict[str, dict[str, str]],
@@ -156,19 +156,16 @@ def cluster_fw(
     ports: Iterable[int] = (),
     close_ssh: bool = False,
     ssh_ports: Iterable[int] = (DEFAULT_PORT,),
-    *,
-    local_network: str | None = None,
 ) -> bytes:
     """Return the file with the nodes let in: corosync's UDP ports and ssh; that UDP dropped for all others.
 
     Everything that was there stays, byte for byte; entries of ours that are out of date go. Doing it twice
     changes nothing.
 
-    :param management: further addresses or CIDRs for the set ``management``.
+    :param management: addresses or CIDRs that get the access of the set ``management``, as the nodes do.
     :param close_ssh: drop ssh from everyone but the nodes and ``management``, ahead of the file's own rules;
         else it is left to those and to the policy.
     :param ssh_ports: the TCP ports on which the nodes reach each other by ssh.
-    :param local_network: a subnet that would lose its access because the set ``management`` exists.
     :raises FirewallError: text before the first section; a bad address.
     """
     sections = _theirs(data)
@@ -180,28 +177,70 @@ def cluster_fw(
     nodes: dict[str, str] = {}
     for name, addresses in sorted(networks.items()):
         for node, address in sorted(addresses.items()):
-            nodes.setdefault(network(address), f"{node} on {name}")
+            nodes.setdefault(network(address), f"{format_name(node)} on {format_name(name)}")
     if not nodes:
         raise FirewallError(
             "no address of any node: every network in use is needed, or the nodes lock each other out"
         )
     admins = {network(item): "management" for item in management}
     admins = {item: admins[item] for item in drop_covered(admins)}
-    accepted = nodes | ({local_network: LOCAL_NETWORK} if local_network else {}) | admins
-    own = [ipaddress.ip_network(item) for item in accepted]
-    entries = {
-        line: entry for line in _lines(sections, "ipset", "management") if (entry := parse_entry(line))
-    }
-    # the entries of a failover cover nothing for good, but no address may be listed twice
-    have = [entry for line, entry in entries.items() if FAILOVER_MARK not in line or entry in own]
-    put_first(
-        sections, "RULES", (f"{rule} {MARK}" for rule in rules(ports, close_ssh, bool(admins), ssh_ports))
-    )
-    missing = {item: accepted[item] for item in drop_covered(accepted, have)}
-    for name, rows in (("management", missing), (SET, nodes), (SSH_SET, admins if close_ssh else {})):
-        if rows:
-            put_first(sections, f"IPSET {name}", (f"{item} {MARK}: {why}" for item, why in rows.items()))
+    lines = [f"{rule} {MARK}" for rule in rules(ports, close_ssh, bool(admins), ssh_ports)]
+    uses_set = _uses_management_set(parse_sections(data))
+    if not uses_set:
+        lines.append(_format_management_rule(SET))
+    put_first(sections, "RULES", lines)
+    if uses_set:
+        _put_entries(sections, MANAGEMENT_SET, _list_missing_entries(data, nodes | admins))
+    elif admins:  # as the rules of that set, it comes after the administrator's
+        put_last(sections, "RULES", [_format_management_rule(SSH_SET)])
+    _put_entries(sections, f"IPSET {SET}", {item: nodes[item] for item in drop_covered(nodes)})
+    _put_entries(sections, f"IPSET {SSH_SET}", admins if close_ssh or not uses_set else {})
     return join_sections(sections)
+
+
+def _uses_management_set(sections: list[FirewallSection]) -> bool:
+    """Return whether the nodes get their access by the set ``management``, and not by a rule.
+
+    The state never makes that set: once it exists, proxmox-firewall before 1.2.0 stops accepting the subnet
+    of the node's name (firewall.rs create_management_ipset, before commit 0d7d42d). One that an earlier
+    release made stays while the administrator or a failover relies on it.
+    """
+    found_sets = [section for section in sections if section.has_header(MANAGEMENT_SET)]
+    lines = [line for section in found_sets for line in section.lines[1:] if line.partition("#")[0].strip()]
+    if not all(section.made for section in found_sets) or any(MARK not in line for line in lines):
+        return True
+    others = [line for section in sections for line in section.lines]
+    is_needed = any(FAILOVER_MARK in line or _USES_MANAGEMENT.match(line) for line in others)
+    return is_needed and any(_MARKED.search(line) for line in lines)
+
+
+def _list_missing_entries(data: bytes, accepted: dict[str, str]) -> dict[str, str]:
+    """Return those of ``{address or CIDR: comment}`` that the set ``management`` needs from the state."""
+    lines = _lines(_theirs(data), "ipset", "management")[1:]
+    if all(MARK in line for line in lines if line.partition("#")[0].strip()):
+        for line in _lines(parse_sections(data), "ipset", "management"):
+            if line.rstrip().endswith(f"{MARK}: {LOCAL_NETWORK}") and parse_entry(line):
+                accepted = accepted | {network(line.split()[0]): LOCAL_NETWORK}
+    have = [entry for line in lines if FAILOVER_MARK not in line and (entry := parse_entry(line))]
+    # a second entry with the same address is an error, also if one of them is an exclusion
+    taken = [parse_entry(line.lstrip().removeprefix("!")) for line in lines]
+    failovers = [entry for line in lines if FAILOVER_MARK in line and (entry := parse_entry(line))]
+    have += [entry for entry in failovers if ip.written(entry) in accepted]
+    return {item: accepted[item] for item in drop_covered(accepted, have) if parse_entry(item) not in taken}
+
+
+def _put_entries(sections: list[FirewallSection], header: str, entries: dict[str, str]) -> None:
+    if entries:
+        put_first(sections, header, (f"{item} {MARK}: {comment}" for item, comment in entries.items()))
+
+
+def _format_management_rule(source: str) -> str:
+    return f"IN ACCEPT -source +dc/{source} {MANAGEMENT_PORTS} {MARK}: as the set management"
+
+
+def format_name(name: object) -> str:
+    """Return the name of a node or a network as one harmless word of a comment."""
+    return re.sub(r"[^A-Za-z0-9_.,:+/-]", "_", str(name)) or "_"
 
 
 def host_fw(data: bytes, masters: Iterable[str], ports: Iterable[int]) -> bytes:
@@ -214,7 +253,7 @@ def host_fw(data: bytes, masters: Iterable[str], ports: Iterable[int]) -> bytes:
     lines = [
         f"IN ACCEPT -source {network(master)} -p tcp -dport {CLIENT_PORTS} -sport {port} -log nolog"
         for master in sorted(set(masters))
-        for port in sorted(set(ports))
+        for port in sorted(set(map(check_port, ports)))
     ]
     if lines:
         put_first(sections, "RULES", (f"{line} {MARK}: Salt master" for line in lines))
@@ -311,23 +350,35 @@ def rules(
     :param admins: whether the set of those who may use ssh besides the nodes is there.
     """
     low, high = PORTS
-    udp = ",".join([f"{low}:{high}", *map(str, more_ports(ports))])
-    tcp = ",".join(map(str, sorted(set(ssh_ports))))
+    udp = _split_ports([f"{low}:{high}", *more_ports(ports)])
+    tcp = _split_ports(sorted(set(map(check_port, ssh_ports))))
     # proxmox-firewall before 1.2.0 loads no rule at all if a set lacks its scope (bug 6107)
-    lines = [
-        f"IN ACCEPT -source +dc/{SET} -p {ports}" for ports in (f"udp -dport {udp}", f"tcp -dport {tcp}")
-    ]
-    if close_ssh and admins:
-        lines.append(f"IN ACCEPT -source +dc/{SSH_SET} -p tcp -dport {tcp}")
-    lines.append(f"IN DROP -p udp -dport {udp}")
-    if close_ssh:
-        lines.append(f"IN DROP -p tcp -dport {tcp}")
+    lines = [f"IN ACCEPT -source +dc/{SET} -p udp -dport {part}" for part in udp]
+    for source in (SET, SSH_SET) if close_ssh and admins else (SET,):
+        lines += [f"IN ACCEPT -source +dc/{source} -p tcp -dport {part}" for part in tcp]
+    lines += [f"IN DROP -p udp -dport {part}" for part in udp]
+    lines += [f"IN DROP -p tcp -dport {part}" for part in tcp if close_ssh]
     return [f"{line} -log nolog" for line in lines]
+
+
+def _split_ports(ports: list) -> list[str]:
+    return [",".join(map(str, ports[at : at + MAX_PORTS])) for at in range(0, len(ports), MAX_PORTS)]
 
 
 def more_ports(ports: Iterable[int]) -> list[int]:
     """Return those of the ports that the range of PVE does not have, in order, once each."""
-    return sorted({int(port) for port in ports if not PORTS[0] <= int(port) <= PORTS[1]})
+    return sorted({port for port in map(check_port, ports) if not PORTS[0] <= port <= PORTS[1]})
+
+
+def check_port(port: object) -> int:
+    """Return a port as a number.
+
+    :raises FirewallError: it is none.
+    """
+    number = parse_integer(str(port))
+    if number is None or not 0 < number <= MAX_PORT:
+        raise FirewallError(f"{port!r} is no port; allowed: 1 to {MAX_PORT}")
+    return number
 
 
 def notes(settings: dict, running: bool, nftables: bool) -> list[Finding]:
@@ -351,6 +402,8 @@ def network(text: Any) -> str:
         parsed = ipaddress.ip_network(str(text), strict=False)
     except ValueError as exc:
         raise FirewallError(f"{text!r} is neither an address nor a CIDR: {exc}") from None
+    if "%" in str(text):  # Python takes any text for the zone of an IPv6 address
+        raise FirewallError(f"{text!r} has a zone: the firewall takes only an address or a CIDR")
     if not parsed.prefixlen:
         raise FirewallError(f"{text!r} is everything: the firewall takes no zero prefix")
     return ip.written(parsed)
@@ -381,191 +434,3 @@ def drop_covered(items: Iterable[str], have: Iterable[ip.Network] = ()) -> list[
         for item, own in networks.items()
         if not is_covered(item, [*have, *(other for other in networks.values() if other != own)])
     ]
-
-
-def nft_text(wanted: dict[str, Any]) -> str:
-    """Return the file for ``nft -f`` that makes the table, or replaces it.
-
-    :param wanted: what :func:`nft_wanted` returned.
-    """
-    elements = ""
-    for name in ("peers", "management"):
-        for version in (4, 6):
-            members = [item for item in wanted[name] if ipaddress.ip_network(item).version == version]
-            elements += f"    set {name}{version} {{\n        type ipv{version}_addr\n"
-            elements += "        flags interval\n        auto-merge\n"
-            elements += f"        elements = {{ {', '.join(members)} }}\n" if members else ""
-            elements += "    }\n"
-    udp = ", ".join(f"{low}-{high}" if low != high else str(low) for low, high in wanted["ports"])
-    tcp = ", ".join(map(str, wanted["ssh_ports"]))
-    if len(wanted["ssh_ports"]) > 1:
-        tcp = f"{{ {tcp} }}"
-    # only what opens a connection is dropped: if nothing used connection tracking before, it does not know a
-    # session that runs, and "ct state established" would cut that (measured)
-    others = f"""\
-        tcp dport {tcp} ip saddr @management4 counter accept
-        tcp dport {tcp} ip6 saddr @management6 counter accept
-        tcp dport {tcp} tcp flags & (fin|syn|rst|ack) == syn counter drop comment "ssh from strangers"
-"""
-    return f"""\
-# written by pve-corosync; edit the pillar instead
-table {FAMILY} {TABLE}
-delete table {FAMILY} {TABLE}
-table {FAMILY} {TABLE} {{
-{elements}    chain input {{
-        type filter hook input priority {PRIORITY}; policy accept;
-        iifname "lo" accept
-        udp dport {{ {udp} }} ip saddr @peers4 counter accept
-        udp dport {{ {udp} }} ip6 saddr @peers6 counter accept
-        udp dport {{ {udp} }} counter drop comment "corosync from strangers"
-        tcp dport {tcp} ip saddr @peers4 counter accept
-        tcp dport {tcp} ip6 saddr @peers6 counter accept
-{others if wanted["ssh"] == "peers" else ""}    }}
-}}
-"""
-
-
-def removal() -> str:
-    """Return the file for ``nft -f`` that removes the table, also when it is not there."""
-    return f"table {FAMILY} {TABLE}\ndelete table {FAMILY} {TABLE}\n"
-
-
-def nft_wanted(
-    peers: Iterable[str],
-    management: Iterable[str] = (),
-    ssh: str = "peers",
-    ports: Iterable[int] = (),
-    ssh_ports: Iterable[int] = (DEFAULT_PORT,),
-) -> dict[str, Any]:
-    """Return what the table is to hold, in the shape of :func:`listed`.
-
-    :param peers: addresses of all nodes on every network in use.
-    :param management: addresses and CIDRs whose ssh stays possible.
-    :param ssh: ``peers``: new ssh sessions from peers and the management networks only; ``open``: ssh is left
-        alone.
-    :raises FirewallError: a bad address; no peer.
-    """
-    if ssh != "peers":
-        management = ()
-    table = {
-        "peers": _networks(peers),
-        "management": _networks(management),
-        "ssh": ssh,
-        "ssh_ports": sorted(set(ssh_ports)),
-        "ports": _merged([list(PORTS), *[[port, port] for port in more_ports(ports)]]),
-    }
-    if not table["peers"]:
-        raise FirewallError("no address of any node: the nodes would lock each other out")
-    return table
-
-
-def listed(output: str) -> dict | None:
-    """Return what the loaded table holds: ``{"peers": [ip], "management": [cidr], "ssh", "ssh_ports": [port],
-    "ports": [[low, high]]}``.
-
-    :param output: of ``nft -j list table inet pve_corosync``; None is returned if it holds no table with our
-    chain.
-    """
-    rows = json.loads(output or "{}").get("nftables", [])
-    sets = {row["set"]["name"]: row["set"].get("elem", []) for row in rows if "set" in row}
-    chains = [row["chain"] for row in rows if "chain" in row]
-    if not any(chain.get("hook") == "input" for chain in chains):
-        return None
-    tcp = _find_ports(rows, "tcp", "accept") or []
-    return {
-        "peers": _elements(sets.get("peers4", []) + sets.get("peers6", [])),
-        "management": _elements(sets.get("management4", []) + sets.get("management6", [])),
-        "ssh": "peers" if _find_ports(rows, "tcp", "drop") else "open",
-        "ssh_ports": [port for low, high in tcp for port in range(low, high + 1)],
-        "ports": _find_ports(rows, "udp", "drop"),
-    }
-
-
-def counters(output: str) -> dict[str, int]:
-    """Return the packets dropped so far: ``{"corosync from strangers": 3, "ssh from strangers": 0}``."""
-    dropped = {}
-    for row in json.loads(output or "{}").get("nftables", []):
-        rule = row.get("rule", {})
-        for part in rule.get("expr", []):
-            if "counter" in part and rule.get("comment"):
-                dropped[rule["comment"]] = part["counter"]["packets"]
-    return dropped
-
-
-def nft_unit(nft: str = "/usr/sbin/nft", path: str = NFT_FILE) -> str:
-    """Return the systemd unit that loads the file at boot, and again whenever nftables.service flushed
-    everything.
-    """
-    return f"""\
-# written by pve-corosync
-[Unit]
-Description=Firewall table of pve-corosync (corosync and ssh between the nodes)
-DefaultDependencies=no
-Wants=network-pre.target
-After=nftables.service local-fs.target
-Before=network-pre.target
-PartOf=nftables.service
-ReloadPropagatedFrom=nftables.service
-ConditionPathExists={path}
-
-[Service]
-Type=oneshot
-RemainAfterExit=yes
-ExecStart={nft} -f {path}
-ExecReload={nft} -f {path}
-ExecStop=-{nft} delete table {FAMILY} {TABLE}
-
-[Install]
-WantedBy=multi-user.target nftables.service
-"""
-
-
-def _networks(items: Iterable[Any]) -> list[str]:
-    parsed = [ipaddress.ip_network(network(item)) for item in items]
-    four = [one for one in parsed if isinstance(one, ipaddress.IPv4Network)]
-    six = [one for one in parsed if isinstance(one, ipaddress.IPv6Network)]
-    collapsed = ipaddress.collapse_addresses
-    return [*map(ip.written, collapsed(four)), *map(ip.written, collapsed(six))]
-
-
-def _elements(elements: Iterable[Any]) -> list[str]:
-    ranges: list[Any] = []
-    for element in elements:
-        if isinstance(element, str):
-            ranges.append(element)
-        elif "prefix" in element:
-            ranges.append(f"{element['prefix']['addr']}/{element['prefix']['len']}")
-        else:
-            low, high = (ipaddress.ip_address(part) for part in element["range"])
-            ranges += ipaddress.summarize_address_range(low, high)
-    return _networks(ranges)
-
-
-def _ranges(port: Any) -> list[list[int]]:
-    """Return the port ranges that a rule is about, lowest first."""
-    parts = port.get("set", [port]) if isinstance(port, dict) else [port]
-    return _merged(
-        list(part["range"]) if isinstance(part, dict) and "range" in part else [part, part] for part in parts
-    )
-
-
-def _merged(ranges: Iterable[list[int]]) -> list[list[int]]:
-    """Return ranges in order, those that touch as one, as nft lists them."""
-    merged: list[list[int]] = []
-    for low, high in sorted(ranges):
-        if merged and low <= merged[-1][1] + 1:
-            merged[-1][1] = max(merged[-1][1], high)
-        else:
-            merged.append([low, high])
-    return merged
-
-
-def _find_ports(rows: list[dict], protocol: str, verdict: str) -> list[list[int]] | None:
-    """Return the port ranges of the first rule with a protocol and a verdict, None if there is none."""
-    field = {"payload": {"protocol": protocol, "field": "dport"}}
-    for row in rows:
-        parts = row.get("rule", {}).get("expr", [])
-        ports = [part["match"]["right"] for part in parts if part.get("match", {}).get("left") == field]
-        if ports and any(verdict in part for part in parts):
-            return _ranges(ports[0])
-    return None

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 
 from pve_corosync import addresses as ip
 from pve_corosync.tools import firewall
+from pve_corosync.tools.firewall import MANAGEMENT_PORTS, MANAGEMENT_SET
 
 #: ``{line without its comment: {node: the address at which the node stops needing it}}``
 Entries = dict[str, dict[str, str]]
@@ -24,9 +25,6 @@ Entries = dict[str, dict[str, str]]
 ALIAS = "local_network"
 #: the value of the alias that accepts nobody; Proxmox VE takes it if it finds no subnet.
 NOBODY = "127.0.0.0/8"
-#: what Proxmox VE accepts from the set ``management`` (PVE/Firewall.pm enable_host_firewall).
-_PORTS = "-p tcp -dport 22,3128,5900:5999,8006,60000:60050 -log nolog"
-_SET = "IPSET management"
 
 _ENTRY = re.compile(rf"^\s*([^#\s][^#]*?)\s*{firewall.FAILOVER_MARK}: until((?: +\S+=\S+)+)\s*$")
 _LOCAL_NETWORK = re.compile(r"^network auto detect: (\S+)$", re.MULTILINE)
@@ -98,25 +96,6 @@ def find_uncovered(data: bytes, sources: Iterable[str]) -> list[str]:
     ]
 
 
-def find_lasting_subnet(data: bytes, addresses: Collection[str], own: str | None) -> str | None:
-    """Return the subnet that the firewall state must list in the set, if it is the state that makes the set.
-
-    All nodes come to the same answer. During a failover it is never the subnet of the substitute.
-
-    :param addresses: those of the nodes' names. :param own: the subnet of this node's.
-    """
-    lines = [line for line in _list_lasting_lines(data) if line.partition("#")[0].strip()]
-    if any(firewall.MARK not in line for line in lines):
-        return None
-    if alias := firewall.parse_entry(firewall.options(data)["local_network"] or ""):
-        return None if alias.is_loopback else ip.written(alias)
-    listed = [line.split()[0] for line in lines if line.rstrip().endswith(firewall.LOCAL_NETWORK)]
-    if read_entries(data):
-        return next(iter(listed), None)
-    subnets = filter(None, [*listed, own])
-    return next((subnet for subnet in subnets if all(ip.is_in(at, subnet) for at in addresses)), None)
-
-
 def keep(data: bytes, move: NameMove) -> bytes:
     """Return the file with the entries for a failover. They stay until the last node has returned."""
     entries = read_entries(data)
@@ -154,11 +133,16 @@ def _list_needed(data: bytes, move: NameMove, is_first: bool) -> list[str]:
     local = [network] if alias != NOBODY and (network := firewall.parse_entry(alias)) else []
     if left and find_uncovered(data, [left]) and not firewall.is_covered(left, local):
         # each node has a subnet of its own, which the set would open on all of them
-        entries.append(f"IN ACCEPT -source {left} -dest {move.current[move.node]} {_PORTS}")
-    addresses = [*move.wanted.values(), *(() if is_first else move.current.values())]
+        entries.append(
+            f"IN ACCEPT -source {left} -dest {firewall.network(move.current[move.node])} {MANAGEMENT_PORTS}"
+        )
+    ends = [*move.wanted.values(), *(() if is_first else move.current.values())]
+    addresses = [firewall.network(address) for address in ends]
     if options["policy_out"] != "ACCEPT":  # Proxmox VE's own outbound rules go by the alias
         entries += [
-            f"OUT ACCEPT -dest {at} {_PORTS}" for at in addresses if not firewall.is_covered(at, local)
+            f"OUT ACCEPT -dest {at} {MANAGEMENT_PORTS}"
+            for at in addresses
+            if not firewall.is_covered(at, local)
         ]
     # proxmox-firewall before 1.2.0 ignores the alias, and the subnet too once this set exists (0d7d42d)
     if not any(line.partition("#")[0].strip() for line in _list_lasting_lines(data)):
@@ -168,12 +152,12 @@ def _list_needed(data: bytes, move: NameMove, is_first: bool) -> list[str]:
 
 
 def _list_lasting_lines(data: bytes) -> list[str]:
-    sections = [section for section in firewall.parse_sections(data) if section.has_header(_SET)]
+    sections = [section for section in firewall.parse_sections(data) if section.has_header(MANAGEMENT_SET)]
     return [line for section in sections for line in section.lines[1:] if not _ENTRY.match(line)]
 
 
 def _find_header(entry: str) -> str:
-    return {ALIAS: "ALIASES", "IN": "RULES", "OUT": "RULES"}.get(entry.split()[0].lstrip("|"), _SET)
+    return {ALIAS: "ALIASES", "IN": "RULES", "OUT": "RULES"}.get(entry.split()[0].lstrip("|"), MANAGEMENT_SET)
 
 
 def _write_entries(data: bytes, entries: Entries) -> bytes:
@@ -195,9 +179,9 @@ def _write_entries(data: bytes, entries: Entries) -> bytes:
         elif section and section.made and not "".join(section.lines[1:]).strip():
             sections.remove(section)
     text = firewall.join_sections(sections)
-    return text if data.endswith(b"\n") else text.removesuffix(b"\n")
+    return text if data.endswith(b"\n") or not data else text.removesuffix(b"\n")
 
 
 def _format_entry(entry: str, nodes: dict[str, str]) -> str:
-    ends = " ".join(f"{node}={address}" for node, address in sorted(nodes.items()))
+    ends = " ".join("=".join(map(firewall.format_name, end)) for end in sorted(nodes.items()))
     return f"{entry} {firewall.FAILOVER_MARK}: until {ends}"

@@ -14,6 +14,7 @@ from pve_corosync.tools import firewall
 
 Rules = dict[str, Any]
 
+_MAX_MERGED = 64
 _PEER = re.compile(rf"^\s*(\S+)\s*{firewall.MARK}: (\S+) on (\S+)\s*$", re.MULTILINE)
 _ADMIN = re.compile(rf"^\s*(\S+)\s*{firewall.MARK}: management\s*$", re.MULTILINE)
 _RULE = re.compile(rf"^\s*IN (ACCEPT|DROP)\b(.*){firewall.MARK}\s*$", re.MULTILINE)
@@ -25,12 +26,13 @@ def read_cluster_fw(data: bytes) -> Rules | None:
     networks: dict[str, dict[str, str]] = {}
     for address, node, name in _PEER.findall(text):
         networks.setdefault(name, {})[node] = address
-    ports = {}
+    ports: dict[tuple[str, str | None], list[int]] = {}
     for action, options in _RULE.findall(text):
         words = options.split()
         values = dict(zip(words[::2], words[1::2]))
         numbers = [int(port) for port in values.get("-dport", "").split(",") if port.isdigit()]
-        ports[action, values.get("-p")] = numbers
+        key = action, values.get("-p")
+        ports[key] = list(dict.fromkeys([*ports.get(key, ()), *numbers]))
     if not networks or ("ACCEPT", "tcp") not in ports:
         return None
     return {
@@ -43,16 +45,22 @@ def read_cluster_fw(data: bytes) -> Rules | None:
 
 
 def read_table(table: dict[str, Any] | None) -> Rules | None:
-    """Return the rules of the nftables table, as :func:`.firewall.listed` describes it; None without one."""
+    """Return the rules of the nftables table, as :func:`.firewall_table.listed` describes it, if any."""
     if not table:
         return None
     return {
-        "networks": {"peers": {peer: peer for peer in table["peers"]}},
+        "networks": {"peers": {peer: peer for merged in table["peers"] for peer in _split(merged)}},
         "management": table["management"],
         "ports": [port for low, high in table["ports"] for port in range(low, high + 1)],
         "close_ssh": table["ssh"] == "peers",
         "ssh_ports": table["ssh_ports"],
     }
+
+
+def _split(peers: str) -> list[str]:
+    """Return the addresses that nft has merged into a CIDR; one that is larger than any cluster stays."""
+    network = ipaddress.ip_network(peers)
+    return [str(address) for address in network] if network.num_addresses <= _MAX_MERGED else [peers]
 
 
 def extend_rules(rules: Rules, networks: dict[str, dict[str, str]], ports: Iterable[int]) -> Rules:

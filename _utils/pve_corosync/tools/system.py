@@ -22,6 +22,7 @@ MOST = 16
 #: properties that the execution modules ask for.
 PROPERTIES = (
     "Id,LoadState,ActiveState,SubState,MainPID,CanReload,Result,ActiveEnterTimestampMonotonic,UnitFileState"
+    ",Job"
 )
 
 #: without them a node that was rebooted is in no cluster; corosync comes first.
@@ -165,6 +166,8 @@ def show(text: str) -> dict[str, dict]:
         units[name] = {
             "loaded": values.get("LoadState") not in ("not-found", "masked", None),
             "active": state in ("active", "reloading"),
+            "is_starting": state == "activating"
+            or (state in ("inactive", "failed") and bool(values.get("Job"))),
             "is_disabled": values.get("UnitFileState") in ("disabled", "masked"),
             "state": state,
             "sub": values.get("SubState", ""),

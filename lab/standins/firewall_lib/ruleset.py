@@ -10,6 +10,8 @@ from dataclasses import dataclass
 TABLE = "ip pvefw"
 MANAGEMENT_PORTS = "22,3128,5900:5999,8006,60000:60050"
 MACROS = {"SSH": {"-p": "tcp", "-dport": "22"}, "Ping": {"-p": "icmp"}}
+#: the numbers in one list of ports (parse_port_name_number_or_range).
+MAX_PORTS = 15
 ANY = "0.0.0.0/0"
 
 Config = dict[str, list[str]]
@@ -56,6 +58,54 @@ def parse(text: str) -> Config:
         else:
             lines.append(line)
     return config
+
+
+def list_errors(text: str) -> list[str]:
+    """Return the lines that PVE/Firewall.pm refuses, with which the web interface loads and saves the file.
+
+    It follows generic_fw_config_parser, for the sections and options that this project writes.
+    """
+    errors = []
+    section = ""
+    entries: set[str] = set()
+    sets = {name.lower() for name in re.findall(r"(?im)^\[ipset (\S+)\]", text)}
+    for line in (line.strip() for line in text.split("\n")):
+        body = line.partition("#")[0].strip()
+        if not body:
+            continue
+        if header := re.fullmatch(r"(?i)\[(options|aliases|rules)\]|\[(ipset|group) [\w-]+\]\s*(#.*)?", line):
+            section, entries = (header[1] or header[2]).lower(), set()
+            continue
+        if section == "ipset":
+            entry = body.lstrip("! ")
+            is_valid = _is_address(entry) and entry not in entries
+            entries.add(entry)
+        elif section == "aliases":
+            is_valid = bool(re.fullmatch(r"\S+\s\S+", body)) and _is_address(body.split()[1])
+        else:
+            is_valid = section == "options" or (bool(section) and _is_rule(body, sets))
+        errors += [] if is_valid else [line]
+    return errors
+
+
+def _is_address(text: str) -> bool:
+    try:
+        return "%" not in text and ipaddress.ip_network(text, strict=False).prefixlen > 0
+    except ValueError:
+        return False
+
+
+def _is_rule(line: str, sets: set[str]) -> bool:
+    if not re.fullmatch(r"\|?(IN|OUT) \S+( -(source|dest|p|dport|sport|log) \S+)*", line):
+        return False
+    for key, value in re.findall(r" -(\w+) (\S+)", line):
+        if key.endswith("port"):
+            numbers = re.split("[,:]", value)
+            if len(numbers) > MAX_PORTS or not all(part.isdigit() and int(part) < 2**16 for part in numbers):
+                return False
+        elif key in ("source", "dest") and not (_is_address(value) or value.removeprefix("+dc/") in sets):
+            return False
+    return True
 
 
 def get_option(config: Config, name: str, default: str) -> str:

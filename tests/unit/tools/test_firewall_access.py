@@ -60,9 +60,8 @@ def test_the_firewall_state_changes_nothing_during_a_failover():
 
 
 def test_the_firewall_state_lists_no_address_twice_and_keeps_its_own_after_the_failback():
-    during = firewall.cluster_fw(keep_for_both(ON), NETWORKS)
-    management = during.partition(b"[IPSET management]")[2].partition(b"[")[0]
-    assert management.count(b"192.0.2.2 #") == 1
+    during = firewall.cluster_fw(keep_for_both(ON + b"[IPSET management]\n203.0.113.7\n"), NETWORKS)
+    assert ruleset.list_errors(during.decode()) == []
     assert firewall_access.find_uncovered(release_both(during), ["10.66.0.1", LAN]) == [LAN]
 
 
@@ -90,15 +89,34 @@ def test_a_subnet_that_only_one_node_is_in_keeps_its_access_to_that_node_alone(b
     assert release_both(firewall.remove(firewall.cluster_fw(during, NETWORKS))) == before
 
 
-def test_the_state_lists_the_subnet_of_the_names_only_in_a_set_of_its_own():
-    lan, wan = (NETWORKS[name].values() for name in ("lan", "wan"))
-    find = firewall_access.find_lasting_subnet
-    data = firewall.cluster_fw(ON, NETWORKS, local_network=find(ON, lan, LAN))
-    assert find(data, lan, "10.66.0.0/16") == LAN, "a node with another mask agrees"
-    assert find(keep_for_both(data), wan, "192.0.2.0/24") == LAN
-    assert find(data, wan, "192.0.2.0/24") == "192.0.2.0/24", "after a move for good"
-    assert find(ON + b"[IPSET management]\n203.0.113.7\n", lan, LAN) is None
-    assert find(ON, NETWORKS["rented"].values(), "198.51.101.0/24") is None
+OLD_SET = (
+    b"[IPSET management] # pve-corosync\n10.66.0.0/24 # pve-corosync: local network\n"
+    b"192.0.2.1 # pve-corosync: pve1 on wan\n192.0.2.2 # pve-corosync: pve2 on wan\n\n"
+)
+
+
+def test_the_set_management_of_an_earlier_release_is_replaced_by_rules():
+    data = firewall.cluster_fw(ON + OLD_SET, NETWORKS, ["203.0.113.7"])
+    assert b"[IPSET management]" not in data
+    assert is_accepted(data, "192.0.2.2", "10.66.0.1") and is_accepted(data, "203.0.113.7", "10.66.0.1")
+
+
+@pytest.mark.parametrize(
+    "before",
+    [keep_for_both(ON + OLD_SET), ON + OLD_SET + b"[RULES]\nIN ACCEPT -source +dc/management -p icmp\n"],
+    ids=["a failover", "a rule"],
+)
+def test_the_set_management_of_an_earlier_release_stays_while_something_relies_on_it(before):
+    data = firewall.cluster_fw(before, NETWORKS)
+    assert firewall_access.find_uncovered(data, [LAN, "192.0.2.2"]) == []
+    assert firewall.same(firewall.cluster_fw(data, NETWORKS), data)
+
+
+def test_the_administrators_rules_come_before_the_access_of_the_pillars_management():
+    data = firewall.cluster_fw(ON + b"[RULES]\nIN DROP -source 203.0.113.66\n", NETWORKS, ["203.0.113.0/24"])
+    assert is_accepted(data, "203.0.113.7", "10.66.0.1") and not is_accepted(
+        data, "203.0.113.66", "10.66.0.1"
+    )
 
 
 def read_stored(pattern, folder="de1d39f4-node"):

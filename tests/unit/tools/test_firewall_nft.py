@@ -3,7 +3,7 @@ import subprocess
 
 import pytest
 from needs import need
-from pve_corosync.tools import firewall
+from pve_corosync.tools import firewall_table
 from pve_corosync.tools.firewall import FirewallError
 
 from lab.patience import patient
@@ -30,18 +30,21 @@ def load(*texts):
 @pytest.mark.parametrize("ssh", ["peers", "open"])
 def test_nft_takes_the_text_and_lists_what_is_wanted(ssh):
     output = load(
-        firewall.nft_text(firewall.nft_wanted(["10.9.9.9"], ssh="open")),
-        firewall.nft_text(firewall.nft_wanted(PEERS, MANAGEMENT, ssh)),
+        firewall_table.nft_text(firewall_table.nft_wanted(["10.9.9.9"], ssh="open")),
+        firewall_table.nft_text(firewall_table.nft_wanted(PEERS, MANAGEMENT, ssh)),
     )
-    assert firewall.listed(output) == firewall.nft_wanted(PEERS, MANAGEMENT, ssh)
+    assert firewall_table.listed(output) == firewall_table.nft_wanted(PEERS, MANAGEMENT, ssh)
     counters = {"corosync from strangers": 0} | ({"ssh from strangers": 0} if ssh == "peers" else {})
-    assert firewall.counters(output) == counters
+    assert firewall_table.counters(output) == counters
 
 
 def test_no_management_at_all_is_the_nodes_only():
-    output = load(firewall.nft_text(firewall.nft_wanted(PEERS, [], "peers")))
-    assert firewall.listed(output) == firewall.nft_wanted(PEERS, [], "peers")
-    assert (firewall.listed(output)["ssh"], firewall.listed(output)["management"]) == ("peers", [])
+    output = load(firewall_table.nft_text(firewall_table.nft_wanted(PEERS, [], "peers")))
+    assert firewall_table.listed(output) == firewall_table.nft_wanted(PEERS, [], "peers")
+    assert (firewall_table.listed(output)["ssh"], firewall_table.listed(output)["management"]) == (
+        "peers",
+        [],
+    )
 
 
 @pytest.mark.parametrize(
@@ -53,28 +56,33 @@ def test_no_management_at_all_is_the_nodes_only():
     ],
 )
 def test_a_port_of_its_own_is_open_to_peers_and_closed_to_others(ports, ranges):
-    output = load(firewall.nft_text(firewall.nft_wanted(PEERS, ssh="open", ports=ports)))
-    assert firewall.listed(output) == firewall.nft_wanted(PEERS, ssh="open", ports=ports)
-    assert firewall.listed(output)["ports"] == ranges
+    output = load(firewall_table.nft_text(firewall_table.nft_wanted(PEERS, ssh="open", ports=ports)))
+    assert firewall_table.listed(output) == firewall_table.nft_wanted(PEERS, ssh="open", ports=ports)
+    assert firewall_table.listed(output)["ports"] == ranges
 
 
 def test_removal_works_with_and_without_a_table():
-    assert load(firewall.removal()) == ""
+    assert load(firewall_table.removal()) == ""
     assert (
-        firewall.listed(load(firewall.nft_text(firewall.nft_wanted(PEERS, ssh="open")), firewall.removal()))
+        firewall_table.listed(
+            load(
+                firewall_table.nft_text(firewall_table.nft_wanted(PEERS, ssh="open")),
+                firewall_table.removal(),
+            )
+        )
         is None
     )
 
 
 def test_wanted_merges_and_orders():
-    assert firewall.nft_wanted(PEERS, MANAGEMENT) == {
+    assert firewall_table.nft_wanted(PEERS, MANAGEMENT) == {
         "ssh_ports": [22],
         "peers": ["10.66.0.1", "10.66.0.2/31", "198.51.100.10", "2001:db8::1"],
         "management": ["192.0.2.0/24", "2001:db8:1::/48"],
         "ssh": "peers",
         "ports": [[5405, 5412]],
     }
-    assert firewall.nft_wanted(PEERS, MANAGEMENT, "open")["management"] == []
+    assert firewall_table.nft_wanted(PEERS, MANAGEMENT, "open")["management"] == []
 
 
 @pytest.mark.parametrize(
@@ -86,18 +94,18 @@ def test_wanted_merges_and_orders():
 )
 def test_refused(peers, management, ssh, word):
     with pytest.raises(FirewallError, match=word):
-        firewall.nft_text(firewall.nft_wanted(peers, management, ssh))
+        firewall_table.nft_text(firewall_table.nft_wanted(peers, management, ssh))
 
 
 def test_listed_of_other_things():
-    assert firewall.listed("") is None
-    assert firewall.listed(json.dumps({"nftables": [{"table": {"name": "pve_corosync"}}]})) is None
+    assert firewall_table.listed("") is None
+    assert firewall_table.listed(json.dumps({"nftables": [{"table": {"name": "pve_corosync"}}]})) is None
 
 
 def test_unit_names_the_file_and_follows_nftables(tmp_path):
     need("systemd-analyze")
-    path = tmp_path / firewall.UNIT
-    path.write_text(firewall.nft_unit())
+    path = tmp_path / firewall_table.UNIT
+    path.write_text(firewall_table.nft_unit())
     done = subprocess.run(
         ["systemd-analyze", "verify", str(path)],
         capture_output=True,
@@ -105,6 +113,6 @@ def test_unit_names_the_file_and_follows_nftables(tmp_path):
         timeout=patient(30),
         check=False,
     )
-    assert [line for line in done.stderr.splitlines() if firewall.UNIT in line] == []
-    assert f"ExecStart=/usr/sbin/nft -f {firewall.NFT_FILE}" in path.read_text()
+    assert [line for line in done.stderr.splitlines() if firewall_table.UNIT in line] == []
+    assert f"ExecStart=/usr/sbin/nft -f {firewall_table.NFT_FILE}" in path.read_text()
     assert "ReloadPropagatedFrom=nftables.service" in path.read_text()

@@ -81,7 +81,7 @@ enable: 1
     assert not fw.same(b"", WRITTEN_BY_PVE) and fw.same(b"", b"\n")
 
 
-def test_a_new_file_has_both_sets_and_the_rules():
+def test_a_new_file_has_the_set_of_the_nodes_and_the_rules_but_no_set_management():
     assert fw.cluster_fw(b"", NETWORKS).decode() == "\n".join(
         [
             "[IPSET pve-corosync] # pve-corosync",
@@ -90,15 +90,11 @@ def test_a_new_file_has_both_sets_and_the_rules():
             "10.66.0.1 # pve-corosync: pve1 on vrack",
             "10.66.0.2 # pve-corosync: pve2 on vrack",
             "",
-            "[IPSET management] # pve-corosync",
-            "198.51.100.10 # pve-corosync: pve1 on public",
-            "203.0.113.20 # pve-corosync: pve2 on public",
-            "10.66.0.1 # pve-corosync: pve1 on vrack",
-            "10.66.0.2 # pve-corosync: pve2 on vrack",
-            "",
             "# pve-corosync: made the next section",
             "[RULES]",
             *RULES,
+            "IN ACCEPT -source +dc/pve-corosync -p tcp -dport 22,3128,5900:5999,8006,60000:60050 -log nolog"
+            " # pve-corosync: as the set management",
             "",
             "",
         ]
@@ -235,9 +231,7 @@ def test_a_file_that_pve_wrote_anew_settles_and_goes():
 
 def test_what_others_put_into_a_section_of_ours_stays():
     text = fw.cluster_fw(b"", NETWORKS).replace(b"[RULES]\n", b"[RULES]\nIN PING(ACCEPT)\n")
-    text = text.replace(
-        b"[IPSET management] # pve-corosync\n", b"[IPSET management] # pve-corosync\n192.0.2.1\n"
-    )
+    text += b"[IPSET management] # pve-corosync\n192.0.2.1\n10.66.0.1 # pve-corosync: pve1 on vrack\n"
     left = fw.remove(text)
     assert (
         b"[RULES]\nIN PING(ACCEPT)\n" in left

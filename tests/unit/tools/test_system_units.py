@@ -32,6 +32,7 @@ def test_show_reads_every_block():
         "loaded": True,
         "active": True,
         "is_disabled": False,
+        "is_starting": False,
         "state": "active",
         "sub": "running",
         "pid": 812,

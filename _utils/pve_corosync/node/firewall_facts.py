@@ -1,0 +1,46 @@
+"""The facts on this node's firewalls."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pve_corosync import addresses as ip
+from pve_corosync.cluster.node import Node
+from pve_corosync.node import files, firewall_files, own_table, subprocesses
+from pve_corosync.tools import firewall, firewall_additions, firewall_effect
+
+#: seconds for each program. Facts are also gathered in an outage.
+TIMEOUT = 1.0
+
+
+def report_firewall(node: Node, cluster_fw: bytes) -> dict[str, Any]:
+    """Return ``manages_firewall``, and ``restrictions`` and ``has_open_ports`` if there are any."""
+    has_table = own_table.has_file()
+    has_rules = has_table or bool(firewall_additions.read_cluster_fw(cluster_fw))
+    report: dict[str, Any] = {"manages_firewall": has_rules if node.mounted else None}
+    listing = own_table.read_listing(TIMEOUT) if has_table else ""
+    try:
+        is_on = firewall.options(cluster_fw)["enabled"] and firewall_files.read_host_options()["enabled"]
+    except files.Failed:
+        is_on = None
+    if restrictions := firewall_effect.list_restrictions(listing, cluster_fw if is_on else b""):
+        report["restrictions"] = restrictions
+    own = [link.get(node.name, "") for link in node.running.values()]
+    is_public = any(ip.parse(address) and not ip.private(address) for address in own)
+    if is_public and node.quorate and node.mounted and is_on is False and not listing and _is_unfiltered():
+        report["has_open_ports"] = True
+    return report
+
+
+def _is_unfiltered() -> bool:
+    """Return whether no other firewall filters Corosync's ports; False if that is not known."""
+    commands = {"nft": ["nft", "-j", "-t", "list", "ruleset"]}
+    # it would load the kernel's modules; Proxmox VE's firewall makes it the default of iptables
+    if "filter" in files.read_text(files.path("/proc/net/ip_tables_names")).split():
+        commands["iptables"] = ["iptables-legacy", "-S"]
+    results = subprocesses.run_all(commands, TIMEOUT)
+    if any(result.rc not in (0, subprocesses.NOT_FOUND) for result in results.values()):
+        return False
+    if "iptables" in results and firewall_effect.has_own_iptables_rules(results["iptables"].out):
+        return False
+    return not firewall_effect.has_own_nft_rules(results["nft"].out)

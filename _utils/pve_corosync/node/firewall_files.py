@@ -1,0 +1,97 @@
+"""Reading and editing the files of Proxmox VE's firewall, and waiting until it has loaded them."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Callable
+
+from pve_corosync import conf
+from pve_corosync.cluster.facts import CLUSTER_FW
+from pve_corosync.node import cluster_file, etc_pve_client, files, subprocesses
+from pve_corosync.tools import firewall
+
+Edit = Callable[[bytes], bytes]
+
+#: the lock that Proxmox VE's API holds to write cluster.fw (PVE/Firewall.pm lock_clusterfw_conf).
+LOCK = "firewall-cluster"
+#: seconds for a write: its lock, and a pmxcfs that joins its group again.
+WRITE_TIMEOUT = 30.0
+#: pve-firewall reads its files every 10 s.
+LOAD_TIMEOUT = 25.0
+
+
+def get_host_fw() -> str:
+    """Return the name of this node's host.fw in ``/etc/pve``."""
+    return f"nodes/{files.host()}/host.fw"
+
+
+def read_host_options() -> dict[str, bool]:
+    """Return :func:`.firewall.host_options` of this node."""
+    return firewall.host_options(_read(get_host_fw()) or b"")
+
+
+def edit_cluster_fw(edit: Edit, timeout: float = WRITE_TIMEOUT) -> bool:
+    """Edit cluster.fw, and start again whenever another node was faster; return whether this node wrote it.
+
+    A missing file counts as empty, and one that ends up empty is removed.
+    """
+    end = time.monotonic() + timeout
+    while True:
+        old = _read(CLUSTER_FW)
+        new = edit(old or b"")
+        if new == (old or b""):
+            return False
+        if old is not None:
+            files.back_up("cluster.fw", old)
+        try:
+            return bool(etc_pve_client.replace(timeout, CLUSTER_FW, old, new or None, LOCK)["changed"])
+        except etc_pve_client.NoAnswer:
+            if time.monotonic() >= end or _read(CLUSTER_FW) == old:
+                raise
+            time.sleep(random.uniform(0.0, 0.3))
+
+
+def update_cluster_fw(edit: Edit, test: bool) -> str:
+    """Edit cluster.fw if that changes its meaning; return the diff, unless another node was faster."""
+    diffs = []
+
+    def edit_if_different(old: bytes) -> bytes:
+        new = edit(old)
+        diffs.append("" if firewall.same(old, new) else conf.diff_changed_lines(old, new, CLUSTER_FW))
+        return new if diffs[-1] and not test else old
+
+    has_written = edit_cluster_fw(edit_if_different)
+    return diffs[-1] if has_written or test else ""
+
+
+def update_host_fw(edit: Edit, test: bool) -> str:
+    """Edit this node's host.fw if that changes its meaning; return the diff. An empty file is removed."""
+    name = get_host_fw()
+    old = _read(name)
+    new = edit(old or b"")
+    if firewall.same(old or b"", new):
+        return ""
+    if not test:
+        if old is not None:
+            files.back_up("host.fw", old)
+        etc_pve_client.replace(WRITE_TIMEOUT, name, old, new or None, f"firewall-host-{files.host()}")
+    return conf.diff_changed_lines(old or b"", new, name)
+
+
+def wait_until_loaded() -> str:
+    """Return the status of pve-firewall, once it has no pending changes or the time is over."""
+    # with the option nftables, pve-firewall loads no rules and calls them pending for ever (PVE/Firewall.pm)
+    if read_host_options()["nftables"]:
+        return "proxmox-firewall loads the rules within 5 s"
+    end = time.monotonic() + LOAD_TIMEOUT
+    while True:
+        status = subprocesses.run(["pve-firewall", "status"], timeout=15.0).complaint
+        if "pending" not in status or time.monotonic() >= end:
+            return status
+        time.sleep(1.0)
+
+
+def _read(name: str) -> bytes | None:
+    text = etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]
+    return None if text is None else text.encode("latin-1")

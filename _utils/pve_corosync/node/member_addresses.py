@@ -1,0 +1,151 @@
+"""Reading the addresses at which the members of this node's cluster reach each other."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from typing import Any
+
+from pve_corosync import addresses as ip
+from pve_corosync.cluster import conf_copies
+from pve_corosync.cluster.node import Node
+from pve_corosync.node import cluster_file, etc_pve_client, files, primary_network, services
+from pve_corosync.pillar import link_options
+from pve_corosync.tools import datacenter, hosts, pve
+from pve_corosync.tools.firewall_members import Networks, UsedAddresses, map_addresses
+
+#: ``(member, address or host name)``
+LinkEnd = tuple[str, str]
+
+
+def read_used_addresses(node: Node, networks: Networks, present: Networks) -> UsedAddresses:
+    """Return the addresses of the running and the stored corosync.conf, of the node names and of migration.
+
+    :param node: this one, from :func:`.own_pillar.observe_self`.
+    :param networks: those of the pillar. :param present: those that the firewall admits.
+    :raises files.Failed: ``/etc/pve`` cannot be read.
+    """
+    texts = etc_pve_client.read(["corosync.conf", ".members", "datacenter.cfg"], cluster_file.READ_TIMEOUT)
+    copies = [texts["corosync.conf"] or "", node.text("local") or ""]
+    stored, local = (conf_copies.read(text)[0] if text else conf_copies.View() for text in copies)
+    running = [row | {"name": name} for name, row in node.nodelist.items()]
+    rows = [*stored.nodes, *local.nodes, *running]
+    if not rows and not any(copies):
+        return UsedAddresses(files.host())
+    nodelist = pve.pmxcfs_members(texts[".members"])["nodelist"] if texts[".members"] else {}
+    members = {row["name"] for row in rows if row["name"]}
+    hosts_file = files.read(files.path(primary_network.HOSTS)) or b""
+    resolved = {end: _resolve(end[1], hosts_file) for end in _list_link_ends(rows)}
+    names = _find_name_addresses(members, nodelist, hosts_file)
+    online = {ip.canonical(row["ip"]): name for name, row in nodelist.items() if row["online"] and row["ip"]}
+    used = UsedAddresses(
+        files.host(),
+        members,
+        shared=online
+        | {ip.canonical(at): name for name, at in _list_link_ends(stored.nodes) if ip.parse(at)},
+        local={at: name for name, addresses in names.items() for at in addresses}
+        | {at: name for (name, _text), addresses in resolved.items() for at in addresses},
+        ports=[link_options.port(*link) for link in (stored or local).interfaces.items()],
+        is_complete=(node.runs or not services.read_units(["corosync"]).get("corosync", {}).get("active"))
+        and all(view or not text for view, text in zip((stored, local), copies))
+        and all(resolved.values())
+        and all(names.get(name) for name in nodelist),
+    )
+    for subnet in _read_data_subnets(texts["datacenter.cfg"] or ""):
+        in_subnet = _find_data_addresses(subnet, node, used, online, networks, present)
+        used = replace(used, shared=in_subnet | used.shared)
+    return used
+
+
+def _list_link_ends(rows: Iterable[dict[str, Any]]) -> Iterator[LinkEnd]:
+    for row in rows:
+        for text in row["addresses"].values():
+            yield row["name"] or text, text
+
+
+def _resolve(text: str, hosts_file: bytes) -> list[str]:
+    """Return the addresses of a ``ringX_addr``, which may be a host name; none if it does not resolve."""
+    if ip.parse(text):
+        return [ip.canonical(text)]
+    addresses = hosts.names(hosts_file, [text])[text]
+    if not addresses and ip.looks_like_name(text):
+        with contextlib.suppress(files.Failed):
+            addresses = primary_network.resolve(text)
+    return _drop_unusable(addresses)
+
+
+def _drop_unusable(addresses: Iterable[str | None]) -> list[str]:
+    return [ip.canonical(at) for at in addresses if ip.parse(at) and not ip.unusable(at)]
+
+
+def _find_name_addresses(
+    members: set[str], nodelist: dict[str, Any], hosts_file: bytes
+) -> dict[str, list[str]]:
+    """Return ``{member: addresses}`` of the names: what pmxcfs publishes, else what the hosts file has.
+
+    This node's own line always counts, because pmxcfs publishes it at its next start.
+    """
+    names = {}
+    for name, listed in hosts.names(hosts_file, members).items():
+        published = nodelist.get(name, {}).get("ip")
+        names[name] = _drop_unusable([published, *(listed if not published or name == files.host() else ())])
+    return names
+
+
+def _read_data_subnets(text: str) -> list[str]:
+    """Return the subnets of migration and replication, and those that a failback will restore."""
+    settings = datacenter.settings(text)
+    subnets = [*datacenter.data_networks(settings)]
+    if not all(row.get("network") for row in settings.values()):
+        record = etc_pve_client.read([datacenter.RECORD], cluster_file.READ_TIMEOUT)[datacenter.RECORD]
+        subnets += datacenter.list_replaced_subnets(text, record or "")
+    return [subnet for subnet in subnets if ip.interface(subnet)]
+
+
+def _find_data_addresses(
+    subnet: str,
+    node: Node,
+    used: UsedAddresses,
+    online: dict[str, str],
+    networks: Networks,
+    present: Networks,
+) -> dict[str, str]:
+    """Return ``{address: member}`` in a subnet of datacenter.cfg.
+
+    No file has these addresses, so the members are asked, as Proxmox VE asks them before a migration. Rules
+    that stay as they are, with one address there for each node, need no answer.
+
+    :param online: ``{address: member}`` of the names of those that can be asked.
+    """
+
+    def select(addresses: dict[str, str]) -> dict[str, str]:
+        return {at: name for at, name in addresses.items() if ip.is_in(at, subnet)}
+
+    own = select(dict.fromkeys(node.own, used.node))
+    admitted = map_addresses(present)
+    # a table has no names, so an address stands in for its node
+    kept = select({at: name for at, name in admitted.items() if name in used.members or ip.parse(name)})
+    planned = map_addresses(networks)
+    listed = planned | used.shared | used.local | own
+    surplus = len(select(listed) | kept) - len({*used.members, *planned.values()})
+    has_gap = len(select(listed) | kept) < len(used.members)
+    is_in_doubt = has_gap or (surplus > 0 and bool(kept.keys() - listed.keys()))
+    if not is_in_doubt and listed.keys() <= admitted.keys():
+        return kept | own
+    answers = _ask_addresses({name: at for at, name in online.items() if name != used.node})
+    reported = select({at: name for name, addresses in answers.items() for at in addresses}) | own
+    unanswered = {*used.members} - {used.node, *answers}
+    return {at: name for at, name in kept.items() if unanswered and name not in answers} | reported
+
+
+def _ask_addresses(nodes: dict[str, str]) -> dict[str, list[str]]:
+    """Return ``{node: its addresses}`` of the nodes that answer over SSH at these addresses."""
+    from pve_corosync.node.peers import Peers  # few jobs ask other nodes
+
+    answers = Peers({name: name for name in nodes}, {"names": nodes}).facts({})
+    return {
+        name: [ip.canonical(text.partition("/")[0]) for row in facts["addresses"].values() for text in row]
+        for name, facts in answers.items()
+        if facts["addresses"]
+    }

@@ -1,0 +1,82 @@
+"""This project's nftables table on this node: in the kernel, and in the files that load it at a boot."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+import shutil
+
+from pve_corosync.node import files, subprocesses, systemd_timer
+from pve_corosync.tools import firewall_table
+from pve_corosync.tools.firewall_table import FAMILY, NFT_FILE, PENDING_NFT_FILE, TABLE, UNIT
+
+log = logging.getLogger(__name__)
+
+UNIT_FILE = f"/etc/systemd/system/{UNIT}"
+#: the link that has the unit loaded at boot.
+UNIT_LINK = f"/etc/systemd/system/multi-user.target.wants/{UNIT}"
+NFT_TIMEOUT = 15.0
+SYSTEMD_TIMEOUT = 30.0
+
+
+def read_listing(timeout: float = 10.0) -> str:
+    """Return the loaded table as nft's JSON, "" if there is none."""
+    result = subprocesses.run(["nft", "-j", "list", "table", FAMILY, TABLE], timeout=timeout)
+    return result.out if result.rc == 0 else ""
+
+
+def has_file() -> bool:
+    """Return whether a table is kept, or waits for its confirmation."""
+    return _exists(NFT_FILE) or _exists(PENDING_NFT_FILE)
+
+
+def is_persistent() -> bool:
+    """Return whether the next boot loads a table."""
+    return _exists(NFT_FILE) and _exists(UNIT_LINK)
+
+
+def load(text: bytes) -> None:
+    """Check a text and load it in one transaction; an error changes nothing."""
+    subprocesses.output(["nft", "-c", "-f", "-"], NFT_TIMEOUT, text)
+    subprocesses.output(["nft", "-f", "-"], NFT_TIMEOUT, text)
+    log.info("nftables table %s loaded", TABLE)
+
+
+def keep(text: bytes) -> None:
+    """Store a text, and have it loaded at each boot."""
+    path = files.path(NFT_FILE)
+    old = files.read(path)
+    files.ensure_folder(os.path.dirname(path), 0o755)
+    if old is not None and old != text:
+        files.back_up("firewall.nft", old)
+    files.replace(path, text)
+    unit = firewall_table.nft_unit(shutil.which("nft") or "/usr/sbin/nft", NFT_FILE).encode()
+    if files.read(files.path(UNIT_FILE)) != unit:
+        files.replace(files.path(UNIT_FILE), unit)
+        _run_systemctl("daemon-reload")
+    _run_systemctl("enable", "--now", UNIT)
+    files.remove(files.path(PENDING_NFT_FILE))
+    log.info("nftables table %s is kept in %s", TABLE, path)
+
+
+def remove() -> None:
+    """Remove the table, its files and its unit. The undo is cancelled last, so that it outlives a failure."""
+    if _exists(UNIT_FILE):
+        _run_systemctl("disable", "--now", UNIT)
+        files.remove(files.path(UNIT_FILE))
+        _run_systemctl("daemon-reload")
+    subprocesses.output(["nft", "-f", "-"], NFT_TIMEOUT, firewall_table.removal().encode())
+    for name in (PENDING_NFT_FILE, NFT_FILE):
+        files.remove(files.path(name))
+    with contextlib.suppress(OSError):  # it has another file
+        os.rmdir(os.path.dirname(files.path(NFT_FILE)))
+    systemd_timer.FIREWALL.cancel()
+
+
+def _exists(name: str) -> bool:
+    return files.read(files.path(name)) is not None
+
+
+def _run_systemctl(*arguments: str) -> None:
+    subprocesses.output(["systemctl", *arguments], SYSTEMD_TIMEOUT)

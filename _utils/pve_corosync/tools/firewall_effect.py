@@ -1,0 +1,86 @@
+"""What the firewalls of a node let through to Corosync and SSH, as the node reports it. Pure."""
+
+from __future__ import annotations
+
+import ipaddress
+import json
+import re
+from collections.abc import Iterable
+from typing import TypedDict
+
+from pve_corosync.tools import firewall, firewall_additions, firewall_members, firewall_table
+from pve_corosync.tools.firewall_additions import Rules
+
+_COROSYNC_PORT = re.compile(rf"\b{firewall.PORTS[0]}\b")
+
+
+class Restriction(TypedDict):
+    """A rule of this project that drops a service for all but some sources."""
+
+    service: str  #: ``corosync`` or ``ssh``
+    sources: list[str]  #: addresses and CIDRs
+
+
+def list_restrictions(listing: str, cluster_fw: bytes) -> list[Restriction]:
+    """Return the restrictions that can shut a member out.
+
+    Corosync passes a table with the dynamic sets. It also passes Proxmox VE's firewall: both ends send from
+    one port, so connection tracking takes each packet for a reply.
+
+    :param listing: the loaded table as nft's JSON. :param cluster_fw: the file, if it is in effect.
+    """
+    table = firewall_additions.read_table(firewall_table.listed(listing))
+    restrictions = []
+    if table and not firewall_table.has_dynamic_sets(listing):
+        restrictions.append(Restriction(service="corosync", sources=_list_peers(table)))
+    for rules in (table, firewall_additions.read_cluster_fw(cluster_fw)):
+        if rules and rules["close_ssh"]:
+            restrictions.append(
+                Restriction(service="ssh", sources=[*_list_peers(rules), *rules["management"]])
+            )
+    return restrictions
+
+
+def _list_peers(rules: Rules) -> list[str]:
+    return [*firewall_members.map_addresses(rules["networks"])]
+
+
+def is_dropped(restrictions: Iterable[Restriction], service: str, address: str) -> bool:
+    """Return whether any restriction drops a service for an address; False for a host name."""
+    if not firewall.parse_entry(address):
+        return False
+    return any(
+        not firewall.is_covered(address, _parse_sources(row))
+        for row in restrictions
+        if row["service"] == service
+    )
+
+
+def _parse_sources(row: Restriction) -> list[ipaddress.IPv4Network | ipaddress.IPv6Network]:
+    return [entry for source in row["sources"] if (entry := firewall.parse_entry(source))]
+
+
+def has_own_nft_rules(ruleset: str) -> bool:
+    """Return whether the administrator filters Corosync's ports with nftables, from ``nft -j list ruleset``.
+
+    That is assumed if an input chain drops or rejects by default, or if a rule names the first port.
+    """
+    rows = json.loads(ruleset or "{}").get("nftables", [])
+    chains = [row["chain"] for row in rows if "chain" in row and row["chain"].get("hook") == "input"]
+    if any(chain.get("policy") == "drop" for chain in chains):
+        return True
+    inputs = {(chain["table"], chain["name"]) for chain in chains}
+    for rule in (row["rule"] for row in rows if "rule" in row):
+        parts = [part for part in rule.get("expr", []) if not {"counter", "log"} & part.keys()]
+        is_final = len(parts) == 1 and bool({"drop", "reject"} & parts[0].keys())
+        if (is_final and (rule["table"], rule["chain"]) in inputs) or _COROSYNC_PORT.search(
+            json.dumps(parts)
+        ):
+            return True
+    return False
+
+
+def has_own_iptables_rules(rules: str) -> bool:
+    """Return the same for iptables, from ``iptables -S``."""
+    drops_all = re.search(r"^-(P INPUT|A INPUT -j) (DROP|REJECT)", rules, re.MULTILINE)
+    return bool(drops_all or _COROSYNC_PORT.search(rules))

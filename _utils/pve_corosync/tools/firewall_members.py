@@ -1,0 +1,77 @@
+"""The addresses that a cluster's members use, added to the networks of the firewall's rules. Pure.
+
+All nodes write one cluster.fw. What they read in ``/etc/pve`` is the same everywhere. An address that only
+some nodes know, such as one in a running Corosync, has these nodes in its comment, and stays until the last
+of them has stopped using it::
+
+    10.66.0.2 # pve-corosync: pve2 on in-use
+    10.77.0.2 # pve-corosync: pve2 on in-use-by:pve1,pve3
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, field
+
+from pve_corosync import addresses as ip
+from pve_corosync.tools import firewall
+from pve_corosync.tools.firewall_additions import Rules
+
+#: ``{network: {node: address}}``
+Networks = dict[str, dict[str, str]]
+
+IN_USE = "in-use"
+_IN_USE_BY = f"{IN_USE}-by:"
+
+
+@dataclass(frozen=True)
+class UsedAddresses:
+    """What one node knows of its cluster's addresses. Each mapping is ``{address: member}``."""
+
+    node: str
+    members: Collection[str] = ()
+    shared: dict[str, str] = field(default_factory=dict)  #: those on which all nodes agree
+    local: dict[str, str] = field(default_factory=dict)  #: those of its daemon and of its own files
+    ports: Collection[int] = ()  #: the UDP ports of the links
+    is_complete: bool = True  #: False if something could not be read, so that nothing may be closed
+
+
+def map_addresses(networks: Networks) -> dict[str, str]:
+    """Return ``{canonical address: node}`` of all networks."""
+    return {ip.canonical(address): node for row in networks.values() for node, address in row.items()}
+
+
+def add_members(rules: Rules, present: Rules | None, used: UsedAddresses) -> Rules:
+    """Return rules that also admit the addresses and ports in use; equal rules if they do already.
+
+    :param present: the rules that are to be replaced.
+    """
+    networks = _extend_networks(rules["networks"], present["networks"] if present else {}, used)
+    more_ports = [port for port in firewall.more_ports(used.ports) if port not in rules["ports"]]
+    return rules | {"networks": networks, "ports": [*rules["ports"], *more_ports]}
+
+
+def _extend_networks(networks: Networks, present: Networks, used: UsedAddresses) -> Networks:
+    """Return the networks, and further ones with the addresses in use that they lack."""
+    kept: dict[str, tuple[str, str]] = {}
+    witnesses: dict[str, set[str]] = {address: {used.node} for address in used.local}
+    for label, row in present.items():
+        name = label.rstrip("+")
+        for node, address in row.items():
+            if not used.is_complete:
+                kept[address] = node, name
+            if name.startswith(_IN_USE_BY):
+                others = set(name.removeprefix(_IN_USE_BY).split(",")) - {used.node}
+                witnesses.setdefault(address, set()).update(others.intersection(used.members))
+    owners = used.local | map_addresses(present)
+    for address, nodes in witnesses.items():
+        if nodes and (address not in kept or kept[address][1].startswith(_IN_USE_BY)):
+            kept[address] = owners[address], _IN_USE_BY + ",".join(sorted(nodes))
+    kept |= {address: (node, IN_USE) for address, node in used.shared.items()}
+    extended = {label: dict(row) for label, row in networks.items()}
+    for address in sorted(kept.keys() - map_addresses(networks).keys()):
+        node, label = kept[address]
+        while node in extended.get(label, ()):
+            label += "+"
+        extended.setdefault(label, {})[node] = address
+    return extended

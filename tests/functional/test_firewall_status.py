@@ -1,0 +1,103 @@
+"""What status, plan and probe say of this project's firewall rules."""
+
+import pytest
+
+from tests.support import simulation
+from tests.support.firewall_scenes import THREE, apply_state, edit_by_hand, load_table_of_an_earlier_release
+from tests.support.incidents.world import open_plain_world
+
+MINIONS = ",".join(map(simulation.minion, THREE))
+APPLY_RULES = f"salt -L {MINIONS} state.apply corosync.firewall"
+HIGHSTATE = f"salt -L {MINIONS} state.apply corosync"
+WITH_TYPO = ["10.66.0.1", "10.66.0.22", "10.66.0.33"]
+
+
+@pytest.fixture
+def world():
+    with open_plain_world(THREE) as world:
+        yield world
+
+
+def list_codes(report):
+    return [item["code"] for item in report["findings"]]
+
+
+def test_status_names_the_state_if_an_old_table_has_cost_the_quorum(world):
+    load_table_of_an_earlier_release(world, WITH_TYPO)
+    verdict = world.ask_status()
+    assert (verdict["kind"], verdict["command"]) == ("no-quorum", APPLY_RULES)
+    assert "failover" not in verdict and "10.66.0.2" in verdict["text"]
+    apply_state(world)
+    assert world.ask_status()["kind"] == "healthy"
+
+
+def test_the_command_of_a_console_admits_the_members_without_a_master(world):
+    load_table_of_an_earlier_release(world, WITH_TYPO)
+    world.has_master = False
+    for name in THREE:
+        world.type(world.ask_status(console=name)["command"], [name])
+    assert all(map(world.sim.has_quorum, THREE))
+
+
+def test_a_cut_is_blamed_on_the_network_although_the_nodes_have_an_old_table(world):
+    load_table_of_an_earlier_release(world, [simulation.address("vrack", number) for number in (1, 2, 3)])
+    world.sim.dead.add("vrack")
+    world.settle()
+    assert "corosync.failover" in world.ask_status()["command"]
+
+
+@pytest.mark.parametrize("cluster_fw", [None, "[OPTIONS]\nenable: 1\n"], ids=["nftables", "pve-firewall"])
+def test_status_names_the_state_if_restricted_ssh_keeps_a_new_member_out(world, cluster_fw):
+    world.nodes.cluster_fw = cluster_fw
+    world.pillar["firewall"] = {"management": []}
+    daemons = world.sim.daemons
+    joined = daemons["pve1"].local
+    listed = world.pillar["nodes"].pop("pve3")
+    absent = daemons.pop("pve3")
+    for daemon in daemons.values():
+        daemon.cluster = simulation.conf({0: "vrack"}, THREE[:2], daemon.version)
+        daemon.start(daemon.cluster)
+    apply_state(world, THREE[:2])
+    daemons["pve3"], world.pillar["nodes"]["pve3"] = absent, listed
+    absent.etc_pve_version = -1
+    for daemon in daemons.values():
+        daemon.cluster = joined
+        daemon.start(joined)
+    world.settle()
+    assert world.sim.partitions() == [[*THREE]]
+    verdict = world.ask_status()
+    assert verdict["command"].endswith("state.apply corosync.firewall") and "pve3" in verdict["text"]
+    apply_state(world, THREE[:2])
+    assert world.ask_status()["kind"] == "healthy"
+
+
+@pytest.mark.parametrize("has_rules", [False, True])
+def test_a_pending_link_is_applied_by_highstate_if_a_node_lacks_the_rules(world, has_rules):
+    world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    apply_state(world, THREE if has_rules else THREE[:2])
+    assert world.ask_status()["command"] == ("salt-run corosync.apply" if has_rules else HIGHSTATE)
+    for function in ("corosync.probe", "corosync.plan"):
+        report = world.run(function)
+        assert (
+            report["retcode"] == 0 and any(HIGHSTATE in line for line in report.get("next", ())) != has_rules
+        )
+
+
+def test_an_outage_comes_before_the_highstate_for_a_pending_link(world):
+    world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    world.sim.dead.add("vrack")
+    world.settle()
+    assert "state.apply" not in world.ask_status()["command"]
+
+
+def test_status_warns_of_open_ports_on_a_public_network_and_keeps_its_exit_code(world):
+    world.sim.exposed = frozenset({"public"})
+    assert "firewall-missing" not in list_codes(world.run("corosync.status"))
+    world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    edit_by_hand(world, {0: "vrack", 1: "public"})
+    world.run("corosync.apply")
+    report = world.run("corosync.status")
+    [warning] = [item for item in report["findings"] if item["code"] == "firewall-missing"]
+    assert (report["retcode"], warning["severity"], warning["command"]) == (0, "warning", APPLY_RULES)
+    apply_state(world)
+    assert "firewall-missing" not in list_codes(world.run("corosync.status"))
