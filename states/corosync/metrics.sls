@@ -4,7 +4,7 @@
 {%- set path = salt['pillar.get']('corosync_metrics', '/var/lib/prometheus/node-exporter/corosync.prom') %}
 {%- set job = salt['schedule.list'](return_yaml=false).get('pve-corosync-metrics', {}) %}
 {%- if path %}
-{{ salt['file.dirname'](path) }}:
+{{ salt['file.dirname'](path) | json }}:
   file.directory:
     - makedirs: true
 
@@ -26,7 +26,7 @@ metrics of corosync:
 {#- The exporter would keep serving a file that nobody writes. The job may name a folder, or another program's file. #}
 {%- for old in job.get('args', []) if old != path and not (path and old == salt['file.dirname'](path)) %}
 
-{{ old }}:
+{{ old | json }}:
   file.absent:
     - onlyif:
       - fun: file.file_exists

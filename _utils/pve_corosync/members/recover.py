@@ -7,6 +7,7 @@ the service ends in the state ``error`` (pve-ha-manager, ``Manager.pm`` and ``LR
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable
 
 from pve_corosync import commands
@@ -275,7 +276,7 @@ def _finish(
         start = format_request(guest["ha"], "started")
     else:
         return run.ends("done", format_message("recover/done-ha", **words))
-    command = commands.salt([cluster.get_minion(words["holder"])], f"cmd.run '{start}'")
+    command = commands.salt([cluster.get_minion(words["holder"])], f"cmd.run {shlex.quote(start)}")
     run.report["next"] = [format_message("recover/start", command=command)]
     return run.ends("done", format_message(key, **words))
 
