@@ -8,6 +8,7 @@ from tests.support.incidents.conditions import add_conditions
 from tests.support.incidents.instability import add_instability
 from tests.support.incidents.lossy_links import add_lossy_links
 from tests.support.incidents.node_faults import draw_node_fault
+from tests.support.incidents.power_cuts import POWER_SEEDS, draw_power_cut
 from tests.support.incidents.sequence import DESIGNS, Sequence
 from tests.support.network_designs import PILLARS
 
@@ -32,6 +33,8 @@ def draw_sequence(seed):
     sequence = Sequence(name, count, rng.choice(PILLARS), tuple(events), routed, uncabled)
     if seed in pillar_mistakes.SEEDS:
         return pillar_mistakes.draw_mistakes(sequence, seed)
+    if seed in POWER_SEEDS:
+        return add_conditions(draw_power_cut(sequence, seed), seed)
     if seed in NODE_SEEDS or (seed >= NODE_SEEDS.stop and seed % 5 == 0):
         sequence = draw_node_fault(sequence, seed)
     else:

@@ -17,10 +17,12 @@ from tests.support.incidents import (
     node_faults,
     pillar_edits,
     pillar_mistakes,
+    power_cuts,
     watch_duty,
 )
 from tests.support.incidents.rules import GRAVE_RULES, BrokenRule
 from tests.support.incidents.truth import check_truth
+from tests.support.incidents.watch_duty import WATCH
 from tests.support.incidents.world import LOCK_TTL_S, Killed, build_world
 from tests.support.simulated_cluster import TwoSides
 
@@ -36,7 +38,6 @@ SUBSTITUTE = re.compile(r"(?<=-via-)\w+")
 EDIT_KINDS = ("pillar-changed", "wrong")
 #: how long announced work lasts.
 WORK_HOURS = 2
-WATCH = {"failover": "auto", "home": "auto", "healthy_for": 60, "at_most": 100}
 #: ``{pattern: method of Player}``. The events "after change N" happen during the next run.
 EVENTS = {
     r"(\w+) fails(?: (?:on|between) (\w+)(?: and (\w+))?)?": "fail_network",
@@ -61,6 +62,7 @@ EVENTS = {
     **instability.EVENTS,
     **lossy_links.EVENTS,
     **node_faults.EVENTS,
+    **power_cuts.EVENTS,
     **pillar_mistakes.EVENTS,
 }
 
@@ -71,6 +73,7 @@ class Player(
     instability.Instability,
     lossy_links.LossyLinks,
     node_faults.NodeFaults,
+    power_cuts.PowerCuts,
     pillar_mistakes.PillarMistakes,
 ):
     """The events of a sequence, and the operator who responds to them.

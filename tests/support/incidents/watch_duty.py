@@ -2,16 +2,26 @@
 
 from tests.support.incidents.rules import BrokenRule
 
+WATCH = {"failover": "auto", "home": "auto", "healthy_for": 60, "at_most": 100}
+#: the default of ``boot_grace``.
+GRACE_S = 300
+
+
+def is_booting(world):
+    """Return whether all running nodes are within the grace."""
+    return all(world.nodes.clock - world.sim.daemons[name].booted < GRACE_S for name in world.running)
+
 
 def is_on_duty(world):
     """Return whether the watch must end an outage as an operator would. Ask this before it checks.
 
     It leaves to the operator: nodes that a run holds, a stopped daemon, a node that the master cannot ask,
-    and a skipped node that stalls writes. The player adds a failover that the operator has begun.
+    and a skipped node that stalls writes. The player adds a failover that the operator has begun. After a
+    boot of all nodes, it waits.
     """
     sim = world.sim
     skipped = world.pillar.get("skip", ())
-    if any(world.nodes.report_facts(name)["busy"] for name in world.running):
+    if is_booting(world) or any(world.nodes.report_facts(name)["busy"] for name in world.running):
         return False
     if any(name in world.running and sim.is_disturbed(name) for name in skipped):
         return False

@@ -26,7 +26,7 @@ from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.diagnosis import next_outage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.masterless import rollback_timer
-from pve_corosync.node import files
+from pve_corosync.node import files, runs
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.request import build_request
@@ -208,7 +208,10 @@ class Nodes(HangingSteps, SimulatedCluster):
         }
 
     def corosync_watch_facts(self, name, timeout=None):
-        return {"facts": self.report_facts(name), "look": self.corosync_look_look(name), "ago": 0.0}
+        facts = self.report_facts(name)
+        if name not in self.first_release:
+            facts = facts | {"watch_blocked": runs.BLOCKED in self.sim.daemons[name].disk}
+        return {"facts": facts, "look": self.corosync_look_look(name), "ago": 0.0}
 
 
 class Master(master.Master):
