@@ -120,7 +120,7 @@ def test_a_lossy_link_is_left_and_a_failover_and_failback_succeed(lab):
 
 
 def test_the_watch_leaves_a_short_fault_and_a_pause_alone(lab):
-    write_pillar(lab, watch={"failover": "auto", "hold": 2, "primary_hold": 5})
+    write_pillar(lab, watch={"failover": "auto", "hold": 2, "primary_hold": 5, "boot_grace": 0})
     lab.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)
     lab.salt("-t", "200", "pve*", "state.apply", "corosync.watch", timeout=300, check=True)
     assert succeed(lab, "corosync.watch_look")["result"] == "watch-healthy"
@@ -139,7 +139,7 @@ def test_the_watch_lifts_the_timers_from_the_last_link_and_restores_them(lab, in
     def has_timers():
         return "knet_ping_interval" in lab.read("pve1", "/etc/pve/corosync.conf")
 
-    write_pillar(lab, watch={"failover": "nominal", "healthy_for": 10})
+    write_pillar(lab, watch={"failover": "nominal", "healthy_for": 10, "boot_grace": 0})
     lab.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)
     lab.salt("-t", "200", "pve*", "state.apply", "corosync.watch", timeout=300, check=True)
     failures = read_stats(lab, "down_count")["pve1", 0]

@@ -51,7 +51,7 @@ def lab(with_watch):
     with_watch.reset()
     with_watch.wait_minions()
     forgotten(with_watch)
-    policy(with_watch, failover="auto", hold=5, primary_hold=10)
+    policy(with_watch, failover="auto", hold=5, primary_hold=10, boot_grace=0)
     await_first_check(with_watch)
     return with_watch
 

@@ -63,7 +63,7 @@ def test_metrics_fleet_and_watch_see_the_migration_network(booted):
         assert run(lab, "corosync.fleet")[1]["clusters"][0]["command"].startswith(command)
         assert watching.said(lab, "watch-backup-dead")["remedy"] == command
 
-        watching.policy(lab, failover="auto", primary_hold=5)
+        watching.policy(lab, failover="auto", primary_hold=5, boot_grace=0)
         watching.acted(lab, "failover")
         assert lab.read("pve2", DATACENTER) == MOVED
         lab.heal()

@@ -29,7 +29,7 @@ def lab(with_watch):
     """Three healthy nodes, and an armed watch with the default hold that has seen nothing yet."""
     with_watch.reset()
     forgotten(with_watch)
-    policy(with_watch, failover="auto", hold=5)
+    policy(with_watch, failover="auto", hold=5, boot_grace=0)
     await_first_check(with_watch)
     return with_watch
 

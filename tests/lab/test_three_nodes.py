@@ -287,7 +287,7 @@ def test_a_tab_in_the_pillar_does_not_keep_the_cluster_from_its_failover(three):
 @pytest.mark.parametrize("fault", repeat_weekly("off", "corosync stopped"))
 def test_two_of_three_fail_over_by_themselves_without_the_third(three, fault):
     with brought(three):
-        forgotten(three)
+        forgotten(three, boot_grace=0)  # or it would wait for a node that is off
         three.crash("pve3") if fault == "off" else three.exec("pve3", ["systemctl", "stop", "corosync"])
         left = ["pve1", "pve2"]
         wait_for(lambda: three.members("pve1") == ["pve1", "pve2"], 40, what="pve3 to be missed")

@@ -153,7 +153,7 @@ def test_a_master_that_was_dead_fails_over_once_when_it_is_back(watched):
 @pytest.mark.weekly
 def test_a_planned_failover_lasts_until_its_time_is_over(watched):
     lab = watched
-    policy(lab, healthy_for=10)
+    policy(lab, healthy_for=10, boot_grace=0)
     assert run(lab, "corosync.failover", "until=1h", "why=OVH ticket 4711")[0] == 0
     before = version(lab, "pve1")
     stays(lab, "degraded")
@@ -175,6 +175,6 @@ def test_a_planned_failover_lasts_until_its_time_is_over(watched):
     assert run(lab, "corosync.failover", "until=1m")[0] == 0
     assert said(lab, "watch-home-ready")["remedy"] == "salt-run corosync.failback"
     assert addresses(lab) == DEGRADED
-    policy(lab, healthy_for=10)
+    policy(lab, healthy_for=10, boot_grace=0)
     assert run(lab, "corosync.watch_look")[0] == 0
     assert addresses(lab) == NOMINAL

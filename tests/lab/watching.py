@@ -55,7 +55,10 @@ def _youngest(lab):
 
 
 def policy(lab, skip=(), **more):
-    """Give the nodes' pillar a watch that goes both ways, but for what is named; skip: nodes to skip."""
+    """Give the nodes' pillar a watch that goes both ways, but for what is named; skip: nodes to skip.
+
+    A lab has just booted, so a test whose fault stops no write needs ``boot_grace=0``.
+    """
     held = {
         "failover": "degraded",
         "hold": round(patient(2)),

@@ -130,7 +130,8 @@ def try_last_link(lab, is_on, runs):
     pillar = {
         "layouts": {"nominal": {"links": {1: {"network": fallback}}}},
         "leave_lossy_links": is_on,
-        "watch": {"failover": "nominal"},  # armed, but a failover from the flapping link would end the faults
+        # armed, but a failover from the flapping link would end the faults
+        "watch": {"failover": "nominal", "boot_grace": 0},
     }
     lab.write(MASTER, seed.MORE_PILLAR, json.dumps({"corosync": pillar}))
     lab.salt_run("corosync.apply", timeout=300, check=True)

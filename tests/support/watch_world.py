@@ -20,6 +20,7 @@ POLICY = {
     "primary_hold": 30,
     "healthy_for": 600,
     "at_most": 3,
+    "boot_grace": 300,
 }
 CUT = {"dead": ["vrack"]}
 LINKS = {"nominal": {0: "vrack"}, "degraded": {0: "public", 1: "vrack"}, "double": {0: "vrack", 1: "public"}}

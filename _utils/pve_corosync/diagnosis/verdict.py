@@ -14,6 +14,7 @@ from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import find_record
+from pve_corosync.cluster.layouts.layout_record import WATCH
 from pve_corosync.cluster.node import Presence
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import (
@@ -266,7 +267,9 @@ def busy(case: Diagnosis) -> Conclusion | None:
     here = any(row["jid"] == run["txn"] for row in case.past_runs)
     follow = f"salt-run corosync.journal {run['txn']}" if here else "salt-run corosync.journal"
     since = case.format_since(run.get("since") or run.get("begun_at"))
-    return case.conclude("busy", "busy", Command(follow), run=run["txn"], since=since)
+    by_watch = any(row["by"] == WATCH for row in case.past_runs if row["result"] == UNDER_WAY)
+    key = "watch/running" if by_watch else "busy"
+    return case.conclude("busy", key, Command(follow), run=run["txn"], since=since)
 
 
 def at_work(observed: Cluster, past: Collection[PastRun]) -> dict[str, Any] | None:

@@ -21,6 +21,8 @@ LINKS_PHASE = phases.PHASES["apply"]
 DEVICE_PHASE = "quorum device"
 #: the only phase of a run by which the watch changes the timers of ``leave_lossy_links``.
 TIMERS_PHASE = "link timers"
+#: the same of one by which it brings back a node that it has skipped.
+REJOIN_PHASE = "rejoin"
 #: single-phase operations on members; the journal's first line has the node names, or the VMID.
 MEMBER_OPERATIONS = ("rebuild", "remove", "reboot", "recover")
 #: ``{(phase, result): passed}`` of the phases that test whether a layout's links connect.
@@ -107,7 +109,7 @@ def find_unfinished_run(past: Iterable[PastRun], now: float) -> PastRun | None:
         phases_of_run = {row["phase"] for row in run.get("phases") or ()}
         if run["result"] == "refused" or is_preview(run) or phases_of_run in ({"probe"}, {LAST_PHASE}):
             continue  # it changed nothing
-        if phases_of_run == {TIMERS_PHASE}:
+        if phases_of_run in ({TIMERS_PHASE}, {REJOIN_PHASE}):
             continue  # it completes no other run, and the watch repeats it
         is_open = results.is_unfinished(run["result"])
         is_old = now - run["begun_at"] > RESUME_WINDOW_S

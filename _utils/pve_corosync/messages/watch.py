@@ -8,6 +8,8 @@ cause/stalls | {cause}; writes stall
 cause/may-stall | {cause}; Corosync sends on it
 cause/fixed-users | {cause} (no failover can move {users:and})
 cause/no-link | some nodes have no link in common
+cause/not-up | {nodes:and} {nodes:does|do} not answer
+cause/change-due | a change is due
 cause/half-way | the move to {layout} was interrupted
 cause/links-only | the links of {layout} are active, the rest of the move is not finished
 
@@ -30,6 +32,8 @@ watch-disagree | {nodes:and} report different states of link {link}; checking ag
 watch-fresh | {cause}; Corosync on {node} started only {age:g} s ago
 watch-fresh/unknown | {cause}; the uptime of Corosync on {node} is unknown
     -> {salt-run:corosync.status}
+watch-booting | {cause}; the nodes have just booted, so the watch waits {time} more for the rest to come up
+    -> {salt-run:corosync.status}
 watch-second-look | {cause}; checking again before any change
 watch-back-off | {cause}; next try in {seconds:.0f} s
 
@@ -47,7 +51,17 @@ watch-restore-timers/again | finishing the change of the timers of link {links}
 watch-refused/timers | the timers of leave_lossy_links could not be changed: {why}
 timers/changed | the timers of leave_lossy_links are changed (config_version {version})
 
+# it brings back a skipped node
+watch-rejoin | {node} has missed a change; starting its Corosync with the current corosync.conf
+watch-rejoined | {node} is a member again
+watch/rejoined | {node} has rejoined
+watch-refused/rejoin | {node} could not rejoin: {why}
+    -> {salt-run:corosync.status}
+
 # it leaves that to the operator
+watch-blocked | the watch cannot act: {why}
+    -> {salt-run:corosync.status}
+watch-blocked/forecast | the watch is armed, but {forecast}
 watch-only-tells | {cause}; report only, as corosync:watch:failover is not set
     -> {salt-run:corosync.status}
 watch-nothing-left | {cause}; layout {layout} is active already
@@ -89,6 +103,10 @@ watch-healing/dead | {networks:and} {networks:is|are} still down between some no
 watch | report only: {used} of {most} failovers in 24 hours
 watch/armed | armed: {used} of {most} failovers in 24 hours
 watch/blocked | armed, but {forecast}
+watch/boot-grace | The nodes have just booted: the watch waits {time} more for switches and nodes. {verdict}, if you cannot wait:
+watch/holds | The watch fails over by itself in {time}. {verdict}, if you do not want to wait:
+watch/begins | The watch is about to fail over. {verdict}, if you do not want to wait:
+watch/running | {cluster} {quorum}, and the watch has been at work{since} (run {run}). You need not type anything. Its progress:
 watch/no-failover | report only; to arm it, set corosync:watch:failover
 watch/also-paused | paused for {seconds:duration} more, and {text}
 watch/paused | paused for {seconds:duration} more, until {time}. Resume: {salt-run:corosync.watch resume=True}

@@ -74,6 +74,7 @@ hold | number | 1 to 40 s | 5 | how long a link must be down before the watch ac
 primary_hold | number | 5 to 3600 s | 30 | the same, if there is quorum and only the primary network is down
 healthy_for | number | 10 to 604800 s | 600 | how long the network must be stable before the failback
 at_most | number | 1 to 100 | 3 | failovers in 24 hours
+boot_grace | number | 0 to 3600 s | 300 | how long the watch changes nothing after all nodes have booted
 
 # corosync:device | device-value
 host | address | | needed | the arbiter, on a network that does not fail with the links

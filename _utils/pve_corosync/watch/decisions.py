@@ -48,8 +48,11 @@ REST_TRIES = 5
 
 #: the answers of a check that could tell nothing of the cluster.
 BLIND = ("watch-run-under-way", "watch-silent", "watch-daemon")
+#: the answers of a check that saw too little for any change.
+UNCLEAR = (*BLIND, "watch-paused", "watch-busy")
 #: the answers that leave an outage to the operator; their remedy becomes the command that status names.
 FOR_OPERATOR = (
+    "watch-booting",
     "watch-only-tells",
     "watch-backup-dead",
     "watch-nothing-left",
@@ -62,12 +65,17 @@ FOR_OPERATOR = (
 class Decision:
     """What to do now, and why."""
 
-    do: str  #: ``nothing``, ``wait``, ``failover``, ``go-on``, ``home`` or ``timers``
+    do: str  #: ``nothing``, ``wait``, ``failover``, ``go-on``, ``home``, ``timers`` or ``rejoin``
     why: Finding
     layout: str | None = None  #: to which an act leads
     again_in: float | None = None  #: with ``wait``: seconds until the next check
     rules_out_failover: bool = False  #: it says that none would help, so its remedy must name none
     timers: Layout | None = None  #: with ``timers``: what runs, with the timers that it is to have
+    node: str | None = None  #: with ``rejoin``
+
+    @property
+    def acts(self) -> bool:
+        return bool(self.layout or self.timers or self.node)
 
     def to_dict(self) -> dict[str, Any]:
         """Return it as events and reports have it."""

@@ -63,6 +63,23 @@ class TimerState:
 
 
 @dataclass(frozen=True)
+class SeenOutage:
+    """An outage that the last check has found; see ``watch.boot_grace``."""
+
+    networks: list[str]  #: those that kept nodes from writing
+    seen: float
+
+
+@dataclass(frozen=True)
+class RejoinState:
+    """The nodes that the watch has skipped, and its tries to bring them back; see ``watch.rejoin``."""
+
+    skipped: list[str] = field(default_factory=list)
+    tries: int = 0
+    next: float = 0.0  #: when the next try is due
+
+
+@dataclass(frozen=True)
 class State:
     """The state saved between checks; the defaults are those of a new watch."""
 
@@ -81,6 +98,8 @@ class State:
     times: dict[str, float] = field(default_factory=dict)  #: the timeline of the last action
     blamed: list[str] = field(default_factory=list)  #: the networks that were left only for hanging writes
     timers: TimerState = field(default_factory=TimerState)
+    outage: SeenOutage | None = None
+    rejoin: RejoinState = field(default_factory=RejoinState)
 
     @classmethod
     def from_dict(cls, row: dict) -> State:
@@ -111,7 +130,8 @@ class State:
 
 def _build_record(kind: type[T], row: dict) -> T:
     """Build a dataclass and its parts from a dict, ignoring unknown keys."""
-    parts = {"suspect": Suspicion, "goal": Goal, "timers": TimerState}
+    parts: dict[str, type] = {"suspect": Suspicion, "goal": Goal, "timers": TimerState, "outage": SeenOutage}
+    parts["rejoin"] = RejoinState
     row = row | {key: _build_record(part, row[key]) for key, part in parts.items() if row.get(key)}
     names = [part.name for part in dataclasses.fields(kind)]  # type: ignore[arg-type]
     return kind(**{name: row[name] for name in names if name in row})

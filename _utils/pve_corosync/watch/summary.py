@@ -9,15 +9,14 @@ from typing import Any
 
 from pve_corosync import timespec
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import rebase_config
-from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import ClusterConfig, WatchPolicy
 from pve_corosync.report import Report, WatchStatus
 from pve_corosync.texts import lasting
-from pve_corosync.watch.auto_layout import can_choose_layout
+from pve_corosync.watch.headline import announce_watch
 from pve_corosync.watch.protection import add_protection
+from pve_corosync.watch.readiness import describe_block
 from pve_corosync.watch.state import State
 
 
@@ -35,10 +34,13 @@ def add_watch_status(
     last_beacon = {node: at for node, at in stored["heard"].items() if node in reachable}
     beacon_finding = check_beacons(policy, last_beacon, stored["minions"], now)
     report |= {"watch": build_watch_status(policy, stored["state"], now, beacon_finding)}
-    if config and report["watch"]["state"] == "armed" and (forecast := _find_block(report, config, cluster)):
-        text = format_message("watch/blocked", forecast=forecast)
-        report["watch"] |= {"state": "blocked", "armed": False, "text": text}
     state = stored["state"]
+    # what a run has half done allows no forecast
+    if config and report["watch"]["state"] == "armed" and report["verdict"]["kind"] != "busy":
+        report = announce_watch(report, config, state, cluster, now)
+        if forecast := describe_block(report["verdict"].get("next"), config, cluster, report["in_force"]):
+            text = format_message("watch/blocked", forecast=forecast)
+            report["watch"] |= {"state": "blocked", "armed": False, "text": text}
     if report["watch"]["last_check"] and report["verdict"]["kind"] == "away" and _is_counting(state):
         ago = lasting(now - state.checked["time"])  # the verdict has the time that is left
         report["watch"]["last_check"] = format_message("watch/last-waits", ago=ago)
@@ -50,24 +52,6 @@ def add_watch_status(
 def _is_counting(state: State) -> bool:
     """Return whether the last check found the networks repaired, but not for long enough."""
     return bool(state.healthy and state.checked and state.checked["code"] == "watch-healing")
-
-
-def _find_block(report: Report, config: ClusterConfig, cluster: Cluster) -> str:
-    """Return the forecast of the next outage if no layout that the watch may use would help; else "".
-
-    What a run has half done allows no forecast.
-    """
-    next_outage = report["verdict"].get("next")
-    policy = config.watch
-    if not policy or not policy.failover or report["verdict"]["kind"] == "busy":
-        return ""
-    allowed = {policy.failover, config.default_layout, *report["in_force"]}
-    is_limited = not can_choose_layout(policy, config.layouts)
-    if is_limited and next_outage and next_outage["layout"] and next_outage["layout"] not in allowed:
-        layouts = {name: rebase_config(config, cluster).get_layout(name) for name in sorted(allowed)}
-        options = {"skip": config.skip, "fast": config.fast_ping, "may_derive": False}
-        next_outage = verdict.verdict(cluster, layouts, config.default_layout, **options).get("next")
-    return next_outage["text"] if next_outage and not next_outage["ok"] and not next_outage["skip"] else ""
 
 
 def build_watch_status(

@@ -13,6 +13,7 @@ from functools import cached_property
 from typing import Any
 
 from pve_corosync.cluster import ha
+from pve_corosync.cluster.layouts import effective_layout
 from pve_corosync.cluster.networks import stability
 from pve_corosync.cluster.networks.samples import FRESH_S
 from pve_corosync.cluster.pauses import list_just_paused
@@ -24,7 +25,7 @@ from pve_corosync.plan import link_timers, timer_change
 from pve_corosync.plan.timer_change import Timers
 from pve_corosync.texts import lasting
 from pve_corosync.watch import suspicion
-from pve_corosync.watch.decisions import BLIND, LATER_S, Decided, Decision, compute_back_off
+from pve_corosync.watch.decisions import LATER_S, UNCLEAR, Decided, Decision, compute_back_off
 from pve_corosync.watch.state import DAY_S, State, TimerState
 from pve_corosync.watch.watched_cluster import Fault, WatchedCluster
 
@@ -32,8 +33,6 @@ from pve_corosync.watch.watched_cluster import Fault, WatchedCluster
 MAX_HOLD_S = 5
 #: no event says that a link has begun to count its pongs. While HA's watchdog runs, it is checked this often.
 RETURN_S = 2
-#: the answers of a check that saw too little for any change.
-UNCLEAR = (*BLIND, "watch-paused", "watch-busy")
 LIFT, RESTORE = "watch-lift-timers", "watch-restore-timers"
 
 
@@ -144,7 +143,13 @@ class _TimerCheck:
             return False
         # any run cancels a pending rollback, spreads the newest file, and leaves a skipped node behind
         is_edited = not self.kept.tries and not self._has_one_file()
-        return is_edited or bool(self.seen.skipped) or any(node.back for node in nodes)
+        is_away = any(row["nodeid"] not in node.members for node in nodes for row in self._list_unknown())
+        return is_edited or bool(self.seen.skipped) or is_away or any(node.back for node in nodes)
+
+    def _list_unknown(self) -> list[dict[str, Any]]:
+        """Return the nodelist's entries of the nodes that the pillar lacks."""
+        cluster = self.seen.view.cluster
+        return [cluster.nodelist[name] for name in effective_layout.find_unknown(cluster, cluster.layout)]
 
     def _has_one_file(self) -> bool:
         cluster = self.seen.view.cluster

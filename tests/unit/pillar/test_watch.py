@@ -6,7 +6,15 @@ from pve_corosync.pillar.config import WatchPolicy, load_config
 from tests.support.rules_world import problems
 from tests.support.simulated_cluster import pillar
 
-DEFAULTS = {"failover": None, "home": "ask", "hold": 5, "primary_hold": 30, "healthy_for": 600, "at_most": 3}
+DEFAULTS = {
+    "failover": None,
+    "home": "ask",
+    "hold": 5,
+    "primary_hold": 30,
+    "healthy_for": 600,
+    "at_most": 3,
+    "boot_grace": 300,
+}
 
 
 def load_policy(watch):

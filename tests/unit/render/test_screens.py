@@ -250,7 +250,9 @@ def test_progress_and_answers():
 
 def test_the_watch_shows_what_it_did_last_and_whether_it_has_looked_at_all():
     """Armed alone says nothing: without the beacon or the reactor nobody would ever look."""
-    policy = WatchPolicy("degraded", "ask", hold=5, primary_hold=30, healthy_for=600, at_most=3)
+    policy = WatchPolicy(
+        "degraded", "ask", hold=5, primary_hold=30, healthy_for=600, at_most=3, boot_grace=300
+    )
     state = State()
     report = {"do": "watch", "cluster": "prod", "summary": "armed", "findings": []}
     screen = " ".join(

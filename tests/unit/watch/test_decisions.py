@@ -4,7 +4,7 @@ import pathlib
 
 import pytest
 from pve_corosync.findings import CODES
-from pve_corosync.watch import decisions, timers
+from pve_corosync.watch import decisions
 from pve_corosync.watch.state import State
 
 from tests.support.watch_world import CUT, Watch, as_watched, failed_over, failing_over, seen
@@ -286,7 +286,7 @@ def test_the_watchdog_is_counted_from_the_fault_and_not_from_the_check():
 
 
 def test_every_code_of_the_watch_can_be_given():
-    code = "".join(pathlib.Path(module.__file__).read_text() for module in (decisions, timers))
+    code = "".join(path.read_text() for path in pathlib.Path(decisions.__file__).parent.glob("*.py"))
     names = {name for name, row in CODES.items() if row["subject"] == "Watch"}
-    elsewhere = {"watch-value", "watch-refused", "watch-pillar"}
+    elsewhere = {"watch-value"}
     assert {name for name in names - elsewhere if f'"{name}"' not in code} == set()

@@ -23,7 +23,9 @@ from pve_corosync.pillar.link_options import MAX_LINK, rank_links
 
 def adapt_layout(cluster: Cluster, layout: Layout) -> Layout:
     """Return a layout for the nodes of the nodelist, with the links that skipped nodes may still need."""
-    return _keep_down_links(cluster, _relax_new_backups(cluster, _match_nodelist(cluster, layout)))
+    # while all nodes have quorum there is time to correct the pillar, and a rule reports what it lacks
+    is_urgent = any(node.lost_quorum for node in cluster.answered.values())
+    return _keep_down_links(cluster, _relax_new_backups(cluster, match_nodelist(cluster, layout, is_urgent)))
 
 
 # ---- nodes -------------------------------------------------------------------------------------------------
@@ -80,16 +82,15 @@ def find_unknown(cluster: Cluster, layout: Layout) -> list[str]:
     return [name for name in cluster.nodelist if name and name not in known]
 
 
-def _match_nodelist(cluster: Cluster, layout: Layout) -> Layout:
+def match_nodelist(cluster: Cluster, layout: Layout, adds_unknown: bool) -> Layout:
     """Return the layout without the nodes that have not joined, and with the members that it lacks.
 
-    Added members are marked ``unknown``: they have no known minion, so ``Cluster`` skips them. While all
-    nodes have quorum there is time to correct the pillar, so none is added and a rule reports them.
+    Added members are marked ``unknown``: they have no known minion, so ``Cluster`` skips them.
+
+    :param adds_unknown: if False, no member is added.
     """
     unjoined = find_not_joined(cluster, layout)
-    unlisted = find_unknown(cluster, layout)
-    if not any(node.lost_quorum for node in cluster.answered.values()):
-        unlisted = []
+    unlisted = find_unknown(cluster, layout) if adds_unknown else []
     if not unjoined and not unlisted:
         return layout
     nodes = {name: row for name, row in layout.nodes.items() if name not in unjoined}

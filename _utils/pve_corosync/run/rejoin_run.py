@@ -1,0 +1,68 @@
+"""The run by which the watch brings back a node that it has skipped.
+
+The node does the work, as for ``salt NODE corosync.apply rejoin=True``. The master waits for it, and stops
+waiting if a network fails between the others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any
+
+from pve_corosync.cluster import response_schemas
+from pve_corosync.findings import found
+from pve_corosync.history.journal import REJOIN_PHASE
+from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
+from pve_corosync.plan.request import Request
+from pve_corosync.report import Report, normalize_report
+from pve_corosync.results import Result
+from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.outage_monitor import OutageMonitor
+from pve_corosync.run.run import Run
+
+#: seconds for the node's run, which asks its peers over ssh before and after the start.
+TIMEOUT_S = 120
+_REPORT = {
+    "summary!": response_schemas.text,
+    "findings!": [{"severity! text!": response_schemas.text}],
+}
+
+
+class RejoinRun(Run):
+    """The rejoin of one node.
+
+    :param request: for the active layout; it skips all nodes without quorum.
+    """
+
+    does = "apply"
+    backend: MasterBackend
+
+    def __init__(self, request: Request, backend: MasterBackend, node: str):
+        super().__init__(request, backend)
+        self.node = node
+
+    def execute(self, members: Collection[str], **about: Any) -> Report:
+        """Have the node rejoin, and return the report.
+
+        :param members: the nodes with quorum. :param about: more for the first line of the journal.
+        """
+        monitor = OutageMonitor(self.request, self.backend, members)
+        with self.recorded(phase=REJOIN_PHASE, **about), monitor.watching():
+            self.result = self._rejoin()
+        return normalize_report(self.report)
+
+    def _rejoin(self) -> Result:
+        answers = self.backend.call_nodes([self.node], "corosync.apply", {"rejoin": True}, TIMEOUT_S)
+        if self.node in self.backend.gather()[0].with_quorum:
+            return self.ends("done", format_message("watch/rejoined", node=self.node))
+        failure = found("watch-refused", "rejoin", words={"node": self.node, "why": self._explain(answers)})
+        return self.ends("failed", failure["text"], failure)
+
+    def _explain(self, answers: dict[str, dict]) -> str:
+        """Return what the node has reported of a rejoin that had no effect."""
+        report = response_schemas.checked(answers.get(self.node, {}).get("return"), _REPORT)[0]
+        if not report:
+            return phases.values([self.node], answers)[1].get(self.node, "")
+        reasons = [item["text"] for item in report["findings"] if item["severity"] == "error"]
+        return "; ".join(reasons) or report["summary"]

@@ -1,0 +1,37 @@
+"""The headline of status if it names a failover that the watch is waiting to make. Pure."""
+
+from __future__ import annotations
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis.diagnosis import Diagnosis
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import ClusterConfig
+from pve_corosync.report import Report
+from pve_corosync.texts import lasting
+from pve_corosync.watch.boot_grace import compute_grace
+from pve_corosync.watch.state import State
+
+#: the answers of a check that has found a fault, and will fail over or has just decided to.
+AT_WORK = ("watch-second-look", "watch-busy", "watch-failover", "watch-go-on")
+#: a watch that has not acted so many seconds after it was due is not relied on.
+OVERDUE_S = 15
+
+
+def announce_watch(
+    report: Report, config: ClusterConfig, state: State, cluster: Cluster, now: float
+) -> Report:
+    """Return the status of a cluster whose watch is armed; the command stays, for whoever will not wait."""
+    verdict = report["verdict"]
+    if "failover" not in verdict:
+        return report
+    diagnosis = Diagnosis(cluster, config.layouts, config.default_layout, skip=config.skip)
+    is_at_work = state.checked is not None and state.checked["code"] in AT_WORK
+    if left := compute_grace(diagnosis, config, state, now):
+        key = "watch/boot-grace"
+    elif is_at_work and state.suspect and state.suspect.first <= now < state.suspect.due + OVERDUE_S:
+        left = state.suspect.due - now
+        key = "watch/holds" if left >= 1 else "watch/begins"
+    else:
+        return report
+    text = format_message(key, time=lasting(max(0, left)), verdict=verdict["text"].removesuffix(":"))
+    return report | {"summary": text, "verdict": verdict | {"text": text}}

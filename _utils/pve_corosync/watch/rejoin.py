@@ -1,0 +1,91 @@
+"""When the watch brings back a node that it has skipped. Pure.
+
+Such a node has an outdated corosync.conf. Its Corosync stays cut off, or quits when it meets the others.
+``corosync.apply rejoin=True`` starts it with their file, and has the guards for that (``diagnosis.rejoin``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from pve_corosync import commands
+from pve_corosync.cluster.layouts.layout_record import WATCH
+from pve_corosync.cluster.node import Node
+from pve_corosync.findings import found
+from pve_corosync.masterless.manual_work import find_manual_work
+from pve_corosync.pillar.config import WatchPolicy
+from pve_corosync.watch.decisions import Decided, Decision, compute_back_off
+from pve_corosync.watch.state import Goal, RejoinState, State
+from pve_corosync.watch.watched_cluster import WatchedCluster
+
+#: the answers that forbid a rejoin, or that a check gives before it knows enough for one.
+FORBIDDING = ("watch-paused", "watch-run-under-way", "watch-busy")
+
+
+def note_skipped(state: State, nodes: Collection[str]) -> State:
+    """Return the state for a run of the watch that goes on without some nodes."""
+    return replace(state, rejoin=replace(state.rejoin, skipped=sorted({*state.rejoin.skipped, *nodes})))
+
+
+def note_returns(state: State, seen: WatchedCluster, now: float) -> State:
+    """Return the state without the skipped nodes that are members again, or have been removed.
+
+    A member that has missed the watch's failover has yet to move its name, so that failover goes on.
+    """
+    cluster, skipped = seen.diagnosis.observed, state.rejoin.skipped
+    absent = [name for name in skipped if name in cluster.nodelist and name not in cluster.with_quorum]
+    if not cluster.with_quorum or absent == skipped:
+        return state
+    state = replace(state, rejoin=RejoinState(absent))
+    if seen.pin and seen.pin.by == WATCH and not state.goal and {*skipped} & {*cluster.with_quorum}:
+        return replace(state, goal=Goal(seen.pin.layout, "failover", now, skip=absent))
+    return state
+
+
+def decide_rejoin(
+    decided: Decided, seen: WatchedCluster, policy: WatchPolicy, before: State, now: float
+) -> Decided:
+    """Return a decision unchanged, or the rejoin that goes before it.
+
+    :param before: the state that the decision was made from.
+    """
+    decision, state = decided
+    kept = before.rejoin
+    if not policy.failover or decision.why["code"] in FORBIDDING or seen.locked:
+        return decision, state
+    is_left_by_watch = seen.pin is not None and seen.pin.by == WATCH  # even if this master has forgotten it
+    nodes = [name for name in _list_rejoinable(seen) if name in kept.skipped or is_left_by_watch]
+    if not nodes:
+        return decision, state
+    if kept.tries and 0 < (left := kept.next - now) <= compute_back_off(kept.tries):
+        is_idle = decision.do == "nothing"
+        return replace(decision, do="wait", again_in=round(left, 2)) if is_idle else decision, state
+    # if the process dies, the next check finds a try that has failed
+    tries = kept.tries + 1
+    kept = RejoinState(sorted({*kept.skipped, *nodes}), tries, now + compute_back_off(tries))
+    node = nodes[(tries - 1) % len(nodes)]  # one that keeps failing does not hold up the others
+    rejoin = Decision("rejoin", found("watch-rejoin", node=node), node=node)
+    return rejoin, replace(state, goal=before.goal, blamed=before.blamed, timers=before.timers, rejoin=kept)
+
+
+def _list_rejoinable(seen: WatchedCluster) -> list[str]:
+    """Return the nodes that lack only the others' newer file, if those others can write."""
+    cluster = seen.diagnosis.observed
+    quorate = [cluster.answered[name] for name in cluster.with_quorum]
+    is_outage = seen.view.disturbing or any(
+        {*pair} <= {*cluster.with_quorum} for pair in seen.diagnosis.separated_pairs
+    )
+    if is_outage or not all(node.writable for node in quorate):
+        return []
+    behind = [cluster.answered[name] for name in seen.diagnosis.rejoining]
+    behind = [node for node in behind if node.conf.version < cluster.highest and _wants_to_run(node)]
+    return [node.name for node in behind if not find_manual_work(cluster, node, commands.REJOIN)]
+
+
+def _wants_to_run(node: Node) -> bool:
+    """Return whether nobody has stopped a node's Corosync. An earlier release does not report that."""
+    if node.uptime is None:
+        return False
+    is_enabled = node.next_boot.get("units", {}).get("corosync") not in ("disabled", "masked")
+    return node.runs or (node.quit_on_old_file and is_enabled)
