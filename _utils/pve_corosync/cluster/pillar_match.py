@@ -15,6 +15,7 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks.paths import list_addresses_near
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.pillar.layout import Layout, WrongAddress
@@ -137,11 +138,11 @@ class _AddressCheck:
         value = addresses[node.name]
         peers = {name: address for name, address in addresses.items() if name != node.name}
         if value in node.own:
-            return _list_neighbours(node, [*peers.values()]) if self._is_misplaced(node, value, peers) else []
+            return list_addresses_near(node, peers.values()) if self._is_misplaced(node, value, peers) else []
         if any(row.get(node.name) == value for row in self.in_use):  # it has lost the card
             return []
         used = [row.get(node.name, "") for row in self.in_use if row.items() & peers.items()]
-        candidates = [*used, *peers.values(), *_list_neighbours(node, [*addresses.values()])]
+        candidates = [*used, *peers.values(), *list_addresses_near(node, addresses.values())]
         taken = {row.get(node.name) for row in self.layout.networks.values()}
         free = [address for address in candidates if address in node.own and address not in taken]
         return [address for address in free if ip.family(address) == ip.family(value)]
@@ -168,12 +169,3 @@ class _AddressCheck:
         """Return the candidate that is in use, or else the one that most resembles the pillar's value."""
         used = {row.get(node.name) for row in self.in_use}
         return max(candidates, key=lambda at: (at in used, difflib.SequenceMatcher(None, value, at).ratio()))
-
-
-def _list_neighbours(node: Node, addresses: list[str]) -> list[str]:
-    """Return a node's addresses that share a subnet with any of these."""
-    return [
-        own
-        for own, (_interface, subnet) in sorted(node.own.items())
-        if not ip.unusable(own) and any(ip.is_in(address, subnet) for address in addresses)
-    ]

@@ -16,6 +16,7 @@ from collections.abc import Collection, Iterable
 from concurrent.futures import ThreadPoolExecutor, wait
 
 from pve_corosync import addresses as ip
+from pve_corosync.cluster.networks.paths import list_addresses_near
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import ssh_ports
 
@@ -44,6 +45,8 @@ def ping_all(node: Node, networks: list[dict[str, str]]) -> dict[str, bool | Non
     paths = []
     for addresses in networks:
         if source := addresses.get(node.name):
+            if node.lacks(source):  # a lost card leaves no other address there, a mistyped address does
+                source = next(iter(list_addresses_near(node, addresses.values())), source)
             paths += [(source, address, peer) for peer, address in addresses.items() if peer != node.name]
     if not paths or not node.own:
         return {}

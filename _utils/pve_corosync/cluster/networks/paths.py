@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
@@ -47,3 +47,9 @@ def is_unplugged(node: Node, address: str) -> bool:
     """Return whether a node has an address only on interfaces that no packet can leave."""
     interfaces = node.list_interfaces(address)
     return bool(interfaces) and interfaces <= {*node.portless, *node.no_carrier}
+
+
+def list_addresses_near(node: Node, addresses: Collection[str]) -> list[str]:
+    """Return a node's addresses that share a subnet with any of these."""
+    usable = [(own, subnet) for own, (_interface, subnet) in sorted(node.own.items()) if not ip.unusable(own)]
+    return [own for own, subnet in usable if any(ip.is_in(address, subnet) for address in addresses)]
