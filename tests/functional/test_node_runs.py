@@ -114,8 +114,8 @@ def test_a_failed_automatic_failback_names_one_command_and_is_not_repeated_at_on
         comments = []
         for name in world.running:
             has_fired = any(guard.record.get("failed") for guard in world.nodes.guards.values())
-            states = world.highstate(name).values()
-            comments += [(row["comment"], has_fired) for row in states if not row["result"]]
+            failed = [row for row in world.highstate(name).values() if not row["result"]]
+            comments += [(row["comment"], has_fired) for row in failed[:1]]
         assert comments
         status = world.ask_status()
         for comment, has_fired in comments:

@@ -4,6 +4,7 @@ import contextlib
 
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
+from tests.support.network_designs import list_failover_rules
 from tests.support.simulated_minion import Minion
 
 #: a design, and a network of it: one with a link, the names' without a link, and that of migration alone.
@@ -38,7 +39,7 @@ def describe(world):
         )
         for daemon in daemons
     ]
-    return repr([nodes, world.nodes.datacenter_cfg, world.nodes.cluster_fw])
+    return repr([nodes, world.nodes.datacenter_cfg, list_failover_rules(world.nodes.cluster_fw)])
 
 
 def run_highstate(world):

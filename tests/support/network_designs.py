@@ -6,6 +6,7 @@ import functools
 import ipaddress
 import json
 import pathlib
+import re
 import sys
 from unittest import mock
 
@@ -82,6 +83,12 @@ DESIGNS = {
 }
 #: ``generated`` by ``corosync.pillar``, ``old`` by that of release 05c8d87c, ``bare`` with one layout.
 PILLARS = ("generated", "old", "bare")
+
+
+def list_failover_rules(cluster_fw):
+    """Return the entries of cluster.fw without those of the firewall state, which any highstate adds."""
+    entries = [line for line in (cluster_fw or "").splitlines() if line and line[0] not in "#["]
+    return [line for line in entries if not re.search(r"# pve-corosync(: (?!local network).*)?$", line)]
 
 
 @contextlib.contextmanager
@@ -197,7 +204,8 @@ class Site(contextlib.ExitStack):
     def state(self):
         """Return all that a failover can move."""
         links = {name: dict(daemon.links) for name, daemon in self.sim.daemons.items()}
-        return links, self.links(), self.traffic(), self._reader.datacenter_cfg, self._reader.cluster_fw
+        rules = list_failover_rules(self._reader.cluster_fw)
+        return links, self.links(), self.traffic(), self._reader.datacenter_cfg, rules
 
     def list_calls(self, function):
         """Return ``(node, arguments)`` of each call of a function that ``SimulatedCluster`` simulates."""

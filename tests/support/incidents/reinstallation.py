@@ -22,6 +22,7 @@ def reinstall(world, name):
     daemon = world.sim.daemons[name]
     address = daemon.hosts[name]
     daemon.wipe()
+    daemon.etc_pve, daemon.etc_pve_version = {}, -1
     daemon.off, daemon.disk, daemon.hosts, daemon.published = False, {}, {name: address}, address
     world.sim.silent.discard(name)
     world.nodes.reached.pop(name, None)
