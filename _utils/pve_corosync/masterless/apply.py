@@ -12,11 +12,11 @@ from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.cluster.layouts.layout_record import HIGHSTATE
 from pve_corosync.diagnosis.diagnosis import diagnose_request
 from pve_corosync.diagnosis.failover_notes import describe_failover
+from pve_corosync.diagnosis.manual_work import find_manual_work
 from pve_corosync.findings import Finding
 from pve_corosync.history import journal
 from pve_corosync.masterless import node_names
 from pve_corosync.masterless.layout_change import change_layout
-from pve_corosync.masterless.manual_work import find_manual_work
 from pve_corosync.masterless.node_run import NameScope, NodeRun
 from pve_corosync.masterless.rejoin import end_as_member, start_corosync
 from pve_corosync.messages import format_message

@@ -12,8 +12,8 @@ from dataclasses import replace
 from pve_corosync import commands
 from pve_corosync.cluster.layouts.layout_record import WATCH
 from pve_corosync.cluster.node import Node
+from pve_corosync.diagnosis.manual_work import find_manual_work
 from pve_corosync.findings import found
-from pve_corosync.masterless.manual_work import find_manual_work
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.watch.decisions import Decided, Decision, compute_back_off
 from pve_corosync.watch.state import Goal, RejoinState, State

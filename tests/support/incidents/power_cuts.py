@@ -45,6 +45,8 @@ class PowerCuts:
                 raise BrokenRule("no harm", f"the watch has acted {line.now:.0f} s after a power cut")
             return report
 
+        if with_highstates:  # the first one of a site has work of its own
+            self.highstate(None)
         line = Timeline(world, self._settle, check)
         was_working = not line.outsiders
         was_sound = was_working and self._is_restored()

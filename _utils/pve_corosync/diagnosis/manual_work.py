@@ -1,4 +1,4 @@
-"""Signs that somebody works on the cluster by hand, which a highstate must not undo. Pure."""
+"""Signs that somebody works on the cluster by hand, which neither highstate nor watch may undo. Pure."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pve_corosync.findings import Finding, found
 
 
 def find_manual_work(cluster: Cluster, node: Node, start_command: str) -> Finding | None:
-    """Return why highstate leaves a node alone, or None.
+    """Return why a node must be left alone, or None.
 
     A node that joins raises the expected votes to those of its nodelist, which ends a peer's
     ``pvecm expected`` (corosync, exec/votequorum.c).
