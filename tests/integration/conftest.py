@@ -162,7 +162,12 @@ def _pip(*words):
 
 def _wheel(folder):
     """Build the wheel as pip does from the archive of a Git server, without touching the tree."""
-    archive = shutil.make_archive(folder / "main", "gztar", folder, _source(folder).name)
+    source = _source(folder)
+    # as after `salt-pip install .` in a clone, and a pull that has deleted this module
+    leftover = source / "build/lib/saltext/pve_corosync/sls/_modules/deleted.py"
+    leftover.parent.mkdir(parents=True)
+    leftover.touch()
+    archive = shutil.make_archive(folder / "main", "gztar", folder, source.name)
     _pip("wheel", "--no-deps", "-w", folder / "dist", archive)
     return next((folder / "dist").glob("*.whl"))
 
