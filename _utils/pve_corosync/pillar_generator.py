@@ -22,6 +22,7 @@ from pve_corosync.cluster.responses import shorten_error
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.commands import FAILOVER
 from pve_corosync.conf.links import PRECISION
+from pve_corosync.diagnosis.link_bonds import check_bonds
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options, lossy_links, reader
@@ -67,7 +68,7 @@ class GeneratedPillar(NamedTuple):
     def format_file(self, format_yaml: Callable[[dict], str]) -> str:
         """Return the file. An optional key is a comment in its place."""
         lines = format_yaml({"corosync": self.pillar}).splitlines()
-        for layout in self.offered.get("layouts", {}).values():
+        if layout := self.offered.get("layouts", {}).get(LAYOUT):
             end = next(index for index, line in enumerate(lines) if line.startswith("      primary: "))
             lines[end:end] = [f"        # {line}" for line in format_yaml(layout["links"]).splitlines()]
         lines += [f"  # {key}: {value}" for key, value in PROTECTION_KEYS.items() if key in self.offered]
@@ -101,17 +102,20 @@ def adopt(answers: dict, target: str, protect: bool = False) -> GeneratedPillar:
     silent = [node for node in exported["nodes"] if node not in cluster.answered]
     if silent:
         raise RunError([found("adopt-silent", node=node, words=words) for node in silent], exit_codes.FAILED)
-    config = load_config(exported)
-    nominal = cluster.toward(config.get_layout())
+    nominal = cluster.toward(load_config(exported).get_layout())
     failover_note = _add_failover(exported, nominal)
-    protection = plan_protection(config, nominal)
+    protection = plan_protection(load_config(exported), nominal)
     added = protection if protect else ProtectionPlan()
+    if FAILOVER in added.keys.get("layouts", {}):
+        exported["layouts"][FAILOVER]["links"] = {}
     _merge_keys(exported, added.keys)
+    goal = cluster.toward(load_config(exported).get_layout())
+    added.findings += check_bonds(goal, only_new=True)
     texts = [
         format_message("adopted", **words),
         format_message("adopted-layout/protected" if protect else "adopted-layout", **words),
         *(format_message("adopted-protection", **item) for item in added.findings),
-        *_first_plan(cluster.toward(load_config(exported).get_layout())),
+        *_first_plan(goal),
         failover_note,
         *_down(nominal),
         *notes,

@@ -9,6 +9,14 @@ adopt-stopped/fresh | {node} is in no cluster: it has no corosync.conf
     -> pvecm create NAME on one node, pvecm add on the others; then repeat this command
 adopt-silent | {node} is a node of {cluster}, but did not answer: its minion id and its other networks are unknown
     -> salt '*' test.ping; then repeat the command
+adopt-silent/offline | {node} is a node of {cluster}, but its minion {minion} is offline
+    -> setup needs the networks of all nodes; repeat the command when it is back
+adopt-silent/unaccepted | {node} is a node of {cluster}, but the key of its minion {minion} is not accepted
+    -> compare the fingerprint, accept it with salt-key -a {minion}, and repeat the command
+adopt-silent/unmatched | {node} is a node of {cluster}, but {target!r} does not match its minion {minion}
+    -> repeat the command with a pattern for all nodes
+adopt-silent/keyless | {node} is a node of {cluster}, but no minion of {target!r} is that node
+    -> start salt-minion there, accept its key (salt-key -L), and let the pattern match it
 adopt-error | {minion}: {error}
     -> name the nodes' minions only, or {sync:{minion}}
 adopt-error/nameless | {minion}: it did not report the name of its node
@@ -29,6 +37,17 @@ protect-link | the second link is on {network}, {why}
 protect-why/only | the only network of all nodes that does not use the cards of {first}
 protect-why/used | which does not use the cards of {first}, and which the nodes already use between them. {others:and} would do, too
 protect-why/ranked | which does not use the cards of {first}, and is the likeliest to connect the nodes. {others:and} would do, too
+protect-why/cards | which outlasts a failure of {first} alone. No network on other cards connects all nodes
+protect-shared | {network} also carries {users:and}. That traffic can delay Corosync, which uses this link only while {first} is down
+    -> if you can, give the second link a network of its own; see links.md in the manual
+protect-shared/tunnel | {network} is a tunnel on {nodes:and}. Its service must run before Corosync can use it, and its latency may be too high
+    -> check that a ping over it takes less than 5 ms, or name another network in the pillar
+protect-shared/foreign | on {nodes:and}, the address on {network} comes from DHCP or another program. The link fails if it changes, or is late at a boot
+    -> set it in /etc/network/interfaces, or name another network in the pillar
+protect-user/ceph | Ceph
+protect-user/storages | the {storages:storage|storages} {storages}
+protect-user/migration | migration
+protect-user/replication | replication
 protect-public | {network} is a PUBLIC network. Corosync encrypts its traffic, and highstate closes its ports to all but the nodes
     -> if your provider has a firewall, allow UDP 5405-5444 between the nodes
 protect-no-network | a failure of {network} still costs quorum: no independent network can have a second link
@@ -36,9 +55,10 @@ protect-no-network | a failure of {network} still costs quorum: no independent n
 protect-no-network/cards | a failure of the cards of {network} still costs quorum: all links use them
 protect-no-network/unencrypted | a failure of {network} still costs quorum: the other networks are public, and Corosync does not encrypt
     -> set secauth: on in corosync.conf, or connect the nodes by a second private network
-protect-master | the master reaches the nodes over {network} or its cards, so the watch cannot act if that fails. Quorum stays, but names and replication do not move
-    -> let the minions reach the master over another network, or keep a console ready; see salt.md in the manual
-protect-master/quorum | the master reaches the nodes over {network} or its cards, so the watch cannot restore quorum if that fails
+protect-master | the master reaches the nodes over {network}, so the watch cannot act if that fails. Quorum stays, but names and replication do not move
+    -> let the minions reach the master over another network, or keep a console ready; see install.md in the manual
+protect-master/cards | the master reaches the nodes over the cards of {network}, so the watch can act if {network} fails alone, but not if those cards fail
+protect-master/quorum | the master reaches the nodes over {network}, so the watch cannot restore quorum if that fails
 
 # comments above the pillar
 adopted | Cluster {cluster}, as its nodes report it. Networks are named after their interfaces. If you rename one, rename it everywhere.

@@ -2,20 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from pve_corosync import addresses as ip
+from pve_corosync.cluster.boot_addresses import ELSEWHERE
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks import reach, substitutes
 from pve_corosync.cluster.networks.network_usage import find_usage
+from pve_corosync.cluster.node import TUNNELS
+from pve_corosync.commands import FAILOVER
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options, lossy_links
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.pillar.layout import Link
-from pve_corosync.rules import all_rules, links, totem
+from pve_corosync.rules import all_rules, totem
+from pve_corosync.rules import links as link_rules
+
+#: the fields of ``Usage`` that can fill a network.
+BULK_USERS = ("ceph", "storages", "migration", "replication")
 
 
 @dataclass
@@ -30,23 +37,58 @@ def plan_protection(config: ClusterConfig, cluster: Cluster) -> ProtectionPlan:
     """Plan a second link, ``leave_lossy_links`` and an armed watch for a cluster's normal layout."""
     plan = ProtectionPlan()
     layout = cluster.layout
-    first, *others = (link for _number, link in sorted(layout.links.items()))
-    spares = [name for name in list_second_links(cluster) if not _is_exposed(cluster, name)]
-    if spares:
-        link = {"network": spares[0]}
-        plan.keys["layouts"] = {layout.name: {"links": {find_free_number(cluster): link}}}
-        plan.findings += _explain_choice(cluster, first.network, spares)
-    elif not others:
-        case = "unencrypted" if list_second_links(cluster) else ""
-        plan.findings.append(found("protect-no-network", case, network=first.network))
-    elif all(substitutes.find_shared_cards(cluster, other.network, first.network) for other in others):
-        plan.findings.append(found("protect-no-network", "cards", network=first.network))
-    if (spares or others) and not layout.leaves_lossy_links:
+    links = dict(sorted(layout.links.items()))
+    first = next(iter(links.values())).network
+    candidates = list_second_links(cluster), list_second_links(cluster, may_share_cards=True)
+    independent, sharing = ([name for name in row if not _is_exposed(cluster, name)] for row in candidates)
+    if spares := independent or sharing:
+        number = find_free_number(cluster)
+        links[number] = Link(spares[0], layout.networks[spares[0]])
+        plan.keys["layouts"] = {layout.name: {"links": {number: {"network": spares[0]}}}}
+        plan.findings += _explain_choice(cluster, first, spares, bool(independent))
+    others = [link.network for link in links.values()][1:]
+    if not others:
+        case = "unencrypted" if candidates[1] else ""
+        plan.findings.append(found("protect-no-network", case, network=first))
+    elif all(substitutes.find_shared_cards(cluster, other, first) for other in others):
+        plan.findings.append(found("protect-no-network", "cards", network=first))
+    if others and not layout.leaves_lossy_links:
         plan.keys[lossy_links.KEY] = True
     if not (config.watch and config.watch.failover):
         plan.keys["watch"] = {"failover": "auto"}
-    plan.findings += _check_master(cluster, first.network, bool(spares or others))
+    if plan.keys and others and FAILOVER in config.layouts and layout.name != FAILOVER:
+        if aligned := _align_links(config.layouts[FAILOVER].links, links):
+            plan.keys.setdefault("layouts", {})[FAILOVER] = {"links": aligned}
+    plan.findings += _check_master(cluster, first, bool(others))
     return plan
+
+
+def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> dict[int, dict[str, Any]]:
+    """Return the pillar's links of a failover layout with each network on its normal number; {} if it is.
+
+    A link that changes its number is replaced twice, and may be the only one that works. So priorities give
+    the order instead, and a normal link that the layout lacks stays.
+    """
+    numbers = {link.network: number for number, link in normal.items()}
+    if all(numbers.get(link.network, number) == number for number, link in failover.items()):
+        return {}
+    ranks = link_options.rank_links({number: link.options for number, link in failover.items()})
+    preferred = {failover[number].network: failover[number] for number in ranks}
+    *better, last = preferred
+    order = [*better, *(name for name in numbers if name not in preferred), last]
+    links = {}
+    for rank, name in enumerate(order):
+        number = numbers.setdefault(name, min({*range(len(order) + len(normal))} - {*numbers.values()}))
+        link = preferred.get(name) or normal[number]
+        options = link_options.from_conf(link.options) | {"optional": link.optional or None}
+        options["port"] = (
+            link_options.from_conf(normal[number].options).get("port") if number in normal else None
+        )
+        options["priority"] = None if name == last else len(order) - rank
+        links[number] = {"network": name} | {
+            key: value for key, value in options.items() if value is not None
+        }
+    return dict(sorted(links.items()))
 
 
 def find_free_number(cluster: Cluster) -> int:
@@ -54,8 +96,12 @@ def find_free_number(cluster: Cluster) -> int:
     return min({*range(link_options.MAX_LINK + 1)} - cluster.links.keys())
 
 
-def list_second_links(cluster: Cluster) -> list[str]:
-    """Return the networks that can have an independent link beside the layout's only one, the best first."""
+def list_second_links(cluster: Cluster, may_share_cards: bool = False) -> list[str]:
+    """Return the networks that can have an independent link beside the layout's only one, the best first.
+
+    :param may_share_cards: also those on its cards that outlast a failure of its VLAN.
+    """
+    accepted = ["same-card"] * may_share_cards
     layout = cluster.layout
     if len(cluster.links) != 1:
         return []
@@ -63,18 +109,20 @@ def list_second_links(cluster: Cluster) -> list[str]:
     networks = []
     for network in substitutes.list_substitutes(cluster, link.network):
         addresses = layout.networks[network]
-        if links.separate(cluster, addresses) or reach.view_networks(cluster).is_down(network):
+        if link_rules.separate(cluster, addresses) or reach.view_networks(cluster).is_down(network):
             continue
         both = cluster.links | {find_free_number(cluster): Link(network, addresses)}
         goal = cluster.toward(replace(layout, links=both), cluster.skip)
         # the rules find one card for both, or an address that is not there
-        if _list_link_faults(goal) <= _list_link_faults(cluster):
+        if _list_link_faults(goal, accepted) <= _list_link_faults(cluster, accepted):
             networks.append(network)
     return networks
 
 
-def _list_link_faults(cluster: Cluster) -> set[str]:
-    findings = all_rules.found_by(links.RULES, cluster)
+def _list_link_faults(cluster: Cluster, accepted: Collection[str]) -> set[str]:
+    findings = [
+        item for item in all_rules.found_by(link_rules.RULES, cluster) if item["code"] not in accepted
+    ]
     return {f"{item['code']} {item['data']}" for item in findings if item["severity"] != "info"}
 
 
@@ -87,20 +135,43 @@ def _is_exposed(cluster: Cluster, network: str) -> bool:
     return _is_public(cluster, network) and any(totem.encrypted(cluster))
 
 
-def _explain_choice(cluster: Cluster, first: str, spares: list[str]) -> Iterator[Finding]:
+def _explain_choice(
+    cluster: Cluster, first: str, spares: list[str], is_independent: bool
+) -> Iterator[Finding]:
     chosen, *others = spares
-    reason = "used" if find_usage(cluster)[chosen].connects_nodes else "ranked"
-    why = format_message(f"protect-why/{reason if others else 'only'}", first=first, others=others)
+    usage = find_usage(cluster)[chosen]
+    reason = ("used" if usage.connects_nodes else "ranked") if others else "only"
+    why = format_message(f"protect-why/{reason if is_independent else 'cards'}", first=first, others=others)
     yield found("protect-link", network=chosen, others=others, words={"why": why})
     if _is_public(cluster, chosen):
         yield found("protect-public", network=chosen)
+    storages = sorted(usage.storages)
+    if users := [user for user in BULK_USERS if getattr(usage, user)]:
+        texts = [format_message(f"protect-user/{user}", storages=storages) for user in users]
+        yield found("protect-shared", network=chosen, users=users, words={"users": texts, "first": first})
+    yield from _check_addresses(cluster, chosen)
+
+
+def _check_addresses(cluster: Cluster, network: str) -> Iterator[Finding]:
+    """Yield a finding if a network is a tunnel, or else if ``/etc/network/interfaces`` does not fix it."""
+    tunnelled, foreign = [], []
+    for name, node in cluster.members.items():
+        address = ip.canonical(cluster.layout.networks[network][name])
+        if any(interface.startswith(TUNNELS) for interface in node.list_interfaces(address)):
+            tunnelled.append(name)
+        elif (node.next_boot.get("addresses") or {}).get(address, {}).get("fate") == ELSEWHERE:
+            foreign.append(name)
+    for case, nodes in (("tunnel", tunnelled), ("foreign", foreign)):
+        if nodes:
+            yield found("protect-shared", case, network=network, nodes=nodes)
 
 
 def _check_master(cluster: Cluster, first: str, has_second_link: bool) -> Iterator[Finding]:
     """Yield a finding if the master is cut off together with the preferred link, or with the node names."""
-    usage = find_usage(cluster)
-    routes = [name for name, row in usage.items() if row.master]
+    routes = [name for name, row in find_usage(cluster).items() if row.master]
     for network in dict.fromkeys([first, cluster.layout.primary]):
-        if any(name == network or substitutes.find_shared_cards(cluster, name, network) for name in routes):
+        if any(name == network or substitutes.fails_with(cluster, name, network) for name in routes):
             keeps_quorum = has_second_link or network != first
             yield found("protect-master", "" if keeps_quorum else "quorum", network=network)
+        elif any(substitutes.find_shared_cards(cluster, name, network) for name in routes):
+            yield found("protect-master", "cards", network=network)

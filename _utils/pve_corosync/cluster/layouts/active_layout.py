@@ -13,6 +13,7 @@ from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.tools import datacenter
 
 
@@ -85,16 +86,35 @@ def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[st
             return [record.layout]
         layouts = {name: row for name, row in layouts.items() if not _has_left(cluster, record, row)}
     exact = [name for name, layout in layouts.items() if _runs_exactly(cluster, layout)]
-    return exact or [name for name, layout in layouts.items() if runs_links_of(cluster, layout)]
+    names = exact or [name for name, layout in layouts.items() if runs_links_of(cluster, layout)]
+    return [name for name in names if len(names) == 1 or not _is_outranked(cluster, layouts[name])] or names
 
 
 def is_active(cluster: Cluster, layout: Layout) -> bool:
     """Return whether the daemons run the links of a layout, and no derived layout replaces it."""
+    if _is_outranked(cluster, layout):
+        return False
     record = cluster.find_newest_note(layout.cluster_name)
     if not record:
         return not layout.avoids and runs_links_of(cluster, layout)
     is_recorded = record.can_describe(layout) and not _has_left(cluster, record, layout)
     return is_recorded and runs_links_of(cluster, layout)
+
+
+def _is_outranked(cluster: Cluster, layout: Layout) -> bool:
+    """Return whether no run has reached this failover layout, and all daemons prefer another of its links.
+
+    Only that tells it from the pillar's layout, if both have the same links.
+    """
+    record = cluster.find_newest_note(layout.cluster_name)
+    if layout.avoids or layout.name in (layout.home, record and record.layout):
+        return False
+    preferred = rank_links({number: link.options for number, link in layout.links.items()})[:1]
+    return all(
+        rank_links({number: node.interfaces.get(number, {}) for number in layout.links})[:1] != preferred
+        for node in cluster.answered.values()
+        if node.runs
+    )
 
 
 def _has_left(cluster: Cluster, record: LayoutRecord | None, layout: Layout) -> bool:
