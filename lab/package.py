@@ -16,7 +16,6 @@ from lab.state import MASTER
 
 #: where the disk of the master has the wheel.
 FOLDER = "/root/wheel"
-ARCHIVE = "https://git.example/pve-corosync/archive/main.tar.gz"
 
 
 class Machines(Protocol):

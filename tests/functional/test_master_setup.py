@@ -1,132 +1,42 @@
-"""Setup and removal on temporary folders, with Salt's own loader of configurations and imitated commands."""
+"""Setup on temporary folders, with Salt's own loader of configurations and imitated commands."""
 
+import os
+import pwd
+import random
+import stat
 import sys
 
 import pytest
-import salt.config
 import yaml
 from pve_corosync import render
-from pve_corosync.adapters import cluster_store, salt_config
-from pve_corosync.node import files
+from pve_corosync.adapters import cluster_store
+from pve_corosync.node import files, subprocesses
 from pve_corosync.pillar import lossy_links
-from pve_corosync.setup import deployment, entry
-from salt.utils.immutabletypes import freeze
+from pve_corosync.setup import master_change
 
-from tests.support import simulation
-from tests.support.adoption import answers
-from tests.support.package_layout import REPO
+from tests.needs import need
+from tests.support.imitated_master import (
+    DROP_IN,
+    MODULES,
+    REACTORS,
+    SERVED,
+    ImitatedMaster,
+    list_codes,
+    list_edits,
+    observe_cluster,
+    open_master,
+)
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
-MANUAL = (REPO / "docs/pve-corosync.conf").read_text()
-REACTORS = yaml.safe_load(MANUAL)["reactor"]
 ROOTS = "file_roots:\n  base: [HERE/own]\n  dev: [HERE/dev]\n"
 REACTOR = "reactor:\n  - 'site/*': [salt://site.sls]\n"
-SERVED = "opt/pve-corosync/current/states"
-MODULES = "var/cache/salt/master/extmods"
-
-
-class ImitatedMaster:
-    """A master's folders, and in place of ``SaltCli`` the answers of two nodes."""
-
-    def __init__(self, root):
-        self.root = root
-        self.folder = str(root / "etc")
-        self.facts = answers(simulation.Sim({0: "vrack"}, ["pve1", "pve2"]).observed())
-        self.matched = dict.fromkeys(self.facts, True)
-        self.calls = []
-        self.in_git = []
-        self.other_clusters = []
-        self.failing_starts = 0
-        self.is_synced = False
-        self.write({"etc/master": ""})
-
-    def write(self, texts):
-        for name, text in texts.items():
-            data = text if isinstance(text, bytes) else text.encode()
-            (self.root / name).parent.mkdir(parents=True, exist_ok=True)
-            (self.root / name).write_bytes(data.replace(b"HERE", bytes(self.root)))
-
-    def read_files(self):
-        paths = [path for path in self.root.rglob("*") if path.is_file() and path.suffix != ".pid"]
-        return {str(path.relative_to(self.root)): path.read_bytes() for path in paths}
-
-    def read_options(self):
-        return salt_config.load_options(self.folder)
-
-    def type(self, name="setup", **arguments):
-        report = entry.run_command(name, self.folder, {"tgt": "pve*"} | arguments)
-        print(*render.format_report(report), sep="\n")
-        assert report["retcode"] == int(report["result"] in ("refused", "failed"))
-        return report
-
-    def refuse(self, name="setup", **arguments):
-        """Insist that a command is refused before any change, and return its error."""
-        before = self.read_files()
-        report = self.type(name, **arguments)
-        assert report["result"] == "refused" and self.read_files() == before
-        return report["findings"][-1]
-
-    def restart_master(self):
-        self.failing_starts -= 1
-        if self.failing_starts >= 0:
-            raise files.Failed("Job for salt-master.service failed")
-        self.write({self.read_options()["pidfile"]: "1"})
-
-    def run(self, function, *_arguments):
-        if function == "corosync.about":
-            return {"nodes": {name: {"cluster": name} for name in self.other_clusters}}
-        return self.in_git
-
-    def ask(self, *_call):
-        return self.matched
-
-    def call(self, minions, function, *arguments):
-        self.calls.append((function, *arguments[:2]))
-        self.is_synced |= function == "saltutil.sync_all"
-        return {minion: self._answer(minion, function) for minion in minions}
-
-    def poll(self, minions, function, is_wanted):
-        return {minion: row for minion, row in self.call(minions, function).items() if is_wanted(row)}
-
-    def _answer(self, minion, function):
-        pillar = {}
-        for name in self._read_top("pillar"):
-            pillar |= yaml.safe_load((self.root / f"srv/pillar/{name}.sls").read_text())
-        if function == "corosync.fleet_facts":
-            facts = self.facts[minion] | {"code": files.code(__file__)}
-            return {"facts": facts, "pillar": pillar.get("corosync")} if self.is_synced else "not available"
-        known = {"pillar.ls": [*pillar], "state.show_top": {"base": self._read_top("salt")}}
-        return True if function in ("test.ping", "saltutil.refresh_pillar") else known.get(function, {})
-
-    def _read_top(self, tree):
-        path = self.root / "srv" / tree / "top.sls"
-        return yaml.safe_load(path.read_text())["base"].get("pve*", []) if path.exists() else []
 
 
 @pytest.fixture
-def master(tmp_path, monkeypatch):
-    """Salt's defaults lead into the temporary folder. The deployment has only some of its files."""
-    defaults = salt.config.DEFAULT_MASTER_OPTS.copy() | {
-        "root_dir": str(tmp_path),
-        "file_roots": {"base": [str(tmp_path / "srv/salt"), str(tmp_path / "srv/spm/salt")]},
-        "pillar_roots": {"base": [str(tmp_path / "srv/pillar")]},
-    }
-    monkeypatch.setattr(salt.config, "DEFAULT_MASTER_OPTS", freeze(defaults))
-    package = tmp_path.with_name(f"{tmp_path.name}-package")
-    for name in ("_runners/corosync.py", "_utils/pve_corosync/texts.py", "orch/reboot.sls"):
-        (package / "sls" / name).parent.mkdir(parents=True)
-        (package / "sls" / name).write_text("# first release\n")
-    monkeypatch.setattr(deployment, "__file__", str(package / "sls/_utils/pve_corosync/setup/deployment.py"))
-    imitated = ImitatedMaster(tmp_path)
-    imitated.package = package / "sls"
-    monkeypatch.setattr(entry, "SaltCli", lambda _folder: imitated)
-    assert imitated.read_options()["extension_modules"] == str(tmp_path / MODULES)
-    return imitated
-
-
-def list_edits(report):
-    return [item["data"] for item in report["findings"] if item["code"] == "setup-edit"]
+def master():
+    with open_master(ImitatedMaster) as master:
+        yield master
 
 
 CONFIGURATIONS = {
@@ -140,6 +50,12 @@ CONFIGURATIONS = {
     "anchors": {"etc/master": "---\nfile_roots:\n  base: &both [HERE/own]\n  dev: *both\n"},
     "a glob": {"etc/master": "file_roots: {base: ['HERE/formulas/*']}", "formulas/a/a.sls": ""},
     "another include": {"etc/master": f"include: more\n{ROOTS}", "etc/more": "timeout: 9"},
+    "a later drop-in": {"etc/master.d/zzz.conf": ROOTS + REACTOR},
+    "master.d included again": {
+        "etc/master": f"include: master.d/*\n{ROOTS}",
+        "etc/master.d/a.conf": REACTOR,
+    },
+    "included by an included file": {"etc/master": "include: more", "etc/more": "include: ./master.d/*.conf"},
     "an editor's backup": {"etc/master": ROOTS, "etc/master.d/roots.conf~": "file_roots: {base: [HERE/a]}"},
 }
 
@@ -151,18 +67,48 @@ def test_the_configuration_gains_only_our_entries_and_loses_them_again(master, n
     preview = master.type(test=True)
     assert master.read_files() == own_files
     assert master.type()["done"] == preview["done"]
-    assert master.read_options() == own | {
-        "file_roots": own["file_roots"] | {"base": [*own["file_roots"]["base"], str(master.root / SERVED)]},
-        "reactor": [*(own["reactor"] or ()), *REACTORS],
-    }
+    assert master.read_options() == master.add_own_entries(own)
     installed = master.read_files()
-    assert salt_config.check_drop_in(master.read_options()) == []
+    assert master.list_warnings() == []
     assert master.type()["result"] == "already"
     preview = master.type("remove", test=True)
     assert master.read_files() == installed
     assert master.type("remove")["done"] == preview["done"]
     assert master.read_files() == own_files
     assert master.type("remove")["result"] == "already"
+
+
+def draw_configuration(draw):
+    """Return the texts of a main file and of others, which set the two keys and include each other."""
+
+    def draw_settings(name):
+        settings = {
+            "file_roots": {env: [f"HERE/{name}/{env}"] for env in ["base", "dev"][: draw.randint(1, 2)]},
+            "reactor": draw.choice([None, [{f"{name}/*": [f"salt://{name}.sls"]}], [{"a": "salt://a.sls"}]]),
+        }
+        return {key: value for key, value in settings.items() if draw.random() < 0.35}
+
+    names = ["master.d/a.conf", "master.d/_b.conf", "master.d/zzz.conf", "master.d/c.yml", "more/d.conf"]
+    texts = {name: draw_settings(name[-6]) for name in names if draw.random() < 0.5}
+    patterns = ["master.d/*", "master.d/*.conf", "HERE/etc/master.d/z*", "more/*", "../etc/m*.d/*", "nested"]
+    texts["nested"] = {"include": draw.choice(patterns[:-1])}
+    texts["master"] = draw_settings("main") | {"include": draw.sample(patterns, draw.randint(0, 2))}
+    return {f"etc/{name}": yaml.safe_dump(settings) for name, settings in texts.items()}
+
+
+@pytest.mark.parametrize("seed", range(25))
+def test_on_a_drawn_configuration_a_second_setup_changes_nothing_and_the_removal_restores_all(master, seed):
+    master.write(draw_configuration(random.Random(seed)))
+    own_files, own = master.read_files(), master.read_options()
+    if master.type()["result"] == "refused":
+        assert master.refuse()["data"]["reason"] in ("include", "later")
+        assert master.read_files() == own_files
+        return
+    installed = master.read_files()
+    assert master.read_options() == master.add_own_entries(own) and master.list_warnings() == []
+    assert master.type()["result"] == "already" and master.read_files() == installed
+    assert master.type("remove")["result"] == "done"
+    assert (master.read_files(), master.read_options()) == (own_files, own)
 
 
 @pytest.mark.parametrize(
@@ -174,7 +120,7 @@ def test_the_configuration_gains_only_our_entries_and_loses_them_again(master, n
         ("base", {"etc/master": "file_roots: {__env__: [HERE/own]}"}),
         ("base", {"etc/master": "file_roots: {base: HERE/own}"}),
         ("unread", {"etc/master": "default_include: other.d/*.conf"}),
-        ("later", {"etc/master.d/zzz.conf": ROOTS}),
+        ("later", {"etc/master.d/zzz.conf": "reactor:"}),
         ("syntax", {"etc/master": ROOTS + ROOTS}),
         ("syntax", {"etc/master.d/roots.conf": ROOTS.replace("  ", "\t")}),
         ("encoding", {"etc/master": "# Zürich\n".encode("latin-1")}),
@@ -187,28 +133,81 @@ def test_what_cannot_be_merged_is_refused(master, reason, texts):
 
 
 def test_setup_goes_on_once_the_printed_settings_are_there(master):
-    master.write({"etc/master": "include: more", "etc/more": REACTOR})
-    master.write({"etc/more": "\n".join(master.refuse()["data"]["lines"])})
-    assert master.type()["result"] == "done"
-    assert master.read_options()["reactor"] == REACTORS
+    master.write({"etc/master": "include: HERE/panel/*.conf", "panel/roots.conf": ROOTS})
+    master.write({"panel/groups.conf": "nodegroups: {hosts: 'pve*'}"})
+    own = master.read_options()
+    master.merge("panel/roots.conf", master.refuse(tgt="N@hosts")["data"]["lines"])
+    assert master.type(tgt="N@hosts")["result"] == "done"
+    assert master.read_options() == master.add_own_entries(own) and master.list_warnings() == []
+    assert master.type(tgt="N@hosts")["result"] == "already"
+    (kept,) = master.type("remove", tgt="N@hosts")["findings"]
+    assert (kept["code"], kept["data"]) == ("setup-kept", {"keys": ["file_roots", "reactor"]})
+
+
+def test_a_drop_in_that_the_formula_deletes_is_reported_before_and_after(master):
+    master.write({"etc/master.d/f_defaults.conf": ROOTS, "etc/master.d/reactor.conf": REACTOR})
+    wanted = master.add_own_entries(master.read_options())
+    assert "setup-managed" in list_codes(master.type())
+    (master.root / DROP_IN).unlink()
+    assert master.list_warnings() == ["setup-outdated"]
+    master.type()
+    assert master.read_options() == wanted and master.list_warnings() == []
+
+
+def test_status_accepts_a_master_whose_own_files_have_all_entries(master):
+    master.type()
+    (master.root / DROP_IN).rename(master.root / "etc/master.d/f_defaults.conf")
+    assert master.list_warnings() == [] and list_codes(master.type()) == []
+    assert not (master.root / DROP_IN).exists()
+
+
+@pytest.mark.parametrize(("mode", "wanted"), [(0o644, 0o644), (0o640, 0o600), (0o600, 0o600)])
+def test_the_drop_in_is_no_easier_to_read_than_the_file_that_it_repeats(master, mode, wanted):
+    master.write({"etc/master": f"user: root\n{REACTOR}"})
+    master.type()
+    (master.root / "etc/master").chmod(mode)
+    master.type()
+    assert stat.S_IMODE((master.root / DROP_IN).stat().st_mode) == wanted
     assert master.type()["result"] == "already"
+
+
+def test_a_master_that_is_not_root_can_read_a_private_drop_in(master):
+    need(root=True)
+    master.write({"etc/master": f"user: nobody\n{REACTOR}"})
+    (master.root / "etc/master").chmod(0o600)
+    master.type()
+    status = (master.root / DROP_IN).stat()
+    assert (stat.S_IMODE(status.st_mode), status.st_gid) == (0o640, pwd.getpwnam("nobody").pw_gid)
+
+
+def test_root_writes_the_cache_as_the_user_who_owns_it(master):
+    """Otherwise the master's own sync could not replace these files."""
+    need(root=True)
+    user = pwd.getpwnam("nobody")
+    cache = (master.root / MODULES).parent
+    cache.mkdir(parents=True)
+    os.chown(cache, user.pw_uid, user.pw_gid)
+    master.root.parent.chmod(0o755)
+    master.type()
+    assert {(path.owner(), path.stat().st_gid) for path in cache.rglob("*")} == {("nobody", user.pw_gid)}
+    assert (cache / "extmods/runners/corosync.py").exists() and (master.root / DROP_IN).owner() == "root"
 
 
 @pytest.mark.parametrize("edit", [ROOTS, REACTOR])
 def test_a_hidden_edit_is_reported_until_setup_runs_again(master, edit):
     master.type()
     master.write({"etc/master": edit})
-    assert [item["code"] for item in salt_config.check_drop_in(master.read_options())] == ["setup-outdated"]
+    assert master.list_warnings() == ["setup-outdated"]
     master.type()
     options = master.read_options()
-    assert salt_config.check_drop_in(options) == []
+    assert master.list_warnings() == []
     assert "dev" in options["file_roots"] or "site/*" in options["reactor"][0]
 
 
 def test_a_hidden_reactor_file_that_cannot_be_read_does_not_break_status(master):
     master.type()
     master.write({"etc/master": "reactor: HERE/missing"})
-    assert [item["code"] for item in salt_config.check_drop_in(master.read_options())] == ["setup-outdated"]
+    assert master.list_warnings() == ["setup-outdated"]
 
 
 def test_the_reactors_of_an_installation_by_hand_stay_as_they_are(master):
@@ -226,11 +225,30 @@ def test_the_copy_takes_the_place_of_the_package_in_the_main_file(master):
     assert master.read_options()["file_roots"]["base"] == [f"{master.root}/own", f"{master.root}/{SERVED}"]
 
 
-def test_an_extended_reactor_is_not_added_again(master):
-    extended = {tag: [*names, "salt://own.sls"] for tag, names in REACTORS[0].items()}
-    master.write({"etc/master": yaml.safe_dump({"reactor": [extended]})})
+BEACONS, WATCH = "salt/beacon/*/corosync/*", "salt://reactor/watch.sls"
+
+
+@pytest.mark.parametrize(
+    ("entry", "is_run"),
+    [
+        ({BEACONS: [WATCH, "salt://own.sls"]}, True),
+        ({BEACONS: [f"{WATCH}?saltenv=prod"]}, True),
+        ({BEACONS: WATCH}, True),
+        ({"salt/beacon/*": [WATCH]}, True),
+        ({BEACONS: f"{WATCH}.old"}, False),
+        ({BEACONS: [WATCH], "site/*": ["salt://site.sls"]}, False),
+        (None, False),
+    ],
+)
+def test_a_reactor_is_added_unless_salt_runs_it_already(master, entry, is_run):
+    master.write({"etc/master": yaml.safe_dump({"reactor": [entry]})})
     master.type()
-    assert master.read_options()["reactor"] == [extended, *REACTORS[1:]]
+    assert master.read_options()["reactor"] == [entry, *REACTORS[is_run:]]
+
+
+def test_a_module_of_the_administrator_is_not_overwritten(master):
+    master.write({"etc/master": "extension_modules: HERE/modules", "modules/runners/corosync.py": "# mine"})
+    assert master.refuse()["data"] == {"place": f"{master.root}/modules", "files": ["runners/corosync.py"]}
 
 
 @pytest.mark.parametrize("root", ["checkout/states", "extras-3.10/saltext/pve_corosync/sls"])
@@ -251,7 +269,7 @@ def test_nothing_is_created_that_git_may_have(master):
     pillar, *tops = (yaml.safe_load("\n".join(edit["lines"])) for edit in list_edits(master.type()))
     assert not (master.root / "srv").exists()
     assert pillar["corosync"]["layout"] == "nominal"
-    assert [top["base"]["pve*"][-1] for top in tops] == ["corosync", "corosync.minion"]
+    assert [top["base"]["pve*"][-1] for top in tops] == ["corosync-prod", "corosync.minion"]
 
 
 def test_a_further_cluster_gets_a_pillar_of_its_own(master):
@@ -268,6 +286,15 @@ def test_an_existing_pillar_gets_the_lines_of_the_protection_printed(master):
     (edit,) = list_edits(master.type(protect=True))
     assert [*yaml.safe_load("\n".join(edit["lines"]))] == ["layouts", "leave_lossy_links", "watch"]
     assert master.read_files() == before
+
+
+def test_a_pillar_that_outlived_a_removal_is_checked_for_the_protection(master):
+    master.type()
+    master.write({"srv/pillar/corosync.sls": master.read("srv/pillar/corosync.sls") + "# mine\n"})
+    master.type("remove")
+    (edit,) = list_edits(master.type(protect=True))
+    assert lossy_links.KEY in yaml.safe_load("\n".join(edit["lines"]))
+    assert [path.name for path in master.root.glob("srv/pillar/corosync*")] == ["corosync.sls"]
 
 
 @pytest.mark.parametrize("failing_starts", [0, 1, 2])
@@ -297,56 +324,71 @@ def test_a_run_is_not_ended_by_a_restart(master):
         assert master.refuse()["code"] == "run-under-way"
 
 
-@pytest.mark.parametrize(
-    "matched", [{}, {"pve1": "Minion did not return"}, {"pve1": True, "pve-salt": False}]
-)
-def test_a_target_without_nodes_or_with_other_machines_is_refused(master, matched):
-    master.matched = matched
+def test_a_target_without_nodes_or_with_other_machines_is_refused(master):
+    assert master.refuse(tgt="web*")["code"] == "setup-target"
+    master.other_machines = ["pve-salt"]
+    assert master.refuse()["data"]["minions"] == ["pve-salt"]
+    master.other_machines, master.offline = [], {*master.minions}
     assert master.refuse()["code"] == "setup-target"
+
+
+@pytest.mark.parametrize(
+    ("trouble", "target", "command"),
+    [("offline", "pve*", None), ("unaccepted", "pve*", "salt-key -a pve2.site.example"), ("", "pve1*", None)],
+)
+def test_a_first_setup_without_a_member_is_refused_in_three_lines(master, trouble, target, command):
+    if trouble:
+        getattr(master, trouble).add(master.minions[1])
+    error = master.refuse(tgt=target)
+    assert (error["code"], error["data"]) == ("adopt-silent", {"node": "pve2"})
+    assert (command or master.minions[1]) in error["text"] + error["remedy"]
+    assert len([*filter(None, render.format_report(master.type(tgt=target), 200))]) == 3
+
+
+def test_a_first_setup_is_refused_while_a_corosync_is_stopped(master):
+    master.facts[master.minions[0]]["runtime"] = None
+    assert master.refuse()["code"] == "adopt-stopped"
+
+
+def test_on_a_machine_without_a_master_nothing_is_asked(master):
+    master.is_running = False
+    assert master.refuse()["code"] == master.refuse("remove")["code"] == "setup-failed"
+    assert master.calls == []
+
+
+def test_an_upgrade_skips_a_node_that_is_offline(master):
+    master.type()
+    master.offline = {master.minions[1]}
+    (master.package / "orch/reboot.sls").write_text("# second release\n")
+    report = master.type()
+    assert (report["result"], list_codes(report)) == ("done", ["setup-skipped"])
+
+
+def test_a_refusal_that_needs_the_facts_lists_what_has_been_changed(master):
+    for facts in master.facts.values():
+        for copy in ("local", "cluster_file"):
+            facts[copy]["text"] += "totem {\n"
+    report = master.type()
+    screen = "\n".join(render.format_report(report, 500))
+    assert report["result"] == "failed" and not (master.root / "srv").exists()
+    assert len(report["done"]) == 4 and all(row["text"] in screen for row in report["done"])
+
+
+def test_a_long_step_is_named_while_it_lasts(master, monkeypatch, capsys):
+    restart = master.restart_master
+    monkeypatch.setattr(master_change, "QUIET_S", 0)
+    monkeypatch.setattr(master, "restart_master", lambda: (subprocesses.run(["sleep", "0.7"]), restart()))
+    (step,) = [row["text"] for row in master.type()["done"] if "salt-master" in row["text"]]
+    assert capsys.readouterr().err.count(step) >= 3
+
+
+def test_a_second_cluster_of_the_same_name_is_refused(master):
+    master.type()
+    master.facts |= observe_cluster("prod", [4, 5])
+    assert master.refuse(tgt="pve[45]*")["data"] == master.refuse()["data"]
+    assert master.refuse()["data"] == {"cluster": "prod", "minions": master.minions[2:]}
 
 
 @pytest.mark.parametrize("arguments", [{"tgt": None}, {"test": "Ture"}, {"protect": "maybe"}])
 def test_a_wrong_argument_is_refused(master, arguments):
     assert master.refuse(**arguments)["code"] == "argument-bad"
-
-
-def test_the_removal_lifts_the_timers_once_the_watch_cannot_set_them_again(master):
-    master.facts = answers(simulation.Sim({0: "vrack", 1: "public"}, ["pve1", "pve2"]).observed())
-    master.type(protect=True)
-    for facts in master.facts.values():
-        facts["runtime"]["interfaces"] = {"0": lossy_links.TIMERS}
-        facts["manages_firewall"] = True
-    report = master.type("remove")
-    unwatch, lift = (call[1:] for call in master.calls if call[0] == "state.apply")
-    assert "corosync.watch" in unwatch[0]
-    assert lift == ("corosync.links", 'pillar={"corosync": {"leave_lossy_links": false}}')
-    assert [(item["code"], item["data"]["link"]) for item in report["findings"]] == [("setup-link-stays", 1)]
-
-
-def test_the_removal_is_refused_while_the_timers_keep_a_link_out(master):
-    sim = simulation.Sim({0: "vrack", 1: "public"}, ["pve1", "pve2"])
-    master.facts = answers(sim.observed())
-    master.type(protect=True)
-    sim.dead = {"vrack"}
-    master.facts = answers(sim.observed())
-    for facts in master.facts.values():
-        facts["runtime"]["interfaces"] = {"0": lossy_links.TIMERS}
-    assert master.refuse("remove")["data"] == {"cluster": "prod", "link": 0}
-    assert "state.apply" not in [call[0] for call in master.calls]
-
-
-def test_the_removal_needs_every_node_and_every_cluster(master):
-    master.type()
-    master.other_clusters = ["test"]
-    assert master.refuse("remove")["data"] == {"clusters": ["test"]}
-    master.matched.popitem()
-    assert master.refuse("remove")["data"] == {"cluster": "prod", "nodes": ["pve2"]}
-
-
-@pytest.mark.parametrize(("edited", "kept"), [("corosync", {"corosync"}), ("top", {"corosync", "top"})])
-def test_the_removal_keeps_an_edited_file_and_what_it_names(master, edited, kept):
-    master.type()
-    with (master.root / f"srv/pillar/{edited}.sls").open("a") as file:
-        file.write("# mine\n")
-    assert master.type("remove")["result"] == "done"
-    assert {path.stem for path in master.root.rglob("*.sls")} == kept

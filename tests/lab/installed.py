@@ -1,5 +1,8 @@
 """What the lab tests of a first installation share."""
 
+import base64
+import subprocess
+
 from phases import flat
 from reinstalled import reinstall
 
@@ -19,6 +22,13 @@ def type_line(lab, line, env=None):
     print(f"master# {line}", done.stderr, done.stdout, sep="\n")
     assert done.returncode == 0
     return flat(f"{done.stdout} {done.stderr}")
+
+
+def upload(lab, folder):
+    """Copy the content of a folder to /root on the master."""
+    archive = subprocess.check_output(["tar", "cz", "-C", folder, "."])
+    unpack = "base64 -d | tar xz --no-same-owner -C /root"
+    lab.exec(MASTER, ["sh", "-c", unpack], stdin=base64.b64encode(archive).decode(), check=True)
 
 
 def reinstall_with_minion(lab, node):

@@ -3,7 +3,6 @@
 No machine sees the checkout. Run with both suites, the tests cover Salt 3008 and 3006.
 """
 
-import base64
 import contextlib
 import json
 import subprocess
@@ -13,7 +12,7 @@ import time
 import pytest
 import yaml
 from conftest import SUITES
-from installed import reinstall_with_minion, type_line
+from installed import reinstall_with_minion, type_line, upload
 from phases import PUBLIC, VRACK, codes, heal, members, run
 from watching import acted, said
 
@@ -91,7 +90,8 @@ def boot(request, lab_prefix, wheel):
 
 
 def type_pip(lab, line, source=WHEEL, **variables):
-    type_line(lab, line.replace(package.ARCHIVE, source), package.build_pip_variables() | variables)
+    """Type a line of the manual with another source in place of the clone."""
+    type_line(lab, line.removesuffix(".") + source, package.build_pip_variables() | variables)
 
 
 def call(lab, line):
@@ -109,13 +109,6 @@ def put(lab, path, text, machine=MASTER):
 
 def append(lab, path, text):
     lab.write(MASTER, path, lab.read(MASTER, path) + text)
-
-
-def upload(lab, folder):
-    """Copy the content of a folder to /root on the master."""
-    archive = subprocess.check_output(["tar", "cz", "-C", folder, "."])
-    unpack = "base64 -d | tar xz --no-same-owner -C /root"
-    lab.exec(MASTER, ["sh", "-c", unpack], stdin=base64.b64encode(archive).decode(), check=True)
 
 
 def read_master(lab):

@@ -1,21 +1,26 @@
 """The master's configuration files, and the drop-in that adds this project to them.
 
 A key in a drop-in replaces that key of the main file, and a file of ``include`` replaces both. Only drop-ins
-merge with each other, in the order of their names (``master_config`` in salt/config/__init__.py).
+merge with each other, in the order of their names, and so do the included files, which may be the drop-ins
+once more (``master_config`` in salt/config/__init__.py).
 """
 
 from __future__ import annotations
 
 import contextlib
 import copy
+import fnmatch
 import glob
-from collections.abc import Iterator, Mapping
+import os
+import stat
+from collections.abc import Collection, Iterator, Mapping
+from itertools import filterfalse
 from pathlib import Path
 from typing import Any
 
 import salt.config
+import salt.utils.dictupdate
 import salt.utils.yaml
-import yaml
 from pve_corosync.adapters.installation import get_served_folder
 from pve_corosync.api.errors import RunError
 from pve_corosync.findings import Finding, found
@@ -25,6 +30,10 @@ from pve_corosync.texts import escape_jinja
 DROP_IN = "master.d/zz-pve-corosync.conf"
 #: of an installation by hand. If it has reactors, a missing one was deleted on purpose.
 MANUAL_DROP_IN = "master.d/pve-corosync.conf"
+#: salt-formula writes it, and by default deletes all other files of its folder (its salt/master.sls).
+FORMULA_FILE = "f_defaults.conf"
+#: the key of ``file_roots`` and ``pillar_roots`` for every environment that has none of its own.
+ANY_ENV = "__env__"
 REACTORS = {
     "salt/beacon/*/corosync/*": "salt://reactor/watch.sls",
     "corosync/*/rebuild/*": "salt://reactor/rebuild.sls",
@@ -48,7 +57,15 @@ class _SlsDumper(salt.utils.yaml.SafeOrderedDumper):
 def format_yaml(data: Mapping[str, Any]) -> str:
     """Return data as YAML in block style, in its own order. In an SLS file, Jinja leaves it as it is."""
     options = {"default_flow_style": False, "sort_keys": False, "allow_unicode": True}
-    return escape_jinja(yaml.dump(data, Dumper=_SlsDumper, **options))
+    return escape_jinja(salt.utils.yaml.dump(data, Dumper=_SlsDumper, **options))
+
+
+def parse_yaml(path: Path) -> Any:
+    """Return the data of a file that is plain YAML; None if it needs a renderer, or has an error."""
+    try:
+        return salt.utils.yaml.safe_load(path.read_bytes())
+    except (OSError, salt.utils.yaml.YAMLError):
+        return None
 
 
 def load_options(folder: str) -> dict[str, Any]:
@@ -60,19 +77,18 @@ def load_options(folder: str) -> dict[str, Any]:
 
 
 def check_drop_in(opts: Mapping[str, Any]) -> list[Finding]:
-    """Return a warning if the drop-in no longer fits the administrator's files."""
+    """Return a warning if setup's drop-in is gone, or does not fit the administrator's files any more."""
     path = Path(opts.get("conf_file") or "/").parent / DROP_IN
     try:
-        if not path.is_file():
+        if not (path.is_file() or get_served_folder(opts).exists()):
             return []
-        present = _read_drop_ins([path])
         files = MasterFiles(opts)
     except (OSError, RunError):  # Salt reports what it cannot read
         return []
     with contextlib.suppress(OSError, RunError):
-        if files.build_drop_in() == present:
+        if files.build_drop_in() == files.present:
             return []
-    return [found("setup-outdated", path=str(path))]
+    return [found("setup-outdated", "" if path.is_file() else "deleted", path=str(path))]
 
 
 class MasterFiles:
@@ -83,81 +99,163 @@ class MasterFiles:
         self.main = Path(opts["conf_file"])
         self.path = self.main.parent / DROP_IN
         self.root = str(get_served_folder(opts) / "states")
-        with _reading(self.main):
-            own = salt.config.load_config(str(self.main), "", str(self.main))
-            self.included = salt.config.include_config(own.get("include"), str(self.main), False, True)
-        defaults = salt.config.DEFAULT_MASTER_OPTS.copy()
-        self.pattern = str(self.main.parent / (defaults | own)["default_include"])
-        others = sorted({*map(Path, glob.glob(self.pattern))} - {self.path})
-        self.later = [path for path in others if path > self.path]
-        self.dropped_in = _read_drop_ins(others)
-        self.settings = defaults | own | self.dropped_in | self.included
+        self.present = _read_file(self.path)  #: the settings of the drop-in
+        self.contents: dict[Path, dict[str, Any]] = {}  #: of the administrator's files, in Salt's order
+        self.settings = self._merge({})
 
-    def build_drop_in(self) -> dict[str, Any]:
+    def build_drop_in(self, environments: Collection[str] = ()) -> dict[str, Any]:
         """Return the settings that add this project's entries to the administrator's, and hide none.
 
+        :param environments: serve the states in these too, besides ``base`` and those that have them.
         :raises RunError: there are no such settings; the finding has those to add by hand.
         """
-        missing = self._find_missing()
-        if obstacle := next(self._list_obstacles(missing), None):
+        missing = {
+            "file_roots": self._find_missing_roots(environments),
+            "reactor": self._find_missing_reactors(),
+        }
+        missing = {key: entries for key, entries in missing.items() if entries}
+        settings = {key: self._place_entries(key, entries) for key, entries in missing.items()}
+        if obstacle := next(self._list_obstacles(settings), None):
             reason, key, path = obstacle
             lines = format_yaml(missing).splitlines() if missing else []
             raise RunError(found("setup-config", reason, reason=reason, key=key, path=str(path), lines=lines))
-        if "file_roots" in missing and "file_roots" not in self.dropped_in:
-            roots = copy.deepcopy(self.settings["file_roots"])
-            roots["base"] = [*(root for root in roots["base"] if not _is_package_root(root)), self.root]
-            missing["file_roots"] = roots
-        if "reactor" in missing and "reactor" not in self.dropped_in:
-            missing["reactor"][:0] = self.settings["reactor"] or []
-        return missing
+        return settings
 
-    def list_own_roots(self) -> list[Path]:
-        """Return the administrator's folders in ``base``, as they are served beside the drop-in."""
-        repeated = {} if "file_roots" in self.dropped_in else self.build_drop_in()
-        patterns = (self.settings | repeated)["file_roots"]["base"]
+    def list_own_roots(self, drop_in: Mapping[str, Any], environment: str) -> list[Path]:
+        """Return the administrator's folders in an environment, as they are served beside a drop-in."""
+        roots = self._merge(drop_in)["file_roots"]
+        patterns = [root.replace(ANY_ENV, environment) for root in roots[_find_key(roots, environment)]]
         return [Path(root) for pattern in patterns for root in glob.glob(pattern) if root != self.root]
 
-    def _get_base_roots(self) -> list[str] | None:
-        roots = self.settings["file_roots"]
-        base = roots.get("base") if isinstance(roots, dict) else None
-        return base if isinstance(base, list) and all(isinstance(root, str) for root in base) else None
+    def is_private(self) -> bool:
+        """Return whether the drop-in may repeat entries of a file that not every user may read."""
+        sources = self._list_sources("file_roots") + self._list_sources("reactor")
+        return any(not path.stat().st_mode & stat.S_IROTH for path in sources)
 
-    def _find_missing(self) -> dict[str, Any]:
-        missing: dict[str, Any] = {}
-        if self.root not in (self._get_base_roots() or ()):
-            missing["file_roots"] = {"base": [self.root]}
-        if reactors := self._find_missing_reactors():
-            missing["reactor"] = reactors
-        return missing
+    def is_managed(self) -> bool:
+        """Return whether salt-formula writes the drop-in's folder."""
+        return self.path.with_name(FORMULA_FILE).is_file()
+
+    def list_leftovers(self) -> list[str]:
+        """Return the keys in which the administrator's own files name this project's files."""
+        roots = self.settings["file_roots"]
+        has_entries = {
+            "file_roots": bool(self._list_serving(roots)),
+            "reactor": any(self._has_reactor(tag, sls) for tag, sls in REACTORS.items()),
+        }
+        return [key for key, is_left in has_entries.items() if is_left]
+
+    def _merge(self, drop_in: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the settings that Salt would load if the drop-in had this content."""
+        settings = salt.config.DEFAULT_MASTER_OPTS.copy() | self._read_own(self.main)
+        for patterns in (settings["default_include"], settings.get("include")):
+            settings |= self._include(patterns, self.main, drop_in)
+        return settings
+
+    def _include(self, patterns: Any, origin: Path, drop_in: Mapping[str, Any]) -> dict[str, Any]:
+        """Do as ``salt.config.include_config``, which would read the drop-in from the disk."""
+        merged: dict[str, Any] = {}
+        for pattern in [patterns] if isinstance(patterns, str) else patterns or ():
+            for path in self._expand(origin.parent / os.path.expanduser(pattern)):
+                is_drop_in = path.resolve() == self.path.resolve()
+                settings = copy.deepcopy(dict(drop_in)) if is_drop_in else self._read_own(path)
+                settings |= self._include(settings.get("include"), path, drop_in)
+                salt.utils.dictupdate.update(merged, settings, True, True)
+        return merged
+
+    def _expand(self, pattern: Path) -> list[Path]:
+        """Return the files that a pattern matches once the drop-in exists."""
+        names = set(glob.glob(str(pattern)))
+        if fnmatch.fnmatch(self.path.name, pattern.name):
+            folders = map(Path, [pattern.parent, *glob.glob(str(pattern.parent))])
+            names |= {
+                str(at / self.path.name) for at in folders if at.resolve() == self.path.parent.resolve()
+            }
+        return [Path(name) for name in sorted(names)]
+
+    def _read_own(self, path: Path) -> dict[str, Any]:
+        if path not in self.contents:
+            self.contents[path] = _read_file(path)
+        return copy.deepcopy(self.contents[path])
+
+    def _list_sources(self, key: str) -> list[Path]:
+        return [path for path, settings in self.contents.items() if key in settings]
+
+    def _list_serving(self, roots: Any) -> list[str]:
+        """Return the environments of a value of ``file_roots`` that have this project's folder."""
+        rows = roots.items() if isinstance(roots, dict) else ()
+        return [str(name) for name, folders in rows if _is_list_of_folders(folders) and self.root in folders]
+
+    def _find_missing_roots(self, environments: Collection[str]) -> dict[Any, list[str]]:
+        roots = self.settings["file_roots"] if isinstance(self.settings["file_roots"], dict) else {}
+        names = sorted({*environments, *self._list_serving(self.present.get("file_roots"))} - {"base"})
+        keys = ["base", *(_find_key(roots, name) for name in names)]
+        return {key: [self.root] for key in keys if str(key) not in self._list_serving(roots)}
 
     def _find_missing_reactors(self) -> list[dict[str, list[str]]]:
-        if _read_drop_ins([self.main.parent / MANUAL_DROP_IN]).get("reactor"):
+        if _read_file(self.main.parent / MANUAL_DROP_IN).get("reactor"):
             return []
+        return [{tag: [sls]} for tag, sls in REACTORS.items() if not self._has_reactor(tag, sls)]
+
+    def _has_reactor(self, tag: str, sls: str) -> bool:
+        """Return whether these events start a file already (``list_reactors`` in salt/utils/reactor.py)."""
         entries = self.settings["reactor"]
         if isinstance(entries, str):
             with _reading(Path(entries)):
                 entries = salt.utils.yaml.safe_load(Path(entries).read_bytes())
-        entries = [entry for entry in entries or () if isinstance(entry, dict)]
-        return [
-            {tag: [sls]}
-            for tag, sls in REACTORS.items()
-            if not any(sls in (entry.get(tag) or ()) for entry in entries)
-        ]
+        return any(
+            fnmatch.fnmatch(tag, str(pattern)) and str(url).partition("?")[0] == sls
+            for entry in entries or ()
+            if isinstance(entry, dict) and len(entry) == 1
+            for pattern, urls in entry.items()
+            for url in (urls if isinstance(urls, list) else [urls])
+        )
 
-    def _list_obstacles(self, missing: Mapping[str, Any]) -> Iterator[tuple[str, str, Path]]:
+    def _place_entries(self, key: str, entries: Any) -> Any:
+        """Return the drop-in's value with which a key gains these entries and loses none; None if none does.
+
+        The value has only these entries if Salt merges it with the administrator's, and else theirs too.
+        """
+        own = self.settings[key] or type(entries)()
+        if not isinstance(own, type(entries)):
+            return None
+        if key == "reactor":
+            joined = repeated = [*own, *entries]
+        elif all(_is_list_of_folders(own.get(name, [])) for name in entries):
+            joined = own | {name: [*own.get(name, ()), self.root] for name in entries}
+            repeated = own | {name: [*filterfalse(_is_package_root, joined[name])] for name in entries}
+        else:
+            return None
+        choices = ((entries, joined), (repeated, repeated))
+        return next((value for value, wanted in choices if self._merge({key: value})[key] == wanted), None)
+
+    def _list_obstacles(self, settings: Mapping[str, Any]) -> Iterator[tuple[str, str, Path]]:
         """Yield the reason, the key and the file of all that prevents a safe merge."""
+        roots = self.settings["file_roots"]
         if "roots" not in self.opts["fileserver_backend"]:
             yield "backend", "fileserver_backend", self.main
-        if self._get_base_roots() is None:
+        if not isinstance(roots, dict) or not _is_list_of_folders(roots.get("base")):
             yield "base", "file_roots", self.main
-        if "reactor" in missing and not isinstance(self.settings["reactor"] or [], list):
-            yield "reactor", "reactor", self.main
-        if missing and not self.path.match(self.pattern):
-            yield "unread", "default_include", self.path
-        for key in missing:
-            if key in self.included:
-                yield "include", key, self.main
-            yield from (("later", key, path) for path in self.later if key in _read_drop_ins([path]))
+        for key in (key for key, value in settings.items() if value is None):
+            source = [self.main, *self._list_sources(key)][-1]
+            if not isinstance(self.settings[key] or [], (list, dict)):
+                yield "reactor", key, self.main
+            elif "marker" not in self._merge({"marker": True}):
+                yield "unread", "default_include", self.path
+            elif source.parent == self.path.parent and source > self.path:
+                yield "later", key, source
+            else:
+                yield ("include" if source != self.main else "base"), key, self.main
+
+
+def _find_key(roots: Mapping[Any, Any], environment: str) -> Any:
+    """Return the key of ``file_roots`` by which Salt serves an environment, or else would."""
+    keys = {str(key): key for key in roots}
+    return keys.get(environment, keys.get(ANY_ENV, environment))
+
+
+def _is_list_of_folders(value: Any) -> bool:
+    return isinstance(value, list) and all(isinstance(root, str) for root in value)
 
 
 def _is_package_root(root: str) -> bool:
@@ -165,11 +263,14 @@ def _is_package_root(root: str) -> bool:
     return Path(root).match("saltext/pve_corosync/sls")
 
 
-def _read_drop_ins(paths: list[Path]) -> dict[str, Any]:
-    if not paths:
+def _read_file(path: Path) -> dict[str, Any]:
+    """Return the settings of one file; none if it does not exist."""
+    if not path.exists():
         return {}
-    with _reading(paths[0].parent):
-        return salt.config.include_config([glob.escape(str(path)) for path in paths], "", False, True)
+    path.open().close()  # Salt takes a file that it may not read for an empty one
+    with _reading(path.parent):
+        settings = salt.config.load_config(str(path), "", str(path))
+    return {key: value for key, value in settings.items() if key != "conf_file"}
 
 
 @contextlib.contextmanager

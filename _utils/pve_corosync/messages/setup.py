@@ -2,6 +2,9 @@
 
 TEXT = """
 # progress, and the lines of a preview
+setup/survey | check the master and the nodes
+setup/waiting | still at work: {step}
+setup/verify | check what the nodes get from the top files
 setup/serve | serve version {version} from {path}
 setup/write | write {path}
 setup/delete | delete {path}
@@ -22,12 +25,12 @@ setup-result/done | corosync_master.{name} has finished.
 setup-result/already | corosync_master.{name} had nothing to change.
 setup-result/test | corosync_master.{name} would:
 setup-result/refused | corosync_master.{name} was refused, and changed nothing.
-setup-result/failed | corosync_master.{name} did not finish. Correct the error, and run it again.
+setup-result/failed | corosync_master.{name} did not finish. Correct the error, and run it again. It had got this far:
 setup/do-it | do it: {command}
 setup/again | after the edit: {command}
 setup/apply | read the pillar, then apply it: {command}
-setup/probe | then rehearse the failover: {salt-run:corosync.probe}
-setup/check | check the cluster: {salt-run:corosync.status}
+setup/probe | then rehearse the failover: {salt-run:corosync.probe cluster={cluster}}
+setup/check | check the cluster: {salt-run:corosync.status cluster={cluster}}
 setup/uninstall | remove the package: salt-pip uninstall saltext.pve-corosync
 setup/by-hand | This master has no files of setup. For an installation by hand, see upgrade.md in the manual.
 
@@ -38,7 +41,7 @@ setup-config/encoding | the configuration in {path} has a file that is not in UT
     -> save it as UTF-8
 setup-config/backend | the master's {key} lacks `roots`, so it serves no folder
     -> add `roots` to it, and run setup again. It then adds these settings:
-setup-config/base | the master's {key} has no list of folders under `base`
+setup-config/base | the master's {key} has no list of folders under `base`, or under the nodes' environment
     -> add these settings after your own entries, and run setup again:
 setup-config/reactor | the master's {key} is not a list, so setup cannot add to it
     -> add these settings after your own entries, and run setup again:
@@ -46,18 +49,24 @@ setup-config/unread | with its {key}, the master would not read {path}
     -> add these settings after your own entries, and run setup again:
 setup-config/include | a file under `include` in {path} sets {key}, and would replace setup's entries
     -> add these settings after your own entries, and run setup again:
-setup-config/later | {path} sets {key}, and setup's entries would come before yours
+setup-config/later | {path} sets {key}, and would replace setup's entries
     -> add these settings after your own entries, and run setup again:
 setup-outdated | file_roots or reactor were edited after setup, and {path} may hide the edit
     -> run setup again, with your nodes' pattern: salt-call --local corosync_master.setup 'pve*'
+setup-outdated/deleted | {path} is gone, so the master serves neither this project's states nor its reactors, and the next highstate removes the nodes' code
+    -> run setup again, with your nodes' pattern: salt-call --local corosync_master.setup 'pve*'. If a formula manages master.d, see master.md in the manual
+setup-managed | salt-formula manages this master, and by default its next run deletes {path}
+    -> set salt:clean_config_d_dir to false in the master's pillar, or give the formula that file's settings; see master.md in the manual
 setup-conflict | {place} has {files:and}, and so has this project: one would hide the other
-    -> rename yours, or install by hand; see install.md in the manual
+    -> rename yours, or install by hand; see master.md in the manual
 setup-conflict/installed | {place} already serves another copy of this project
     -> remove that copy from the master's configuration, and run setup again. Or keep it, and upgrade by hand
 setup-hidden | {files:and} in {place} {files:is|are} used in place of this project's
     -> unless that is intended, rename yours
 setup-failed | {error}
     -> type the command on the master as root, while salt-master runs: systemctl status salt-master
+setup-failed/no-master | salt-master does not run on this machine
+    -> type the command on the Salt master. If this is the master: systemctl start salt-master
 setup-failed/busy | another setup or removal is running on this master
     -> wait for its end
 setup-failed/restored | the master did not work with the change, and runs with its previous files again: {error}
@@ -77,24 +86,38 @@ setup-skipped | {minions:and} did not answer, and {minions:is|are} skipped
 setup-node | {minion}: {function} failed: {error}
     -> salt {minion} test.ping; then repeat the command
 setup-node/code | {minions:and} did not get this release's code
-    -> their saltenv or your top file must include `base`; see what arrives: {sync:{minions}}
-setup-node/pillar | the pillar of {minions:and} does not compile, or lacks the key `corosync`
-    -> salt-run pillar.show_pillar {minions[0]}
+    -> check extmod_whitelist and extmod_blacklist, and see what arrives: {sync:{minions}}
+setup-node/pillar | the pillar of {minions:and} does not compile
+    -> salt {minions[0]} pillar.items
+setup-node/environment | {minions:and} {minions:has|have} the pillarenv {environments}, which the master lacks
+    -> add it to pillar_roots, or correct the setting on the nodes
+setup-node/environments | {minions:and} are one cluster, but have the pillar environments {environments:and}
+    -> give them the same pillarenv
+setup-node/namesake | another cluster named {cluster}, or a pillar of that name, does not include {minions:and}
+    -> a master needs a different name for each cluster. If it is their pillar, correct `minion` under its nodes
+setup-node/merged | the pillar of {minions:and} also has the nodes of cluster {cluster}
+    -> in the pillar's top file, let each cluster's pattern match only its own nodes
+setup-node/unassigned | the new top file does not give {minions:and} the pillar of {minions:its|their} cluster
+    -> another top file or an ext_pillar may replace it: salt {minions[0]} pillar.items
+setup-node/stateless | the new top file does not give {minions:and} this project's states
+    -> another top file may replace it: salt {minions[0]} state.show_top
 setup-edit | setup does not edit {path}
     -> merge these lines into it; no key may appear twice:
-setup-edit/some | {minions:and} {minions:lacks|lack} the pillar `corosync`, which the other nodes have
-    -> add {minions:it|them} to the pillar's top file. For another cluster, run setup with only its nodes
-setup-edit/pillar | your pillar is not in a folder of `base`, so setup does not write to it
+setup-edit/foreign | {minions:and} would get the pillar of cluster {others:and}, and setup does not edit {path}
+    -> before any highstate, append `{exclusion}` there to the pattern for {others:and}. Then merge these lines:
+setup-edit/some | {minions:and} {minions:lacks|lack} the pillar `corosync` of {minions:its|their} cluster, which the other nodes have
+    -> add {minions:it|them} to the pillar's top file
+setup-edit/pillar | your pillar is not in a folder of `{environment}`, so setup does not write to it
     -> save these lines there as {path}:
 setup-edit/protect | setup does not edit the existing pillar of {cluster}
-    -> for the protection, merge these lines below `corosync:`; no key may appear twice:
+    -> for the protection, merge these lines below `corosync:`. A link replaces the one of its number, and no key may appear twice:
 
 # the removal
 setup-in-use | your top file assigns {states:and}, so every highstate would fail after the removal
     -> delete {states:this line|these lines} there, but leave the pillar as it is; then repeat the command
 setup-in-use/absent | {nodes:and} of cluster {cluster} did not answer, and would keep watch and firewall rules
     -> repeat the command with all nodes
-setup-in-use/layout | cluster {cluster} lacks quorum, or does not run the pillar's layout
+setup-in-use/layout | cluster {cluster} lacks quorum, is failed over, or has an edit of its pillar that is not applied
     -> first do what status says: {salt-run:corosync.status}
 setup-in-use/down | link {link} of cluster {cluster} is down or lossy; without the timers of leave_lossy_links, writes could stall
     -> first do what status says: {salt-run:corosync.status}
@@ -107,4 +130,8 @@ setup-link-stays | link {link} stays on {network}, without this project's firewa
 setup-link-stays/public | link {link} stays on the PUBLIC network {network}, and this project's firewall rules no longer shield it
 setup-kept | the pillar stays, because {path} is yours
     -> delete its entry there first, and only then its file
+setup-kept/edited | {path} stays, because you have edited it
+    -> delete it when no top file names it
+setup-kept/settings | your own {keys:and} in the master's configuration {keys:names|name} this project's files, which the removal deletes
+    -> delete these entries, and restart salt-master
 """  # noqa: E501

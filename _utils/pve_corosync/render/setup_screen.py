@@ -10,7 +10,7 @@ from pve_corosync.report import Report
 def format_setup(report: Report) -> list[Block]:
     """Show the result, each finding with its lines to copy, and the next command."""
     blocks = [wrap_text(report["summary"])]
-    if report["result"] == "test":  # a run has shown them as its progress
+    if report["result"] in ("test", "failed"):  # otherwise the progress has shown them
         for row in report["done"]:
             blocks[0] += wrap_text(row["text"], "    ", "  ")
     for item in report["findings"]:

@@ -6,8 +6,11 @@ An installation, an upgrade, their rollback and the removal each write one :clas
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
+import pwd
 import shutil
+import stat
 import tempfile
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -33,9 +36,10 @@ class Deployment:
     served: Tree = field(default_factory=dict)  #: ``states/…`` and ``docs/…``
     code: Tree = field(default_factory=dict)  #: below ``extension_modules``
     drop_in: bytes = b""
+    is_private: bool = False  #: only root and the master's user may read the drop-in
 
 
-def build_deployment(settings: Mapping[str, Any]) -> Deployment:
+def build_deployment(settings: Mapping[str, Any], is_private: bool = False) -> Deployment:
     """Return the deployment of the running release, with these settings in the drop-in."""
     base = Path(__file__).resolve().parents[3]
     states = base / "states" if (base / "states").is_dir() else base  # a checkout, or the package
@@ -47,7 +51,7 @@ def build_deployment(settings: Mapping[str, Any]) -> Deployment:
         if name.startswith(f"states/_{kind}/") and name != f"states/_{kind}/__init__.py"
     }
     drop_in = salt_config.HEADER + salt_config.format_yaml(settings) if settings else ""
-    return Deployment(served, code, drop_in.encode())
+    return Deployment(served, code, drop_in.encode(), is_private and bool(settings))
 
 
 class MasterDisk:
@@ -58,6 +62,7 @@ class MasterDisk:
         self.modules = Path(opts["extension_modules"])
         self.drop_in = Path(opts["conf_file"]).parent / salt_config.DROP_IN
         self.pidfile = opts["pidfile"]
+        self.user = opts["user"]
         self.code_names = build_deployment({}).code.keys()
 
     def read(self) -> Deployment:
@@ -67,9 +72,25 @@ class MasterDisk:
                 name: data
                 for kind in MASTER_KINDS
                 for name, data in _read_tree(self.modules / kind, kind).items()
-                if name in self.code_names or name.startswith("utils/pve_corosync/") or SIGNATURE in data
+                if name.startswith("utils/pve_corosync/")
+                or SIGNATURE in data
+                or (name in self.code_names and b"pve_corosync" in data)
             }
-        return Deployment(_read_tree(self.link), code, files.read(str(self.drop_in)) or b"")
+        drop_in = files.read(str(self.drop_in)) or b""
+        is_private = bool(drop_in) and not self.drop_in.stat().st_mode & stat.S_IROTH
+        return Deployment(_read_tree(self.link), code, drop_in, is_private)
+
+    def list_foreign_modules(self, present: Deployment) -> list[str]:
+        """Return the administrator's modules that have the name of one of this project's."""
+        return sorted(
+            name for name in self.code_names - present.code.keys() if (self.modules / name).exists()
+        )
+
+    def require_access(self) -> None:
+        """Raise OSError unless this process may write the copy and the drop-in."""
+        for path in (self.link.parent, self.drop_in.parent):
+            if not os.access(folder := _find_existing(path), os.W_OK):
+                raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(folder))
 
     def is_loaded(self) -> bool:
         """Return whether the master has started since the copy and the drop-in were written."""
@@ -88,9 +109,16 @@ class MasterDisk:
                 shutil.rmtree(self.modules / "utils/pve_corosync", ignore_errors=True)
         if not wanted.drop_in:
             self.drop_in.unlink(missing_ok=True)
-        elif present.drop_in != wanted.drop_in:
-            self.drop_in.parent.mkdir(exist_ok=True)
-            files.replace(str(self.drop_in), wanted.drop_in)
+        elif (present.drop_in, present.is_private) != (wanted.drop_in, wanted.is_private):
+            self._write_drop_in(wanted)
+
+    def _write_drop_in(self, wanted: Deployment) -> None:
+        self.drop_in.parent.mkdir(exist_ok=True)
+        files.replace(str(self.drop_in), wanted.drop_in, 0o600 if wanted.is_private else 0o644)
+        # Salt passes over a main file that its user may not read, but fails on such a drop-in
+        if wanted.is_private and self.user != "root":
+            os.chown(self.drop_in, -1, pwd.getpwnam(self.user).pw_gid)
+            self.drop_in.chmod(0o640)
 
     def _switch_copy(self, served: Tree) -> None:
         """Replace the served copy in one step: a sync deletes from a node whatever is not served."""
@@ -129,10 +157,15 @@ def _update_tree(root: Path, present: Tree, wanted: Tree) -> None:
         (root / name).unlink()
 
 
+def _find_existing(folder: Path) -> Path:
+    """Return a folder, or else the nearest one above it that exists."""
+    return next(path for path in (folder, *folder.parents) if path.exists())
+
+
 @contextlib.contextmanager
 def _acting_as_owner(folder: Path) -> Iterator[None]:
     """Act as the owner of a folder, or of the nearest one above it: Salt's own sync must write there too."""
-    owner = next(path for path in (folder, *folder.parents) if path.exists()).stat()
+    owner = _find_existing(folder).stat()
     with contextlib.ExitStack() as stack:
         if os.geteuid() == 0:
             stack.callback(os.setegid, os.getegid())

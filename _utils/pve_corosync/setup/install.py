@@ -1,9 +1,9 @@
-"""The sequence of ``corosync_master.setup``."""
+"""The sequence of ``corosync_master.setup``: it surveys, plans, and only then changes."""
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from pve_corosync import __version__, pillar_generator
@@ -15,10 +15,20 @@ from pve_corosync.node import files
 from pve_corosync.plan.protection import plan_protection
 from pve_corosync.setup.deployment import Deployment, build_deployment
 from pve_corosync.setup.master_change import MasterChange, list_clusters
+from pve_corosync.setup.nodes import NodeSurvey, group_clusters
+from pve_corosync.setup.plan import (
+    STATES,
+    SetupPlan,
+    SharedNames,
+    Survey,
+    format_top,
+    get_pillar_environment,
+    plan_setup,
+)
 from pve_corosync.setup.salt_cli import SaltCli
-from pve_corosync.setup.site_files import FILE_ROOTS, PILLAR_ROOTS
 
-STATES = ("corosync", "corosync.watch", "corosync.minion")
+#: one line for each state that succeeds, and all of one that fails.
+BRIEF_OUTPUT = "--state-output=mixed"
 
 
 class Setup(MasterChange):
@@ -27,154 +37,161 @@ class Setup(MasterChange):
     def __init__(self, cli: SaltCli, target: str, test: bool, protect: bool):
         super().__init__(cli, target, test)
         self.protect = protect
+        self.code = files.code(__file__)["core"]
+        self.answers: dict[str, dict] = {}  #: to ``corosync.fleet_facts``, of the nodes with this release
 
-    def run(self) -> list[str]:
+    def _change(self) -> list[str]:
         own = salt_config.MasterFiles(self.opts)
-        wanted = build_deployment(own.build_drop_in())
-        self._check_file_names(own, wanted)
+        survey = self._survey(own)
+        plan = plan_setup(survey, self.protect)
+        if own.is_managed() and survey.wanted.drop_in not in (b"", survey.present.drop_in):
+            self.findings.append(found("setup-managed", path=str(self.disk.drop_in)))
+        if plan.restarts:
+            self._prepare_master(survey.present, survey.wanted)
+        if plan.syncs and self.announce(format_message("setup/sync", minions=self.minions)):
+            self._sync_nodes()
+        self._write_pillars(plan)
+        self.findings += plan.findings  # no earlier: a top file that names a missing pillar breaks all states
+        nodes = self._write_tops(plan) or survey.nodes
+        if not self.test:
+            self.refresh_pillar()
+        generated = {minion for pillar in plan.pillars for minion in pillar.minions}
+        lacks_protection = self.protect and self._check_protection(nodes, generated)
+        return self._list_next_steps(plan, nodes, has_edit=plan.lacks_pillar or lacks_protection)
+
+    def _survey(self, own: salt_config.MasterFiles) -> Survey:
+        own.build_drop_in()  # these refusals need no node
+        self.disk.require_access()
         self.require_idle()
         self.find_nodes()
-        self._prepare_master(wanted)
-        answers = self._sync_nodes()
-        has_pillar = self._provide_pillar(answers)
-        has_other_states = self._assign_states()
-        if self.test or not has_pillar:
-            command = f"salt-call --local corosync_master.setup {shlex.quote(self.target)}"
-            command += " protect=True" if self.protect else ""
-            return [format_message("setup/do-it" if self.test else "setup/again", command=command)]
-        if not self.protect and all(answer["facts"].get("manages_firewall") for answer in answers.values()):
-            return [format_message("setup/check")]
-        call = f"state.apply {','.join(STATES)}" if has_other_states else "state.apply"
-        return [format_message("setup/apply", command=self.format_salt(call)), format_message("setup/probe")]
+        nodes = self.survey_nodes()
+        environments = sorted({node.environment for node in nodes})
+        settings = own.build_drop_in(environments)
+        present, wanted = self.disk.read(), build_deployment(settings, own.is_private())
+        shared = [SharedNames(str(self.disk.modules), self.disk.list_foreign_modules(present), False)]
+        for name in dict.fromkeys(["base", *environments]):
+            shared += self._find_shared_names(own, settings, wanted, name)
+        if present.served == wanted.served:  # otherwise all nodes are synced anyway
+            answers = self.cli.call(self.minions, "corosync.fleet_facts")
+            self.answers = {minion: answer for minion, answer in answers.items() if self._is_current(answer)}
+        is_short = any(cluster.list_absent() for cluster in group_clusters(nodes))
+        pinned = {node.saltenv for node in nodes}
+        return Survey(
+            target=self.target,
+            nodes=nodes,
+            offline=self.offline,
+            keys=self.cli.list_keys() if is_short else {},
+            present=present,
+            wanted=wanted,
+            is_loaded=self.disk.is_loaded(),
+            is_synced=len(self.answers) == len(nodes),
+            shared=shared,
+            pillar_environments={
+                name: self.site.read_pillar_environment(name) for name in map(get_pillar_environment, nodes)
+            },
+            state_environments={
+                name: self.site.read_state_environment(name, name in pinned) for name in environments
+            },
+        )
 
-    def _check_file_names(self, own: salt_config.MasterFiles, wanted: Deployment) -> None:
-        """Refuse if the served copy would hide a file of the administrator, or be hidden by other code."""
+    def _find_shared_names(
+        self, own: salt_config.MasterFiles, settings: dict[str, Any], wanted: Deployment, environment: str
+    ) -> Iterator[SharedNames]:
+        """Yield, for each folder and backend of an environment, its files with this project's names."""
         served = {name.removeprefix("states/") for name in wanted.served if name.startswith("states/")}
         names = {name for name in served if not name.endswith("__init__.py")} | {"corosync.sls"}
-        for root in own.list_own_roots():
-            self._report_shared(str(root), [name for name in names if (root / name).exists()], True)
+        for root in own.list_own_roots(settings, environment):
+            yield SharedNames(str(root), sorted(name for name in names if (root / name).exists()), True)
         backends = self.opts["fileserver_backend"]
         for position, backend in enumerate(backends):
             if backend != "roots":
-                shared = names.intersection(self.cli.run("fileserver.file_list", f"backend={backend}"))
-                self._report_shared(backend, shared, position < backends.index("roots"))
+                listed = self.cli.run("fileserver.file_list", f"backend={backend}", f"saltenv={environment}")
+                yield SharedNames(
+                    backend, sorted(names.intersection(listed)), position < backends.index("roots")
+                )
 
-    def _report_shared(self, place: str, names: Collection[str], is_in_front: bool) -> None:
-        if "_runners/corosync.py" in names:
-            raise RunError(found("setup-conflict", "installed", place=place))
-        if not names:
-            return
-        if not is_in_front or any(name.startswith("_") for name in names):
-            raise RunError(found("setup-conflict", place=place, files=sorted(names)))
-        self.findings.append(found("setup-hidden", place=place, files=sorted(names)))
+    def _is_current(self, answer: Any) -> bool:
+        return isinstance(answer, dict) and answer.get("facts", {}).get("code", {}).get("core") == self.code
 
-    def _prepare_master(self, wanted: Deployment) -> None:
-        present = self.disk.read()
-        if present == wanted and self.disk.is_loaded():
-            return
+    def _prepare_master(self, present: Deployment, wanted: Deployment) -> None:
         if (present.served, present.code) != (wanted.served, wanted.code):
             self.announce(format_message("setup/serve", version=__version__, path=str(self.disk.link)))
-        if present.drop_in != wanted.drop_in:
+        if (present.drop_in, present.is_private) != (wanted.drop_in, wanted.is_private):
             key = "setup/write" if wanted.drop_in else "setup/delete"
             self.announce(format_message(key, path=str(self.disk.drop_in)))
         if self.announce(format_message("setup/restart")):
             self.deploy(wanted)
 
-    def _sync_nodes(self) -> dict[str, dict]:
-        """Return the answers to ``corosync.fleet_facts`` of the nodes that have this release."""
-        code = files.code(__file__)["core"]
+    def _sync_nodes(self) -> None:
+        self.call_nodes(dict, "saltutil.sync_all")
+        self.answers = self.cli.poll(self.minions, "corosync.fleet_facts", self._is_current)
+        if lacking := sorted({*self.minions} - self.answers.keys()):
+            raise RunError(found("setup-node", "code", minions=lacking))
 
-        def is_current(answer: Any) -> bool:
-            return isinstance(answer, dict) and answer.get("facts", {}).get("code", {}).get("core") == code
+    def _write_pillars(self, plan: SetupPlan) -> None:
+        """Generate the new pillars, and write them once all have succeeded."""
+        texts = [self._generate_pillar(pillar.minions) for pillar in plan.pillars]
+        for pillar, text in zip(plan.pillars, texts):
+            if not pillar.path:
+                data = {"path": f"{pillar.sls}.sls", "lines": text.splitlines()}
+                words = {"environment": pillar.environment}
+                self.findings.append(found("setup-edit", "pillar", words=words, **data))
+            elif self.announce(format_message("setup/write", path=str(pillar.path))):
+                self.site.create(pillar.path, text)
 
-        if not self.test:
-            self.call_nodes(bool, "saltutil.refresh_pillar", "wait=True")
-        answers = self.cli.call(self.minions, "corosync.fleet_facts")
-        current = {minion: answer for minion, answer in answers.items() if is_current(answer)}
-        outdated = sorted(answers.keys() - current.keys())
-        if (outdated or self.done) and self.announce(format_message("setup/sync", minions=self.minions)):
-            self.call_nodes(dict, "saltutil.sync_all")
-            current = self.cli.poll(self.minions, "corosync.fleet_facts", is_current)
-            if lacking := sorted(answers.keys() - current.keys()):
-                raise RunError(found("setup-node", "code", minions=lacking))
-        return current
+    def _generate_pillar(self, minions: list[str]) -> str:
+        if not self.answers.keys() >= {*minions}:  # in a preview, the nodes may lack the code
+            return ""
+        facts = {minion: self.answers[minion]["facts"] for minion in minions}
+        generated = pillar_generator.adopt(facts, self.target, self.protect)
+        self.findings += generated.findings
+        return generated.format_file(salt_config.format_yaml)
 
-    def _provide_pillar(self, answers: dict[str, dict]) -> bool:
-        """Write the pillar and its top file if there are none; return whether the nodes have a final one."""
-        keys = self.call_nodes(list, "pillar.ls")
-        if broken := [minion for minion, names in keys.items() if "_errors" in names]:
-            raise RunError(found("setup-node", "pillar", minions=broken))
-        lacking = [minion for minion, names in keys.items() if "corosync" not in names]
-        if not lacking:
-            return not self.protect or self._check_protection(answers)
-        if len(lacking) < len(keys):
-            self.findings.append(found("setup-edit", "some", minions=lacking))
-            return False
-        name = self._write_pillar(answers)
-        if not self._create_top(PILLAR_ROOTS, [name]):
-            self._ask_for_top(PILLAR_ROOTS, [name])
-            return False
-        if not self.test:
-            self.call_nodes(bool, "saltutil.refresh_pillar", "wait=True")
-            keys = self.call_nodes(list, "pillar.ls")
-            if lacking := [minion for minion, names in keys.items() if "corosync" not in names]:
-                raise RunError(found("setup-node", "pillar", minions=lacking))
-        return True
+    def _write_tops(self, plan: SetupPlan) -> list[NodeSurvey]:
+        """Write the top files, and return the nodes as they are with them; none if nothing is written."""
+        for path, top in plan.tops.items():
+            if self.announce(format_message("setup/write", path=str(path))):
+                self.site.create(path, "\n".join([*format_top(top), ""]))
+        if self.test or not plan.tops:
+            return []
+        self.begin_step(format_message("setup/verify"))
+        nodes = self.survey_nodes()
+        lacking = [node.minion for cluster in group_clusters(nodes) for node in cluster.list_lacking()]
+        if minions := sorted({*lacking} & {*plan.given_pillar}):
+            raise RunError(found("setup-node", "unassigned", minions=minions))
+        lacking = [node.minion for node in nodes if not node.states >= {*STATES}]
+        if minions := sorted({*lacking} & {*plan.given_states}):
+            raise RunError(found("setup-node", "stateless", minions=minions))
+        return nodes
 
-    def _write_pillar(self, answers: dict[str, dict]) -> str:
-        """Write the cluster's pillar unless its file exists, and return the name of the SLS."""
-        name = "corosync"
-        generated = None
-        if len(answers) == len(self.minions):  # in a preview, the nodes may lack the code
-            facts = {minion: answer["facts"] for minion, answer in answers.items()}
-            generated = pillar_generator.adopt(facts, self.target, self.protect)
-            name = self.site.name_pillar(generated.pillar["cluster_name"])
-        if self.site.find_pillar(name):
-            return name
-        text = generated.format_file(salt_config.format_yaml) if generated else ""
-        self.findings += generated.findings if generated else []
-        root = self.site.find_free_root(PILLAR_ROOTS)
-        if not root:
-            self.findings.append(found("setup-edit", "pillar", path=f"{name}.sls", lines=text.splitlines()))
-        elif self.announce(format_message("setup/write", path=str(root / f"{name}.sls"))):
-            self.site.create(root / f"{name}.sls", text)
-        return name
-
-    def _check_protection(self, answers: dict[str, dict]) -> bool:
-        """Report the lines that existing pillars lack for ``protect``; return whether there are none."""
-        is_complete = True
-        for config, cluster in list_clusters(answers):
+    def _check_protection(self, nodes: Iterable[NodeSurvey], generated: set[str]) -> bool:
+        """Report the lines that the older pillars lack for ``protect``; return whether there are any."""
+        pillars = [
+            cluster.nodes[0].pillar
+            for cluster in group_clusters(nodes)
+            if not cluster.list_lacking() and {*cluster.minions} <= self.answers.keys() - generated
+        ]
+        is_lacking = False
+        for config, cluster in list_clusters(pillars, self.answers):
             protection = plan_protection(config, cluster)
             self.findings += protection.findings
             if protection.keys:
                 lines = salt_config.format_yaml({"corosync": protection.keys}).splitlines()[1:]
                 name = cluster.layout.cluster_name
                 self.findings.append(found("setup-edit", "protect", cluster=name, lines=lines))
-                is_complete = False
-        return is_complete
+                is_lacking = True
+        return is_lacking
 
-    def _assign_states(self) -> bool:
-        """Create or check the top file; return whether a highstate would apply anything but these states."""
-        if self._create_top(FILE_ROOTS, list(STATES)) and self.test:
-            return False
-        tops = self.read_tops()
-        if missing := [name for name in STATES if any(name not in top for top in tops)]:
-            self._ask_for_top(FILE_ROOTS, missing)
-        return any(top != {*STATES} for top in tops)
-
-    def _create_top(self, kind: str, names: list[str]) -> bool:
-        """Create a top file if there is none, and return whether that was so."""
-        root = self.site.find_free_root(kind)
-        if not root or self.site.find_top(kind):
-            return False
-        if self.announce(format_message("setup/write", path=str(root / self.site.top_name))):
-            self.site.create(root / self.site.top_name, "\n".join([*self._format_top(names), ""]))
-        return True
-
-    def _ask_for_top(self, kind: str, names: list[str]) -> None:
-        path = str(self.site.find_top(kind) or format_message(f"setup/top-of-{kind}"))
-        self.findings.append(found("setup-edit", path=path, lines=self._format_top(names)))
-
-    def _format_top(self, names: list[str]) -> list[str]:
-        target = self.target.replace("'", "''")
-        return ["base:", f"  '{target}':", *(f"    - {name}" for name in names)]
+    def _list_next_steps(self, plan: SetupPlan, nodes: list[NodeSurvey], has_edit: bool) -> list[str]:
+        if self.test or has_edit:
+            command = f"salt-call --local corosync_master.setup {shlex.quote(self.target)}"
+            command += " protect=True" if self.protect else ""
+            return [format_message("setup/do-it" if self.test else "setup/again", command=command)]
+        # the master may have more clusters than the target
+        clusters = [cluster.name for cluster in group_clusters(nodes)]
+        if not self.protect and all(row["facts"].get("manages_firewall") for row in self.answers.values()):
+            return [format_message("setup/check", cluster=name) for name in clusters]
+        call = f"state.apply {','.join(STATES)}" if plan.has_other_states else "state.apply"
+        command = self.format_salt(f"{call} {BRIEF_OUTPUT}")
+        probes = [format_message("setup/probe", cluster=name) for name in clusters]
+        return [format_message("setup/apply", command=command), *probes]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -14,20 +14,27 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.responses import decode_cluster, shorten_error
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
-from pve_corosync.node import files
+from pve_corosync.node import files, subprocesses
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import ClusterConfig, load_config
 from pve_corosync.report import DoneRow
+from pve_corosync.setup import nodes
 from pve_corosync.setup.deployment import Deployment, MasterDisk
+from pve_corosync.setup.nodes import NodeSurvey
 from pve_corosync.setup.salt_cli import SaltCli
 from pve_corosync.setup.site_files import SiteFiles
+
+#: seconds without a line of progress after which the current step is named again.
+QUIET_S = 10
 
 
 class MasterChange(BaseBackend):
     """One call of ``corosync_master``, for the nodes that match a compound target."""
 
     def __init__(self, cli: SaltCli, target: str, test: bool):
-        super().__init__(progress=not test)
+        super().__init__(progress=True)
+        if not cli.is_master_running():
+            raise RunError(found("setup-failed", "no-master"))
         self.cli = cli
         self.target = target
         self.test = test
@@ -35,18 +42,36 @@ class MasterChange(BaseBackend):
         self.disk = MasterDisk(self.opts)
         self.site = SiteFiles(self.opts)
         self.minions: list[str] = []  #: of the nodes that answer
+        self.offline: list[str] = []  #: the other minions that the target matches
         self.done: list[DoneRow] = []  #: the changes, or in a preview those that are due
         self.findings: list[Finding] = []
+        self.step = format_message("setup/survey")
+        self.reported_at = 0.0
 
     def run(self) -> list[str]:
         """Make the change, and return the operator's next steps."""
+        with subprocesses.interruptible(self._report_waiting):
+            return self._change()
+
+    def _change(self) -> list[str]:
         raise NotImplementedError
 
     def announce(self, text: str) -> bool:
         """Report a change, and return whether to make it: not in a preview."""
         self.done.append({"text": text})
-        self.report_progress(text)
+        if not self.test:
+            self.begin_step(text)
         return not self.test
+
+    def begin_step(self, text: str) -> None:
+        """Report what is being worked on."""
+        self.step, self.reported_at = text, self.elapsed()
+        self.report_progress(text)
+
+    def _report_waiting(self) -> None:
+        if self.elapsed() - self.reported_at >= QUIET_S:
+            self.reported_at = self.elapsed()
+            self.report_progress(format_message("setup/waiting", step=self.step))
 
     def format_salt(self, call: str) -> str:
         """Return the command line that calls a function on the target."""
@@ -54,29 +79,36 @@ class MasterChange(BaseBackend):
         return f"salt {option}{shlex.quote(self.target)} {call}"
 
     def find_nodes(self) -> None:
-        """Set :attr:`minions`; refuse a target that matches no node, or another machine."""
+        """Set :attr:`minions` and :attr:`offline`; refuse a target that has no node, or another machine."""
         answers = self.cli.ask(self.target, "cmd.has_exec", "corosync-cfgtool")
         self.minions = sorted(minion for minion, answer in answers.items() if answer is True)
         if others := sorted(minion for minion, answer in answers.items() if answer is False):
             raise RunError(found("setup-target", "others", target=self.target, minions=others))
         if not self.minions:
             raise RunError(found("setup-target", target=self.target))
-        if offline := sorted(answers.keys() - self.minions):
-            self.findings.append(found("setup-skipped", minions=offline))
+        self.offline = sorted(answers.keys() - self.minions)
 
-    def call_nodes(self, kind: type, function: str, *arguments: str) -> dict[str, Any]:
-        """Call a function on all nodes, and require an answer of this type from each."""
-        answers = self.cli.call(self.minions, function, *arguments)
+    def survey_nodes(self) -> list[NodeSurvey]:
+        """Ask the nodes with Salt's own functions; refuse if a pillar does not compile."""
+        if self.opts["pillar_cache"] and not self.test:  # only a refresh renews it
+            self.refresh_pillar()
+        answers = self.call_nodes(dict, *nodes.QUESTION)
+        if broken := [minion for minion, answer in answers.items() if answer["is_broken"]]:
+            raise RunError(found("setup-node", "pillar", minions=broken))
+        tops = self.call_nodes(dict, *nodes.TOP_QUESTION)
+        return [nodes.parse_node(minion, answers[minion], tops[minion], self.opts) for minion in self.minions]
+
+    def refresh_pillar(self) -> None:
+        self.call_nodes(bool, "saltutil.refresh_pillar", "wait=True")
+
+    def call_nodes(self, kind: type, *call: str, minions: list[str] | None = None) -> dict[str, Any]:
+        """Call a function on all nodes or on some, and require an answer of this type from each."""
+        answers = self.cli.call(minions or self.minions, *call)
         for minion, answer in answers.items():
             if not isinstance(answer, kind):
                 words = {"error": shorten_error(str(answer))}
-                raise RunError(found("setup-node", minion=minion, function=function, words=words))
+                raise RunError(found("setup-node", minion=minion, function=call[0], words=words))
         return answers
-
-    def read_tops(self) -> list[set[str]]:
-        """Return the states that the top files assign to each node."""
-        tops = self.call_nodes(dict, "state.show_top").values()
-        return [{name for names in top.values() for name in names} for top in tops]
 
     def require_idle(self) -> None:
         """Refuse while a run holds a cluster's lock: new code or a restart could end it."""
@@ -91,29 +123,27 @@ class MasterChange(BaseBackend):
         try:
             self._activate(wanted)
         except (OSError, files.Failed) as exc:
-            self.report_progress(format_message("setup/rollback"))
+            self.begin_step(format_message("setup/rollback"))
             words = {"error": files.why(exc)}
             try:
                 self._activate(previous)
             except (OSError, files.Failed):
                 raise RunError(found("setup-failed", "down", is_restored=False, words=words)) from exc
             raise RunError(found("setup-failed", "restored", is_restored=True, words=words)) from exc
-        self.site = SiteFiles(salt_config.load_options(self.cli.folder))
 
     def _activate(self, deployment: Deployment) -> None:
         self.disk.write(deployment)
         self.cli.restart_master()
         self.cli.run("fileserver.clear_file_list_cache", "backend=roots")
-        self.report_progress(format_message("setup/reconnect", minions=self.minions))
+        self.begin_step(format_message("setup/reconnect", minions=self.minions))
         if not self.cli.poll(self.minions, "test.ping", lambda answer: answer is True):
             raise files.Failed(format_message("setup/no-reconnect"))
 
 
-def list_clusters(answers: Mapping[str, dict]) -> list[tuple[ClusterConfig, Cluster]]:
-    """Return each cluster that has a pillar, from ``{minion: answer to corosync.fleet_facts}``."""
-    pillars = [answer["pillar"] for answer in answers.values() if answer["pillar"]]
+def list_clusters(pillars: Iterable[Any], answers: Mapping[str, dict]) -> list[tuple[ClusterConfig, Cluster]]:
+    """Return the cluster of each pillar ``corosync``, from ``{minion: answer to corosync.fleet_facts}``."""
     clusters = {}
-    for pillar in pillars:
+    for pillar in filter(None, pillars):
         config = load_config(pillar)
         minions = reader.map_minions(pillar)
         events = {

@@ -5,37 +5,53 @@ from __future__ import annotations
 import itertools
 import json
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
 from pve_corosync import addresses
+from pve_corosync.adapters import salt_config
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import is_active
 from pve_corosync.cluster.layouts.pinned_layout import find_pin
 from pve_corosync.cluster.node import Node
-from pve_corosync.findings import Finding, found
+from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import lossy_links
+from pve_corosync.pillar.config import load_config
+from pve_corosync.plan import planner
 from pve_corosync.setup.deployment import Deployment
 from pve_corosync.setup.master_change import MasterChange, list_clusters
+from pve_corosync.setup.nodes import NodeSurvey
+from pve_corosync.setup.plan import STATES
 from pve_corosync.setup.site_files import FILE_ROOTS, PILLAR_ROOTS
 
 
 class Removal(MasterChange):
     """Takes this project off a master and its nodes."""
 
-    def run(self) -> list[str]:
+    def _change(self) -> list[str]:
         if not self.disk.link.exists() and not self.disk.drop_in.exists():
             return [format_message("setup/by-hand")]
+        own = salt_config.MasterFiles(self.opts)
+        self.disk.require_access()
         self.require_idle()
         self.find_nodes()
-        answers = self.call_nodes(dict, "corosync.fleet_facts")
-        has_timers = self._check_clusters(answers)
-        self._unassign_states()
-        self._clean_nodes(has_timers)
-        self._unassign_pillar()
+        survey = self.survey_nodes()
+        timed = self._check_clusters(survey, self.call_nodes(dict, "corosync.fleet_facts"))
+        state_tops = [top for top in self.site.list_tops(FILE_ROOTS) if top in self.site.list_unedited()]
+        _require_unassigned(survey, STATES if state_tops else ())
+        pillar_files = self._choose_pillar_files(state_tops)
+        if self.offline:
+            self.findings.append(found("setup-skipped", minions=self.offline))
+        if keys := own.list_leftovers():
+            self.findings.append(found("setup-kept", "settings", severity="warning", keys=keys))
+
+        self._delete(state_tops)
+        if state_tops and not self.test:  # they may have hidden another one
+            _require_unassigned(self.survey_nodes())
+        self._clean_nodes(timed)
+        self._delete(pillar_files)
         self.announce(
             format_message("setup/delete", path=[str(self.disk.link.parent), str(self.disk.drop_in)])
         )
@@ -48,25 +64,24 @@ class Removal(MasterChange):
         command = f"salt-call --local corosync_master.remove {shlex.quote(self.target)}"
         return [format_message("setup/do-it", command=command)]
 
-    def _check_clusters(self, answers: dict[str, dict]) -> bool:
-        """Refuse if something would stay that only this project can undo; return whether timers must go."""
-        has_timers = False
+    def _check_clusters(self, survey: list[NodeSurvey], answers: dict[str, dict]) -> list[str]:
+        """Refuse if something would stay that only this project can undo; return the minions with timers."""
+        timed: list[str] = []
         names = set()
-        for config, cluster in list_clusters(answers):
+        for config, cluster in list_clusters((answer["pillar"] for answer in answers.values()), answers):
             name = cluster.layout.cluster_name
             names.add(name)
             if absent := sorted(cluster.layout.nodes.keys() - cluster.answered.keys() - {*config.skip}):
                 raise RunError(found("setup-in-use", "absent", cluster=name, nodes=absent))
-            is_timed = any(node.slow_links for node in cluster.answered.values())
-            is_quorate = all(node.quorate for node in cluster.answered.values())
-            # the run that lifts the timers would also apply an edit of the links
-            has_edit = is_timed and not is_active(cluster, cluster.layout)
-            if find_pin(config, cluster) or has_edit or not is_quorate:
+            if find_pin(config, cluster) or not all(node.quorate for node in cluster.answered.values()):
                 raise RunError(found("setup-in-use", "layout", cluster=name))
             # it may be lossy: without its timers Corosync would return to it, and writes would stall
             if links := _list_down_timed_links(cluster):
                 raise RunError(found("setup-in-use", "down", cluster=name, link=links[0]))
-            has_timers |= is_timed
+            if any(node.slow_links for node in cluster.answered.values()):
+                minions = {cluster.get_minion(node) for node in cluster.answered}
+                _require_no_edit(cluster, [node for node in survey if node.minion in minions])
+                timed += sorted(minions)
             self.findings += _check_ports(cluster)
         for minion, answer in answers.items():
             if not answer["pillar"] and Node(minion, answer["facts"]).slow_links:
@@ -74,47 +89,66 @@ class Removal(MasterChange):
         managed = {row["cluster"] for row in self.cli.run("corosync.about")["nodes"].values()}
         if others := sorted(managed - names):
             raise RunError(found("setup-in-use", "others", clusters=others))
-        return has_timers
+        return timed
 
-    def _unassign_states(self) -> None:
-        """Delete setup's own top file; refuse if another one names the states."""
-        top = self.site.find_top(FILE_ROOTS)
-        if top and top in self.site.list_unedited():
-            self._delete(top)
-            if self.test:
-                return
-        assigned = set[str]().union(*self.read_tops())
-        if states := sorted(name for name in assigned if name.partition(".")[0] == "corosync"):
-            raise RunError(found("setup-in-use", states=states))
+    def _choose_pillar_files(self, state_tops: list[Path]) -> list[Path]:
+        """Return setup's unedited files of the pillar, the top files first, and report those that stay.
 
-    def _clean_nodes(self, has_timers: bool) -> None:
+        No file goes while another top file may name it: an entry without a file breaks all states.
+        """
+        tops, unedited = self.site.list_tops(PILLAR_ROOTS), self.site.list_unedited()
+        paths = [top for top in tops if top in unedited]
+        others = [str(top) for top in tops if top not in unedited]
+        others += [format_message("setup/top-of-pillar_roots")] * self.site.has_remote(PILLAR_ROOTS)
+        if others:
+            self.findings.append(found("setup-kept", path=others[0]))
+        else:
+            paths += [path for path in unedited if path not in [*tops, *state_tops]]
+        for path in self.site.list_created():
+            if path not in unedited and str(path) not in others[:1]:
+                self.findings.append(found("setup-kept", "edited", path=str(path)))
+        return paths
+
+    def _clean_nodes(self, timed: list[str]) -> None:
         if self.announce(format_message("setup/unwatch")):
             off = {"corosync": {"watch": False}, "corosync_metrics": False}
-            self._apply("corosync.watch,corosync.metrics", off)
-        if has_timers and self.announce(format_message("setup/lift-timers")):
-            self._apply("corosync.links", {"corosync": {lossy_links.KEY: False}})
+            self._apply(self.minions, "corosync.watch,corosync.metrics", off)
+        if timed and self.announce(format_message("setup/lift-timers")):
+            self._apply(timed, "corosync.links", {"corosync": {lossy_links.KEY: False}})
         if self.announce(format_message("setup/open-firewall")):
             self.call_nodes(dict, "pve_firewall.remove")
 
-    def _apply(self, states: str, pillar: dict[str, Any]) -> None:
-        results = self.call_nodes(dict, "state.apply", states, f"pillar={json.dumps(pillar)}", "test=False")
-        for minion, rows in results.items():
+    def _apply(self, minions: list[str], states: str, pillar: dict[str, Any]) -> None:
+        call = ("state.apply", states, f"pillar={json.dumps(pillar)}", "test=False")
+        for minion, rows in self.call_nodes(dict, *call, minions=minions).items():
             if failures := [row["comment"] for row in rows.values() if not row["result"]]:
                 raise RunError(found("setup-node", minion=minion, function=states, words={"error": failures}))
 
-    def _unassign_pillar(self) -> None:
-        """Delete the unedited files, unless a top file stays: an entry without a file breaks all states."""
-        top = self.site.find_top(PILLAR_ROOTS)
-        unedited = [path for path in self.site.list_unedited() if path != self.site.find_top(FILE_ROOTS)]
-        if top and top not in unedited:
-            self.findings.append(found("setup-kept", path=str(top)))
-            return
-        for path in sorted(unedited, key=lambda path: path != top):
-            self._delete(path)
+    def _delete(self, paths: Iterable[Path]) -> None:
+        for path in paths:
+            if self.announce(format_message("setup/delete", path=str(path))):
+                path.unlink()
 
-    def _delete(self, path: Path) -> None:
-        if self.announce(format_message("setup/delete", path=str(path))):
-            path.unlink()
+
+def _require_unassigned(survey: list[NodeSurvey], own: Iterable[str] = ()) -> None:
+    """Refuse if a top file names other states of this project than setup's own does."""
+    assigned = {name for node in survey for name in node.states} - {*own}
+    if states := sorted(name for name in assigned if name.partition(".")[0] == "corosync"):
+        raise RunError(found("setup-in-use", states=states))
+
+
+def _require_no_edit(cluster: Cluster, survey: list[NodeSurvey]) -> None:
+    """Refuse if the state that lifts the timers would change anything else.
+
+    It gets the pillar as it is on the master now, which may be newer than that of the nodes' last refresh.
+    """
+    for node in survey:
+        if not isinstance(node.pillar, dict):
+            raise RunError(found("setup-in-use", "timers", minion=node.minion))
+        pillars = (node.pillar, node.pillar | {lossy_links.KEY: True})
+        goals = (cluster.toward(config.get_layout(), config.skip) for config in map(load_config, pillars))
+        if all(plan.steps or errors(plan.findings) for plan in map(planner.plan, goals)):
+            raise RunError(found("setup-in-use", "layout", cluster=cluster.layout.cluster_name))
 
 
 def _list_down_timed_links(cluster: Cluster) -> list[int]:

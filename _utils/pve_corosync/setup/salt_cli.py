@@ -5,6 +5,7 @@ The commands become the master's user by themselves, so root leaves no file in t
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import sys
@@ -12,6 +13,7 @@ import time
 from collections.abc import Callable, Collection
 from typing import Any
 
+from pve_corosync.cluster.responses import shorten_error
 from pve_corosync.node import files, subprocesses
 from pve_corosync.tools.salt_errors import matches_no_minion
 
@@ -21,6 +23,8 @@ JOB_S = 300
 #: seconds in which minions reconnect to a restarted master, or load new code.
 SETTLE_S = 180
 PAUSE_S = 1
+#: one line of JSON for each return. These options outrank the master's settings for output.
+OUTPUT = ("--out=json", "--out-indent=-1", "--out-file=")
 
 
 class SaltCli:
@@ -29,14 +33,28 @@ class SaltCli:
     def __init__(self, folder: str):
         self.folder = folder
 
+    def is_master_running(self) -> bool:
+        """Return whether this machine runs the service that setup restarts."""
+        return subprocesses.run(["systemctl", "is-active", "salt-master"], ANSWER_S).rc == 0
+
+    def list_keys(self) -> dict[str, bool]:
+        """Return ``{minion: whether its key is accepted}``."""
+        folders = self._run_program("salt-key", "--list=all")[-1]
+        known = {minion: False for minions in folders.values() for minion in minions}
+        return known | dict.fromkeys(folders["minions"], True)
+
     def run(self, *call: str) -> Any:
         """Return what a runner returns."""
-        return self._run_program("salt-run", *call)
+        return self._run_program("salt-run", *call)[-1]
 
     def ask(self, target: str, *call: str, wait: int = ANSWER_S) -> dict[str, Any]:
-        """Return ``{minion: its answer, or the text of an error}`` for a compound target."""
-        answers = self._run_program("salt", "--static", f"--timeout={wait}", "-C", "--", target, *call)
-        return answers if isinstance(answers, dict) else {}
+        """Return ``{minion: its answer, or the text of an error}`` for a compound target.
+
+        ``--static`` would leave out the minions that are offline, and give ``{}`` for a late answer
+        (``run`` in salt/cli/batch.py).
+        """
+        returns = self._run_program("salt", f"--timeout={wait}", "-C", "--", target, *call)
+        return {minion: answer for row in returns for minion, answer in row.items()}
 
     def call(self, minions: Collection[str], *call: str, wait: int = JOB_S) -> dict[str, Any]:
         """Return what :meth:`ask` does, with an entry for each of these minions."""
@@ -64,13 +82,20 @@ class SaltCli:
         subprocesses.run(["systemctl", "reset-failed", "salt-master"])
         subprocesses.output(["systemctl", "restart", "salt-master"], JOB_S)
 
-    def _run_program(self, name: str, *arguments: str) -> Any:
+    def _run_program(self, name: str, *arguments: str) -> list[Any]:
+        """Return the mappings and lists that a command prints, without the lines of ``show_jid`` and such."""
         beside = os.path.join(os.path.dirname(sys.argv[0]), name)
         program = beside if os.path.isfile(beside) else name
-        done = subprocesses.run([program, f"--config-dir={self.folder}", "--out=json", *arguments], 2 * JOB_S)
+        done = subprocesses.run([program, f"--config-dir={self.folder}", *OUTPUT, *arguments], 2 * JOB_S)
         if matches_no_minion(done.out):
-            return {}
-        try:
-            return json.loads(done.out.encode("latin-1"))
-        except ValueError:
-            raise files.Failed(f"{name}: {done.complaint}") from None
+            return []
+        returns = []
+        for line in done.out.encode("latin-1").splitlines():
+            with contextlib.suppress(ValueError):
+                returns.append(json.loads(line))
+        if errors := [row for row in returns if isinstance(row, str)]:  # Salt prints an exception so
+            raise files.Failed(f"{name}: {shorten_error(errors[-1])}")
+        if not returns or done.late:
+            error = done.complaint if done.late else shorten_error(done.err or done.out)
+            raise files.Failed(f"{name}: {error}")
+        return returns

@@ -7,14 +7,29 @@ import hashlib
 import json
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from pve_corosync.adapters import salt_config
 from pve_corosync.adapters.installation import get_served_folder
 from pve_corosync.node import files
 
 PILLAR_ROOTS = "pillar_roots"
 FILE_ROOTS = "file_roots"
+#: the content of a top file: ``{environment: {pattern: [SLS]}}``.
+Top = dict[str, dict[str, list[str]]]
+
+
+@dataclass(frozen=True)
+class Environment:
+    """The files of one environment of the pillar or of the states."""
+
+    root: Path | None = None  #: the folder for a new file; None if there is none, or Git may have the file
+    top: Path | None = None  #: the top file for this environment, or its place; None if that is not here
+    own_top: Top | None = None  #: its content, if setup may write it
+    #: ``{SLS: its key corosync}`` of the pillar files with setup's names; None if a file needs a renderer.
+    pillars: dict[str, Any] = field(default_factory=dict)
 
 
 class SiteFiles:
@@ -27,43 +42,77 @@ class SiteFiles:
         #: has ``{path: digest}`` of the created files
         self.record = self.home / "created.json"
 
-    def find(self, kind: str, *names: str) -> Path | None:
-        """Return the first file of these names in any environment, beginning with ``base``."""
-        roots = [root for saltenv in ("base", *self.opts[kind]) for root in self.opts[kind].get(saltenv, ())]
-        paths = (Path(root, name) for root in roots for name in names)
+    def read_pillar_environment(self, name: str) -> Environment | None:
+        """Return an environment of the pillar; None if the master has no such one."""
+        roots = self._list_roots(PILLAR_ROOTS, name)
+        if not roots and not self.opts["ext_pillar"]:
+            return None
+        pillars: dict[str, Any] = {}
+        for root in reversed(roots):
+            for path in [*root.glob("corosync*/init.sls"), *root.glob("corosync*.sls")]:
+                data = salt_config.parse_yaml(path)
+                sls = path.stem if path.parent == root else path.parent.name
+                pillars[sls] = data.get("corosync") if isinstance(data, dict) else None
+        return self._describe(PILLAR_ROOTS, name, may_create_top=True, pillars=pillars)
+
+    def read_state_environment(self, name: str, is_pinned: bool) -> Environment:
+        """Return the top file that assigns the states of an environment (``get_tops`` in salt/state.py).
+
+        :param is_pinned: the nodes have it as their ``saltenv``, so they read no other top file.
+        """
+        home = name if is_pinned else self.opts.get("state_top_saltenv") or self._find_section(name)
+        # a further top file changes how Salt merges the administrator's
+        return self._describe(FILE_ROOTS, str(home), {*self.list_tops(FILE_ROOTS)} <= {*self.list_unedited()})
+
+    def list_tops(self, kind: str) -> list[Path]:
+        """Return the top files on this machine, of all environments."""
+        tops = [self._find_top(kind, name) for name in self.opts[kind]]
+        tops += [path for path in self.list_created() if self._is_dynamic_top(kind, path)]
+        return [*dict.fromkeys(filter(None, tops))]
+
+    def has_remote(self, kind: str) -> bool:
+        """Return whether the master also gets such files from Git, or from another backend."""
+        if kind == FILE_ROOTS:
+            return self.opts["fileserver_backend"] != ["roots"]
+        return any(isinstance(source, dict) and "git" in source for source in self.opts["ext_pillar"] or ())
+
+    def _is_dynamic_top(self, kind: str, path: Path) -> bool:
+        roots = self.opts[kind].get(salt_config.ANY_ENV, ())
+        return any(path.match(f"{root.replace(salt_config.ANY_ENV, '*')}/{self.top_name}") for root in roots)
+
+    def _describe(self, kind: str, name: str, may_create_top: bool, **more: Any) -> Environment:
+        root = None if self.has_remote(kind) else next(iter(self._list_roots(kind, name)), None)
+        if top := self._find_top(kind, name):
+            own_top = salt_config.parse_yaml(top) if top in self.list_unedited() else None
+        else:
+            top, own_top = root and root / self.top_name, {} if root and may_create_top else None
+        return Environment(root, top, own_top, **more)
+
+    def _list_roots(self, kind: str, name: str) -> list[Path]:
+        roots = self.opts[kind].get(name, self.opts[kind].get(salt_config.ANY_ENV, ()))
+        paths = [Path(root.replace(salt_config.ANY_ENV, name)) for root in roots]
+        return [path for path in paths if self.home not in path.parents]
+
+    def _find_top(self, kind: str, name: str) -> Path | None:
+        paths = (root / self.top_name for root in self._list_roots(kind, name))
         return next((path for path in paths if path.exists() or path.is_symlink()), None)
 
-    def find_top(self, kind: str) -> Path | None:
-        """Return a top file on this machine."""
-        return self.find(kind, self.top_name)
-
-    def find_pillar(self, name: str) -> Path | None:
-        """Return the file of a pillar's SLS."""
-        return self.find(PILLAR_ROOTS, f"{name}.sls", f"{name}/init.sls")
-
-    def name_pillar(self, cluster: str) -> str:
-        """Return the name of a cluster's SLS: ``corosync``, unless another cluster has that."""
-        path = self.find_pillar("corosync")
-        owner = re.search(
-            r"(?m)^ +cluster_name: *['\"]?([\w.-]+)", files.read_text(str(path)) if path else ""
-        )
-        return "corosync-" + re.sub(r"\W", "-", cluster) if owner and owner[1] != cluster else "corosync"
-
-    def find_free_root(self, kind: str) -> Path | None:
-        """Return the folder for a new file; None if that could hide a file in Git."""
-        if kind == FILE_ROOTS:
-            has_remote = self.opts["fileserver_backend"] != ["roots"]
-        else:
-            has_remote = any("git" in source for source in self.opts["ext_pillar"] or ())
-        roots = map(Path, () if has_remote else self.opts[kind].get("base", ()))
-        return next((root for root in roots if self.home not in root.parents), None)
+    def _find_section(self, name: str) -> str:
+        """Return the environment whose top file has this one's section; one in ``base`` hides its own."""
+        base = self._find_top(FILE_ROOTS, "base")
+        is_in_base = base and re.search(rf"(?m)^['\"]?{re.escape(name)}['\"]?:", files.read_text(str(base)))
+        return name if self._find_top(FILE_ROOTS, name) and not is_in_base else "base"
 
     def create(self, path: Path, text: str) -> None:
-        """Write a new file, and record it for the removal."""
+        """Write a file of setup's own, and record it for the removal."""
         record = self._read_record() | {str(path): _digest(text.encode())}
         files.replace(str(self.record), json.dumps(record).encode())
         path.parent.mkdir(parents=True, exist_ok=True)
         files.replace(str(path), text.encode())
+
+    def list_created(self) -> list[Path]:
+        """Return the created files that still exist."""
+        return [path for path in map(Path, self._read_record()) if path.exists()]
 
     def list_unedited(self) -> list[Path]:
         """Return the created files that nobody has changed."""

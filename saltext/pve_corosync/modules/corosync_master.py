@@ -28,9 +28,9 @@ def setup(tgt: str | None = None, protect: bool = False, test: bool = False) -> 
     """
     Prepare this master for a cluster. After ``salt-pip install``, it is also the upgrade.
 
-    It serves the states, adds the reactors, restarts salt-master if necessary, and sends the code to the
-    nodes. It writes the pillar and the top files only if there are none, and otherwise prints the lines to
-    add. The cluster is not changed. It is safe to repeat.
+    It first checks the master and the nodes. Then it serves the states, adds the reactors, restarts
+    salt-master if necessary, and sends the code to the nodes. Each cluster without a pillar gets its own.
+    For a top file of yours, it prints the lines to add. The cluster is not changed. It is safe to repeat.
 
     tgt
         The minions of the cluster's nodes, as in a top file: ``'pve*'`` or ``L@pve1,pve2``.
@@ -57,8 +57,8 @@ def remove(tgt: str | None = None, test: bool = False) -> "Report":
     Undo the setup, and remove the watch, the timers of ``leave_lossy_links``, the firewall rules and the
     metrics from the nodes. The links stay, and so does each file that you have edited.
 
-    It is refused while a node is offline, a cluster is failed over, a link with these timers is down, or your
-    own top file names the states.
+    It is refused while a node is offline, a cluster is failed over, a link with these timers is down, lifting
+    them would apply an edit of the pillar, or your own top file names the states.
 
     tgt
         The minions of all nodes that this master manages, as for ``setup``.

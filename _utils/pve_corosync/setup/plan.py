@@ -1,0 +1,259 @@
+"""From what setup has learnt of a master and its nodes to its changes, or to a refusal. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from pve_corosync.api.errors import RunError
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.pillar import reader
+from pve_corosync.pillar.config import load_config
+from pve_corosync.setup.deployment import Deployment
+from pve_corosync.setup.nodes import ClusterSurvey, NodeSurvey, group_clusters, read_cluster_name
+from pve_corosync.setup.site_files import FILE_ROOTS, PILLAR_ROOTS, Environment, Top
+
+STATES = ("corosync", "corosync.watch", "corosync.minion")
+
+
+@dataclass(frozen=True)
+class SharedNames:
+    """The administrator's files in one place that have the names of this project's."""
+
+    place: str
+    names: list[str]
+    is_in_front: bool  #: Salt serves them in place of this project's
+
+
+@dataclass(frozen=True)
+class Survey:
+    """All that setup knows before its first change."""
+
+    target: str
+    nodes: list[NodeSurvey]
+    offline: list[str]  #: the minions of the target that did not answer
+    keys: dict[str, bool]  #: ``{minion: whether its key is accepted}``; read only if a member is absent
+    present: Deployment
+    wanted: Deployment
+    is_loaded: bool  #: the master has started since the present deployment was written
+    is_synced: bool  #: every node has this release's code
+    shared: list[SharedNames]
+    #: by their names; None if the master lacks one.
+    pillar_environments: dict[str, Environment | None]
+    state_environments: dict[str, Environment]
+
+
+@dataclass(frozen=True)
+class NewPillar:
+    """A pillar to generate from the facts of a cluster's nodes."""
+
+    minions: list[str]
+    sls: str
+    environment: str
+    path: Path | None  #: None if the administrator must save it
+
+
+@dataclass
+class SetupPlan:
+    """The changes of one setup, in their order, and what is left to the administrator."""
+
+    restarts: bool  #: it deploys, and restarts the master
+    syncs: bool
+    pillars: list[NewPillar] = field(default_factory=list)
+    tops: dict[Path, Top] = field(default_factory=dict)
+    #: the minions that get their pillar, and their states, from these top files.
+    given_pillar: list[str] = field(default_factory=list)
+    given_states: list[str] = field(default_factory=list)
+    findings: list[Finding] = field(default_factory=list)
+    lacks_pillar: bool = False  #: a node gets its pillar only after an edit
+    has_other_states: bool = False  #: a highstate would apply more, or less, than this project's states
+
+
+def plan_setup(survey: Survey, protect: bool) -> SetupPlan:
+    """Return what setup must do.
+
+    :raises RunError: it must do nothing.
+    :raises reader.LayoutError: ``protect`` cannot be checked against an invalid pillar.
+    """
+    restarts = survey.present != survey.wanted or not survey.is_loaded
+    plan = SetupPlan(restarts, syncs=restarts or not survey.is_synced)
+    if survey.offline:
+        plan.findings.append(found("setup-skipped", minions=survey.offline))
+    plan.findings += _check_shared_names(survey.shared)
+    clusters = group_clusters(survey.nodes)
+    _check_identities(clusters)
+    _plan_fresh_nodes(plan, survey)
+    for cluster in clusters:
+        lacking = cluster.list_lacking()
+        if len(lacking) == len(cluster.nodes):
+            _check_adoption(survey, cluster)
+            _plan_pillar(plan, survey, cluster)
+        elif lacking:
+            _ask_for_pillar(plan, lacking)
+        elif protect:
+            load_config(cluster.nodes[0].pillar)
+    _plan_states(plan, survey)
+    return plan
+
+
+def get_pillar_environment(node: NodeSurvey) -> str:
+    """Return the environment for a node's pillar; without a ``pillarenv``, it gets that of all."""
+    return node.pillarenv or "base"
+
+
+def format_top(top: Top) -> list[str]:
+    """Return the lines of a top file."""
+    lines = []
+    for environment, entries in top.items():
+        lines.append(
+            f"{environment}:" if re.fullmatch(r"[a-z][\w./-]*", environment) else f"{environment!r}:"
+        )
+        for pattern, names in entries.items():
+            lines += ["  '{}':".format(pattern.replace("'", "''")), *(f"    - {name}" for name in names)]
+    return lines
+
+
+def _check_shared_names(shared: Sequence[SharedNames]) -> Iterator[Finding]:
+    """Refuse if the served copy would hide a file of the administrator, or be hidden by other code."""
+    for row in (row for row in shared if row.names):
+        if "_runners/corosync.py" in row.names:
+            raise RunError(found("setup-conflict", "installed", place=row.place))
+        if not row.is_in_front or any(name.startswith("_") for name in row.names):
+            raise RunError(found("setup-conflict", place=row.place, files=row.names))
+        yield found("setup-hidden", place=row.place, files=row.names)
+
+
+def _check_identities(clusters: Sequence[ClusterSurvey]) -> None:
+    """Refuse if two clusters would be taken for one: they share their name, or a pillar."""
+    for cluster in clusters:
+        for other in (other for other in clusters if other is not cluster):
+            if other.name == cluster.name:
+                raise RunError(found("setup-node", "namesake", cluster=cluster.name, minions=other.minions))
+            if any(
+                cluster.is_named_in(node.pillar) and other.is_named_in(node.pillar) for node in cluster.nodes
+            ):
+                raise RunError(found("setup-node", "merged", minions=cluster.minions, cluster=other.name))
+        for node in cluster.list_lacking():
+            if read_cluster_name(node.pillar) == cluster.name and reader.map_minions(node.pillar):
+                raise RunError(found("setup-node", "namesake", cluster=cluster.name, minions=cluster.minions))
+
+
+def _plan_fresh_nodes(plan: SetupPlan, survey: Survey) -> None:
+    """A node that is in no cluster needs a pillar that adds it to one."""
+    fresh = [node for node in survey.nodes if not node.cluster and node.pillar is None]
+    if fresh and all(node.pillar is None for node in survey.nodes):
+        raise RunError([found("adopt-stopped", "fresh", node=node.name) for node in fresh])
+    if fresh:
+        _ask_for_pillar(plan, fresh)
+
+
+def _ask_for_pillar(plan: SetupPlan, nodes: Sequence[NodeSurvey]) -> None:
+    plan.findings.append(found("setup-edit", "some", minions=[node.minion for node in nodes]))
+    plan.lacks_pillar = True
+
+
+def _check_adoption(survey: Survey, cluster: ClusterSurvey) -> None:
+    """Refuse unless all nodes of a cluster can report their networks, and can get one pillar."""
+    problems = [_explain_absence(survey, cluster, name) for name in cluster.list_absent()]
+    problems += [found("adopt-stopped", node=node.name) for node in cluster.nodes if not node.is_running]
+    names = sorted(set(map(get_pillar_environment, cluster.nodes)))
+    if len(names) > 1 or survey.pillar_environments[names[0]] is None:
+        case = "environments" if len(names) > 1 else "environment"
+        problems.append(found("setup-node", case, minions=cluster.minions, environments=names))
+    if problems:
+        raise RunError(problems)
+
+
+def _explain_absence(survey: Survey, cluster: ClusterSurvey, node: str) -> Finding:
+    """Return why a member did not answer, by the key that has its name; a minion id may be any other."""
+    answering = {node.minion for node in survey.nodes}
+    minions = sorted(minion for minion in survey.keys.keys() - answering if minion.partition(".")[0] == node)
+    if offline := [minion for minion in minions if minion in survey.offline]:
+        case, minions = "offline", offline
+    elif minions:
+        case = "unmatched" if survey.keys[minions[0]] else "unaccepted"
+    else:
+        case = "" if survey.offline else "keyless"
+    words = {"cluster": cluster.name, "minion": "".join(minions[:1]), "target": survey.target}
+    return found("adopt-silent", case, node=node, words=words)
+
+
+def _plan_pillar(plan: SetupPlan, survey: Survey, cluster: ClusterSurvey) -> None:
+    """Give a cluster a pillar file of its own, and no other."""
+    name = get_pillar_environment(cluster.nodes[0])
+    environment = survey.pillar_environments[name] or Environment()
+    taken = {*environment.pillars, *(pillar.sls for pillar in plan.pillars if pillar.environment == name)}
+    is_free = environment.root and "corosync" not in taken  # Git may have such a file
+    is_own = cluster.is_named_in(environment.pillars.get("corosync"))
+    sls = "corosync" if is_free or is_own else "corosync-" + re.sub(r"\W", "-", cluster.name)
+    if sls not in taken:
+        plan.pillars.append(
+            NewPillar(cluster.minions, sls, name, environment.root and environment.root / f"{sls}.sls")
+        )
+    elif reader.map_minions(environment.pillars.get(sls)) and not cluster.is_named_in(
+        environment.pillars[sls]
+    ):
+        raise RunError(found("setup-node", "namesake", cluster=cluster.name, minions=cluster.minions))
+    pattern = _choose_pattern(survey, cluster.nodes)
+    others = sorted(
+        {str(read_cluster_name(node.pillar)) for node in cluster.nodes if node.pillar is not None}
+    )
+    top = _get_own_top(plan, environment)
+    # the other cluster's pillar must come from this file, or its entry could not be narrowed here
+    if top is None or not environment.top or (others and not environment.own_top):
+        words = {"exclusion": f"and not {_enclose(pattern)}", "others": others, "minions": cluster.minions}
+        case = "foreign" if others else ""
+        plan.findings.append(_ask_for_top(PILLAR_ROOTS, environment, {name: {pattern: [sls]}}, case, words))
+        plan.lacks_pillar = True
+        return
+    if others:
+        top[name] = {f"{_enclose(old)} and not {_enclose(pattern)}": rows for old, rows in top[name].items()}
+    plan.tops[environment.top] = _add_entry(top, name, pattern, [sls])
+    plan.given_pillar += cluster.minions
+
+
+def _plan_states(plan: SetupPlan, survey: Survey) -> None:
+    """Assign the states to the nodes that lack them, in each node's environment."""
+    for name, environment in survey.state_environments.items():
+        nodes = [node for node in survey.nodes if node.environment == name]
+        missing = [state for state in STATES if any(state not in node.states for node in nodes)]
+        pattern = _choose_pattern(survey, nodes)
+        top = _get_own_top(plan, environment)
+        if missing and top is not None and environment.top:
+            plan.tops[environment.top] = _add_entry(top, name, pattern, STATES)
+            plan.given_states += [node.minion for node in nodes]
+        elif missing:
+            plan.findings.append(_ask_for_top(FILE_ROOTS, environment, {name: {pattern: missing}}))
+            plan.has_other_states = True
+    plan.has_other_states |= any(node.states - {*STATES} for node in survey.nodes)
+
+
+def _choose_pattern(survey: Survey, nodes: Sequence[NodeSurvey]) -> str:
+    """Return the target, which also matches later nodes, unless it has other nodes than these."""
+    is_whole = len(nodes) == len(survey.nodes)
+    return survey.target if is_whole else f"L@{','.join(node.minion for node in nodes)}"
+
+
+def _enclose(pattern: str) -> str:
+    return f"( {pattern} )" if " " in pattern else pattern
+
+
+def _get_own_top(plan: SetupPlan, environment: Environment) -> Top | None:
+    """Return a copy of the top file with the entries planned so far; None if setup may not write it."""
+    top = plan.tops.get(environment.top, environment.own_top) if environment.top else None
+    return None if top is None else dict(top)
+
+
+def _add_entry(top: Top, environment: str, pattern: str, names: Sequence[str]) -> Top:
+    entries = top.get(environment, {})
+    return top | {environment: entries | {pattern: [*dict.fromkeys([*entries.get(pattern, ()), *names])]}}
+
+
+def _ask_for_top(
+    kind: str, environment: Environment, top: Top, case: str = "", words: Mapping[str, object] | None = None
+) -> Finding:
+    path = str(environment.top or format_message(f"setup/top-of-{kind}"))
+    return found("setup-edit", case, path=path, lines=format_top(top), words=words)

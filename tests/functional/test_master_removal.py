@@ -1,0 +1,176 @@
+"""The removal of a setup, also of one that an earlier release has made."""
+
+import re
+import shutil
+
+import pytest
+import yaml
+from pve_corosync.pillar import lossy_links
+
+from tests.support import simulation
+from tests.support.adoption import answers
+from tests.support.imitated_master import (
+    MODULES,
+    SERVED,
+    ImitatedMaster,
+    list_codes,
+    observe_cluster,
+    open_master,
+)
+from tests.support.package_layout import REPO
+
+pytestmark = [pytest.mark.slow, pytest.mark.releases]
+
+TWO_LINKS = {0: "vrack", 1: "public"}
+LIFT = ("state.apply", "corosync.links", 'pillar={"corosync": {"leave_lossy_links": false}}')
+
+
+@pytest.fixture
+def master():
+    with open_master(ImitatedMaster) as master:
+        yield master
+
+
+def observe_with_timers(**options):
+    """Return the facts of ``prod``, whose link 0 has the timers of ``leave_lossy_links``."""
+    facts = observe_cluster("prod", [1, 2], TWO_LINKS, **options)
+    timers = lossy_links.TIMERS | {"knet_ping_precision": "64"}
+    lines = "".join(f"    {key}: {value}\n" for key, value in sorted(timers.items())) + "    linknumber: 0\n"
+    for node in facts.values():
+        node["runtime"]["interfaces"] = {"0": timers}
+        for copy in ("local", "cluster_file"):
+            node[copy]["text"] = node[copy]["text"].replace("    linknumber: 0\n", lines)
+    return facts
+
+
+def edit_pillar(master, name, edit):
+    """Edit a pillar on the master; no node has refreshed its own since."""
+    pillar = yaml.safe_load(master.read(f"srv/pillar/{name}.sls"))
+    edit(pillar["corosync"])
+    master.write({f"srv/pillar/{name}.sls": yaml.safe_dump(pillar)})
+
+
+def drop_second_link(pillar):
+    del pillar["layouts"]["nominal"]["links"][1]
+
+
+def list_applied(master):
+    return [call for call in master.calls if call[1] == "state.apply"]
+
+
+@pytest.mark.parametrize("is_key_off", [False, True])
+def test_the_removal_lifts_the_timers_once_the_watch_cannot_set_them_again(master, is_key_off):
+    master.facts = observe_with_timers()
+    master.type(protect=True)
+    for facts in master.facts.values():
+        facts["manages_firewall"] = True
+    if is_key_off:
+        edit_pillar(master, "corosync", lambda pillar: pillar.pop(lossy_links.KEY))
+    report = master.type("remove")
+    unwatch, lift = list_applied(master)
+    assert "corosync.watch" in unwatch[2] and lift == (master.minions, *LIFT)
+    assert [item["data"]["link"] for item in report["findings"] if item["code"] == "setup-link-stays"] == [1]
+
+
+@pytest.mark.parametrize("is_refreshed", [False, True])
+@pytest.mark.parametrize(
+    "edit", [drop_second_link, lambda pillar: pillar.update(token=9000)], ids=["link", "token"]
+)
+def test_the_removal_is_refused_if_lifting_the_timers_would_apply_an_edit(master, edit, is_refreshed):
+    master.facts = observe_with_timers()
+    master.type(protect=True)
+    edit_pillar(master, "corosync", edit)
+    if is_refreshed:
+        master.call(master.minions, "saltutil.refresh_pillar")
+    error = master.refuse("remove")
+    assert (error["code"], error["data"], list_applied(master)) == ("setup-in-use", {"cluster": "prod"}, [])
+
+
+def test_the_removal_leaves_the_edit_of_a_cluster_without_timers_unapplied(master):
+    master.facts = observe_with_timers() | observe_cluster("test", [4, 5], TWO_LINKS)
+    master.type()
+    edit_pillar(master, "corosync-test", drop_second_link)
+    assert master.type("remove")["result"] == "done"
+    assert [call[0] for call in list_applied(master) if call[1:] == LIFT] == [master.minions[:2]]
+
+
+def test_the_removal_is_refused_while_the_timers_keep_a_link_out(master):
+    master.facts = observe_with_timers()
+    master.type(protect=True)
+    master.facts = observe_with_timers(dead=["vrack"])
+    assert master.refuse("remove")["data"] == {"cluster": "prod", "link": 0}
+    assert list_applied(master) == []
+
+
+def test_the_removal_needs_every_node_and_every_cluster(master):
+    master.type()
+    master.other_clusters = ["test"]
+    assert master.refuse("remove")["data"] == {"clusters": ["test"]}
+    master.offline = {master.minions[1]}
+    assert master.refuse("remove")["data"] == {"cluster": "prod", "nodes": ["pve2"]}
+
+
+def test_the_removal_is_refused_while_the_administrator_assigns_a_state(master):
+    master.write({"srv/salt/top.sls": "base: {'pve*': [corosync]}"})
+    master.type()
+    assert master.refuse("remove")["data"] == {"states": ["corosync"]}
+
+
+@pytest.mark.parametrize(("edited", "kept"), [("corosync", {"corosync"}), ("top", {"corosync", "top"})])
+def test_the_removal_keeps_and_names_an_edited_file(master, edited, kept):
+    master.type()
+    path = master.root / f"srv/pillar/{edited}.sls"
+    path.write_text(path.read_text() + "# mine\n")
+    report = master.type("remove")
+    assert report["result"] == "done" and {path.stem for path in master.root.rglob("*.sls")} == kept
+    assert [(item["code"], item["data"]) for item in report["findings"]] == [
+        ("setup-kept", {"path": str(path)})
+    ]
+
+
+def test_the_removal_keeps_a_module_that_the_administrator_has_put_in_place_of_ours(master):
+    master.type()
+    master.write({f"{MODULES}/runners/corosync.py": "# mine"})
+    assert master.type("remove")["result"] == "done"
+    assert master.read(f"{MODULES}/runners/corosync.py") == "# mine"
+
+
+@pytest.fixture
+def stored(master):
+    """The master that setup of 0.10.0 has left, moved into the temporary folder."""
+    source = REPO / "tests/compat/stored/b0a412d9-setup"
+    shutil.copytree(source, master.root, dirs_exist_ok=True)
+    shutil.copytree(source / "etc/salt", master.root / "etc", dirs_exist_ok=True)
+    shutil.rmtree(master.root / "etc/salt")
+    for path in (*master.root.glob("etc/**/*"), master.root / "opt/pve-corosync/created.json"):
+        if path.is_file():
+            master.write({path: re.sub(r"/srv/|/opt/|(?<=root_dir: )/", r"HERE\g<0>", path.read_text())})
+    link = master.root / "opt/pve-corosync/current"
+    copy = link.read_text()  # the link is stored as a file
+    link.unlink()
+    link.symlink_to(copy)
+    master.facts = answers(simulation.Sim({0: "vrack"}, ["pve1", "pve2", "pve3"]).observed())
+    return master
+
+
+def test_a_master_of_0_10_0_is_upgraded_and_removed_whole(stored):
+    before, options = stored.read_files(), stored.read_options()
+    assert stored.list_warnings() == []
+    report = stored.type()
+    assert (report["result"], list_codes(report), stored.read_options()) == ("done", [], options)
+    after = stored.read_files()
+    gone = {
+        f"{MODULES}/modules/corosync_version.py",
+        "opt/pve-corosync/copy-js867bng/states/orch/failover.sls",
+    }
+    assert {name for name in before if after.get(name) != before[name]} == gone
+    assert gone.isdisjoint(after) and (stored.root / SERVED / "orch/reboot.sls").exists()
+    assert stored.type("remove")["result"] == "done"
+    assert stored.read_files() == {"etc/master": before["etc/master"]}
+
+
+def test_a_top_file_of_0_10_0_takes_a_second_cluster(stored):
+    stored.facts |= observe_cluster("test", [4, 5])
+    assert list_codes(stored.type()) == []
+    clusters = [stored.read_pillar(minion)["corosync"]["cluster_name"] for minion in stored.minions]
+    assert clusters == ["prod"] * 3 + ["test"] * 2
