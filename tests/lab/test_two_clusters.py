@@ -21,6 +21,7 @@ pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3000)]
 
 CLUSTERS = {"prod": ["pve1", "pve2"], "test": ["pve3", "pve4"]}
 SETUP = commands("Four commands", "install.md")[1]
+REMOVE = commands("Uninstall", "upgrade.md")[0]
 PUBLISH = "git init -qb main && git add . && git -c user.name=a -c user.email=a@lab.internal commit -qm a"
 #: the lines of a terminal.
 SCREEN = 40
@@ -125,6 +126,10 @@ def test_a_second_cluster_is_set_up_by_the_same_commands_and_neither_loses_quoru
         assert (code, status["verdict"]["kind"], codes(status, "error")) == (0, "healthy", [])
         assert [row["node"] for row in status["state"]] == nodes
         assert all("ring1_addr" in lab.read(node, "/etc/pve/corosync.conf") for node in nodes)
+
+    assert try_line(lab, REMOVE).returncode == 0
+    assert not any("knet_pong_count" in lab.read(node, "/etc/pve/corosync.conf") for node in lab.nodes)
+    assert type_line(lab, "find /srv -name '*.sls'") == "" and all(map(lab.healthy, lab.nodes))
 
     type_line(lab, "systemctl stop salt-master")
     assert "systemctl start salt-master" in try_line(lab, SETUP).stdout

@@ -167,7 +167,7 @@ class MasterFiles:
         """Return the files that a pattern matches once the drop-in exists."""
         names = set(glob.glob(str(pattern)))
         if fnmatch.fnmatch(self.path.name, pattern.name):
-            folders = map(Path, [pattern.parent, *glob.glob(str(pattern.parent))])
+            folders = [pattern.parent, *map(Path, glob.glob(str(pattern.parent)))]
             names |= {
                 str(at / self.path.name) for at in folders if at.resolve() == self.path.parent.resolve()
             }

@@ -133,7 +133,7 @@ class Setup(MasterChange):
         texts = [self._generate_pillar(pillar.minions) for pillar in plan.pillars]
         for pillar, text in zip(plan.pillars, texts):
             if not pillar.path:
-                data = {"path": f"{pillar.sls}.sls", "lines": text.splitlines()}
+                data: dict[str, Any] = {"path": f"{pillar.sls}.sls", "lines": text.splitlines()}
                 words = {"environment": pillar.environment}
                 self.findings.append(found("setup-edit", "pillar", words=words, **data))
             elif self.announce(format_message("setup/write", path=str(pillar.path))):
