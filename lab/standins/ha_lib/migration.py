@@ -14,6 +14,8 @@ from ha_lib.guests import get_pid_file, list_errors
 TASKS = Path("/var/log/pve/tasks/lab.jsonl")
 #: the shortest one that was seen on the real programs.
 SECONDS = 8
+#: Perl gives a process its title and its name at once.
+WORKER = "$0 = shift; select undef, undef, undef, shift"
 
 
 def list_tasks():
@@ -45,7 +47,7 @@ class Migration:
         if kind == "ct":
             get_pid_file(service).unlink(missing_ok=True)
         seconds = 0 if self.errors else paced(SECONDS)
-        self.worker = subprocess.Popen([f"task {self.upid}", str(seconds)], executable="sleep")
+        self.worker = subprocess.Popen(["perl", "-e", WORKER, f"task {self.upid}", str(seconds)])
 
     def has_ended(self):
         return self.worker.poll() is not None

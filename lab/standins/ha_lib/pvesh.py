@@ -1,4 +1,7 @@
-"""`pvesh get PATH --output-format json` for this node's migrations (PVE/API2/Qemu.pm and Tasks.pm)."""
+"""`pvesh get PATH --output-format json` for this node's migrations (PVE/API2/Qemu.pm and Tasks.pm).
+
+`pvesh delete` stops a task, and `pvesh create` runs `startall`.
+"""
 
 import json
 import re
@@ -52,7 +55,21 @@ def get(path, options):
     return [{"n": number, "t": line} for number, line in enumerate(tasks[match[1]]["log"][:limit], 1)]
 
 
+def change(verb, path):
+    from storage_lib import guests, tasks  # `get` is called far more often
+
+    if verb == "create" and path in (f"/nodes/{NODE}/startall", "/nodes/localhost/startall"):
+        tasks.run_task("startall", "", guests.start_all)
+    elif verb == "delete" and path.startswith(f"/nodes/{NODE}/tasks/"):
+        tasks.stop_task(path.rpartition("/")[2])
+    else:
+        sys.exit(f"No '{verb}' handler defined for '{path}'")
+
+
 def main(words):
+    if words[:1] in (["create"], ["delete"]):
+        change(*words[:2])
+        return
     options = dict(zip(words[2::2], words[3::2]))
     if words[:1] != ["get"] or options.get("--output-format") != "json":
         sys.exit(f"the lab's pvesh only knows: get PATH --output-format json, not {' '.join(words)}")

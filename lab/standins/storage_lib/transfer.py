@@ -4,7 +4,9 @@ Sources: ``storage_migrate`` in PVE/Storage.pm, PVE/CLI/pvesm.pm, and PVE/Storag
 """
 
 import contextlib
+import itertools
 import os
+import re
 import shlex
 import socket
 import subprocess
@@ -14,6 +16,7 @@ from collections.abc import Callable
 from storage_lib import zfs
 
 INSECURE_PORTS = range(60000, 60050)
+MIGRATION = "__migration__"
 
 Log = Callable[[str], None]
 
@@ -35,11 +38,42 @@ def send_volume(
     """
     options = ["-with-snapshots", "1", "-snapshot", snapshot]
     since = ["-base", base] if base else []
-    senders = [["pvesm", "export", volume, "zfs", "-", *options, *since]]
+    _transfer(ssh, volume, [*options, *since], [*options, "-allow-rename", "0", *since], rate, network, log)
+
+
+def migrate_volume(ssh: list[str], volume: str, rate: float, network: str, log: Log) -> str:
+    """Copy a volume for an offline migration, and return its name on the target."""
+    options = ["-with-snapshots", "0", "-snapshot", MIGRATION]
+    snapshot = f"{name_dataset(volume)}@{MIGRATION}"
+    lines = []
+
+    def keep(line: str) -> None:
+        lines.append(line)
+        log(line)
+
+    _run(["zfs", "snapshot", snapshot])
+    try:
+        importing = [*options, "-delete-snapshot", MIGRATION, "-allow-rename", "1"]
+        _transfer(ssh, volume, options, importing, rate, network, keep)
+    finally:
+        _run(["zfs", "destroy", snapshot])
+    return re.findall(r"successfully imported '(.+)'", "\n".join(lines))[0]
+
+
+def _transfer(
+    ssh: list[str],
+    volume: str,
+    exporting: list[str],
+    importing: list[str],
+    rate: float,
+    network: str,
+    log: Log,
+) -> None:
+    senders = [["pvesm", "export", volume, "zfs", "-", *exporting]]
     if rate:
         senders.append(["/usr/bin/cstream", "-t", str(int(rate * 1e6))])
     source = f"tcp://{network}" if network else "-"
-    receiver = [*ssh, "--", "pvesm", "import", volume, "zfs", source, *options, "-allow-rename", "0", *since]
+    receiver = [*ssh, "--", "pvesm", "import", volume, "zfs", source, *importing]
     if network:
         _send_insecure(senders, receiver, log)
     else:
@@ -49,24 +83,31 @@ def send_volume(
 def export_volume(volume: str, _format: str, _file: str, *words: str) -> None:
     options = dict(zip(words[::2], words[1::2]))
     since = ["-I", options["-base"]] if "-base" in options else []
-    _run(["zfs", "send", "-RpvU", *since, "--", f"{_name_dataset(volume)}@{options['-snapshot']}"])
+    _run(["zfs", "send", "-RpvU", *since, "--", f"{name_dataset(volume)}@{options['-snapshot']}"])
 
 
 def import_volume(volume: str, _format: str, source: str, *words: str) -> None:
     """Receive a volume. If that fails, it is rolled back or destroyed, whoever has used it meanwhile."""
-    base = dict(zip(words[::2], words[1::2])).get("-base")
+    options = dict(zip(words[::2], words[1::2]))
+    base = options.get("-base")
     stream = None if source == "-" else _accept_sender()
-    dataset = _name_dataset(volume)
+    dataset = name_dataset(volume)
     if base and not _exists(f"{dataset}@{base}"):
         raise Failure(f"base snapshot '{dataset}@{base}' doesn't exist")
     if not base and _exists(dataset):
-        raise Failure(f"volume '{dataset}' already exists")
+        if options.get("-allow-rename") != "1":
+            raise Failure(f"volume '{dataset}' already exists")
+        names = (f"{volume.rpartition('-')[0]}-{number}" for number in itertools.count())
+        volume = next(name for name in names if not _exists(name_dataset(name)))
+        dataset = name_dataset(volume)
     try:
         _run(["zfs", "recv", "-F", "-x", "encryption", "--", dataset], stream)
     except Failure:
         cleanup = ["rollback", "-r", "--", f"{dataset}@{base}"] if base else ["destroy", "-r", "--", dataset]
         subprocess.run(["zfs", *cleanup], check=False)
         raise
+    if snapshot := options.get("-delete-snapshot"):
+        _run(["zfs", "destroy", f"{dataset}@{snapshot}"])
     print(f"successfully imported '{volume}'")
 
 
@@ -75,7 +116,7 @@ def _exists(dataset: str) -> bool:
     return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False).returncode == 0
 
 
-def _name_dataset(volume: str) -> str:
+def name_dataset(volume: str) -> str:
     storage, _, name = volume.partition(":")
     return f"{zfs.read_pools()[storage]}/{name}"
 
