@@ -16,16 +16,19 @@ from functools import partial
 
 from lab.cluster import MASTER, Lab, LabError, wait_for
 from lab.host import REPO
+from lab.seed import MORE_PILLAR
 from tests.support.bench_moves import cut_only_link
 from tests.support.bench_recovery import at_packet_loss, seen, watch
 
-ROWS = ("plan", "job", "status", "failover", "failback", "loss", "highstate")
+ROWS = ("plan", "job", "status", "failover", "failback", "loss", "watch", "highstate")
 EMPTY_JOBS = 5
+#: whole periods of the beacon, which sends a sign of life each minute.
+IDLE_S = 120
 
 
-def read_machines_cpu(lab):
-    """Return the CPU seconds of all that the machines have started themselves."""
-    texts = [(lab.machine(name).cgroup / "cpu.stat").read_text() for name in lab.record.machines()]
+def read_machines_cpu(lab, names=None):
+    """Return the CPU seconds of all that some machines have started themselves; by default of all."""
+    texts = [(lab.machine(name).cgroup / "cpu.stat").read_text() for name in names or lab.record.machines()]
     return sum(int(dict(map(str.split, text.splitlines()))["usage_usec"]) for text in texts) / 1e6
 
 
@@ -94,6 +97,32 @@ def measure_loss(lab):
     lab.heal()
 
 
+def set_watch(lab, watch):
+    """Give the nodes a value of the pillar's key ``watch``, and start or stop their beacons."""
+    lab.write(MASTER, MORE_PILLAR, json.dumps({"corosync": {"watch": watch}} if watch else {}))
+    lab.wait_minions()
+    lab.salt("--timeout=120", "pve*", "saltutil.refresh_pillar", "wait=True", check=True)
+    lab.salt("--timeout=120", "pve*", "state.apply", "corosync.watch", check=True)
+
+
+def read_minion_cpu(lab, node):
+    """Return the CPU seconds of a node's minion, in which the beacon runs."""
+    shown = lab.exec(node, ["systemctl", "show", "--value", "-p", "CPUUsageNSec", "salt-minion"], check=True)
+    return int(shown.stdout) / 1e9
+
+
+def measure_idle_watch(lab):
+    """The stand-ins and Corosync would hide a dearer beacon, so only the minion counts on a node."""
+    lab.salt_run("corosync.watch_look")
+    master = read_machines_cpu(lab, [MASTER])
+    minions = sum(read_minion_cpu(lab, node) for node in lab.nodes)
+    time.sleep(IDLE_S)
+    minutes = IDLE_S / 60
+    yield "idle watch, master: CPU s/min", (read_machines_cpu(lab, [MASTER]) - master) / minutes
+    minions = sum(read_minion_cpu(lab, node) for node in lab.nodes) - minions
+    yield "idle watch, a node: CPU s/min", minions / minutes / len(lab.nodes)
+
+
 def apply_highstate(lab):
     """Return whether highstate has changed something."""
     result = lab.salt("--out=json", "--static", "--timeout=120", "pve*", "state.apply", check=True)
@@ -147,6 +176,14 @@ def compare_labs(other, rows, nodes, runs, suite):
             lines += compare(partial(measure_failover, fails_back="failback" in rows))
         if "loss" in rows:
             lines += compare(measure_loss)
+        if "watch" in rows:
+            for lab in (old, new):
+                lab.reset()
+                set_watch(lab, {"failover": "degraded"})
+            time.sleep(IDLE_S / 2)  # the beacons' first events start checks
+            lines += compare(measure_idle_watch)
+            for lab in (old, new):
+                set_watch(lab, None)
         if "highstate" in rows:  # last, because a reset does not undo all that it sets up
             for lab in (old, new):
                 lab.reset()
