@@ -1,6 +1,6 @@
 """
 Tell the master of every change of links, quorum, members and versions, within a second, and of links that
-lose packets or keep failing.
+lose packets or keep failing. A disk's import that has fallen silent is reported within half a minute.
 
 Each look costs the node a few milliseconds (``corosync_look.look``). An event goes out on each change,
 again every ``again`` seconds while something is wrong, and every ``alive`` seconds in any case, so that a
@@ -35,6 +35,9 @@ __virtualname__ = "corosync"
 
 LOOK = "corosync_look.look"
 HISTORY = "corosync.link_history"
+IMPORTS = "corosync.has_silent_import"
+#: seconds between two searches for such an import.
+IMPORTS_S = 15
 AGAIN_S = 10
 ALIVE_S = 60
 #: what Salt itself takes from the configuration of any beacon.
@@ -90,7 +93,7 @@ def beacon(config: list[dict]) -> list[dict]:
         log.debug("%s has failed", HISTORY, exc_info=True)
         faults = []
     look = {key: value for key, value in look.items() if key not in COUNTS}
-    kind, changes = _news(look, _wrong(look, now) + faults, now, options)
+    kind, changes = _news(look, _wrong(look, now) + faults + _describe_imports(now), now, options)
     if kind is None:
         return []
     return [{"tag": kind, "changes": changes, "wrong": _SEEN["wrong"], "look": look, "time": time.time()}]
@@ -113,6 +116,18 @@ def _describe_faults(history: dict) -> list[str]:
     faults |= {(node, link): "keeps failing" for node, rows in history["flapping"].items() for link in rows}
     texts = [f"link {link} to {node} {fault}" for (node, link), fault in sorted(faults.items())]
     return [*texts, "messages have to be sent again"] if history["is_resending"] else texts
+
+
+def _describe_imports(now: float) -> list[str]:
+    """Return a text while an import is silent. The master has its source asked before anything is ended."""
+    searched, is_silent = _SEEN.get("imports", (float("-inf"), False))
+    if now - searched >= IMPORTS_S:
+        try:
+            is_silent = __salt__[IMPORTS]()
+        except Exception:  # as for the history
+            log.debug("%s has failed", IMPORTS, exc_info=True)
+        _SEEN["imports"] = (now, is_silent)
+    return ["the import of a disk receives nothing"] if is_silent else []
 
 
 def _news(look: dict, wrong: list[str], now: float, options: dict) -> tuple[str | None, list[str]]:

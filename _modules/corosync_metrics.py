@@ -23,7 +23,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.fleet import metrics as metrics_of
 from pve_corosync.fleet import node_view
 from pve_corosync.masterless.minion import LocalMinion
-from pve_corosync.node import daemon, files, runs, subprocesses, timed_write
+from pve_corosync.node import daemon, files, runs, stalled_transfers, subprocesses, timed_write
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
 from pve_corosync.tools import corosync, counters
@@ -78,6 +78,7 @@ def metrics(path: Path | None = None) -> str:
         facts = node_view.add_pings(facts, known[wanted], __salt__["corosync.ping"])
     if writes.can_time_write(Node(facts["node"], facts)):
         facts |= timed_write.time_write_unless_stuck()
+    facts["orphaned_imports"] = stalled_transfers.count_orphans()
     stats = daemon.parse_output(corosync.cmap, subprocesses.run(counters.COMMAND, daemon.TIMEOUT))
     text = metrics_of.text(
         facts,

@@ -21,7 +21,7 @@ from pve_corosync.api.arguments import Data, Name, Names, one_of
 from pve_corosync.api.public_function import internal
 from pve_corosync.cluster import guest_inventory, ha, ha_services
 from pve_corosync.cluster.disk_survey import GuestSurvey
-from pve_corosync.node import files, storages
+from pve_corosync.node import files, guest_tasks, storages
 from pve_corosync.tools import guests as guest_files
 from pve_corosync.tools import pve, storage, zfs
 from pve_corosync.tools.corosync import OutputError
@@ -96,6 +96,27 @@ def missing_disks(guests: Names | None = None) -> dict:
     if guests is None:
         storages.set_disks_in_doubt(bool(result))
     return result
+
+
+@internal
+@public
+def interrupted() -> dict:
+    """Return this node's guests that an interrupted task has left locked or stopped.
+
+    Returns ``{"locked": {VMID: "qm"|"pct"}, "unstarted": [VMID]}``. A locked guest has the lock ``migrate``
+    and no task on this node. An unstarted one was due when ``startall`` lost ``/etc/pve``, and is still off.
+    """
+    configs = _read_own_configs()
+    texts = {vmid: text for (_node, _folder, vmid), text in configs.items()}
+    programs = {vmid: guest_files.PROGRAMS[folder] for _node, folder, vmid in configs}
+    unstarted = guest_tasks.list_missed_starts(texts)
+    if unstarted:
+        resources = __salt__["pmxcfs.files"](ha_services.RESOURCES)[ha_services.RESOURCES]
+        of_ha = {name.partition(":")[2] for name in ha.resources(resources or "")}
+        stopped = {vmid for vmid, row in list_().items() if not row["runs"]} - of_ha
+        unstarted = [vmid for vmid in unstarted if vmid in stopped]
+    locked = {vmid: programs[vmid] for vmid in guest_tasks.list_migration_locks(texts)}
+    return {"locked": locked, "unstarted": unstarted}
 
 
 @internal

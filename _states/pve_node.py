@@ -50,10 +50,12 @@ def primary(
         The name of a layout. Default: the same as for ``corosync.ring_layout``.
 
     wait
-        Seconds to wait for other nodes. Only one node restarts pve-cluster at a time.
+        Seconds to wait for other nodes, because only one restarts pve-cluster at a time. It waits as long
+        for this node's migrations and for the start of its guests.
 
     force
-        With ``primary-dead``, move them even from a network that works to one that is down.
+        With ``primary-dead``, move them even from a network that works to one that is down. With
+        ``tasks-running``, wait for no migration or start.
 
     .. code-block:: yaml
 

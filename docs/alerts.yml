@@ -114,6 +114,14 @@ groups:
         annotations:
           summary: 'the copies of corosync.conf differ on {{ $labels.instance }}'
           action: 'salt-run corosync.status'
+      - alert: CorosyncOrphanedImport
+        # an armed watch ends it within two minutes
+        expr: pve_corosync_orphaned_imports > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: 'a transfer that was cut off can roll back or destroy a guest''s disk on {{ $labels.instance }}'
+          action: 'salt-run corosync.status'
       - alert: CorosyncRunFailed
         # for a day: a cluster that was mended by hand has no further run that could succeed
         expr: >-

@@ -15,6 +15,7 @@ import traceback
 from pathlib import Path
 
 from pve_corosync.node import storages, transfers
+from pve_corosync.node.processes import ProcessTable
 
 STORAGE = "local-zfs"
 POOL = "rpool/data"
@@ -146,8 +147,8 @@ def record_streams():
 
 
 def end_receive():
-    (receiver,) = transfers.find_transfers()
-    transfers.end_receive(receiver)
+    ((receiver, transfer),) = transfers.find_imports(ProcessTable()).items()
+    transfers.end_receive(receiver, transfer["volume"])
 
 
 def use_replica(disk):
@@ -193,6 +194,21 @@ def end_and_repeat(disk, arrived):
 def interrupt_first_copy(disk, arrived, is_ended):
     with disk.strand_receiver("first copy", arrived):
         yield "inventory", disk.find()
+        if is_ended:
+            end_receive()
+    yield "disk", disk.describe() if disk.exists() else None
+
+
+def repeat_migration(disk, is_ended):
+    """A migration is cut off before its first data, so its repeat takes the same name."""
+    options = "-with-snapshots 0 -snapshot __migration__ -delete-snapshot __migration__ -allow-rename 1"
+    command = [PVESM, "import", disk.volume, "zfs", "-", *options.split()]
+    login = {"SSH_CONNECTION": "10.66.0.1 40000 10.66.0.2 22", "SSH_TTY": ""}
+    with subprocess.Popen(command, stdin=subprocess.PIPE, env=os.environ | login):
+        wait_until(lambda: any("recv" in argv for argv in ProcessTable().read_commands("zfs").values()))
+        yield "repeat", disk.receive("base")
+        if SETTINGS["is_real"]:
+            run("udevadm", "settle")  # udev holds a new volume open, which would keep it from being destroyed
         if is_ended:
             end_receive()
     yield "disk", disk.describe() if disk.exists() else None

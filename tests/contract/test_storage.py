@@ -67,6 +67,14 @@ REPLICATION = {
         ["interrupt_first_copy", "manual", False],
         {"inventory": PLAIN | RECEIVING, "disk": None},
     ),
+    "an import without data destroys a newer volume of its name if its connection ends": (
+        ["repeat_migration", False],
+        {"repeat": "", "disk": None},
+    ),
+    "a newer volume stays if we end an import before its first data": (
+        ["repeat_migration", True],
+        {"repeat": "", "disk": ["base", [BASE]]},
+    ),
 }
 #: the lab has no stand-in for the further ones.
 CASES = REPLICATION | {

@@ -28,6 +28,7 @@ def test_another_nodes_facts_have_the_shape_of_its_own(pair):
         "code",
         "guards_moves",
         "combines_calls",
+        "spares_tasks",
         "bursts",
         "flaps",
         "flap_pings",

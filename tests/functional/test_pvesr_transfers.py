@@ -6,18 +6,33 @@ import os
 import signal
 import socket
 import subprocess
+from unittest import mock
 
 import pytest
 from _pve_world import World, until
-from pve_corosync.node import files, processes, replication_state
+from pve_corosync.node import files, partial_volumes, processes, replication_state, stalled_transfers
+from pve_corosync.node.import_scan import ImportScan
 from salt.exceptions import CommandExecutionError, SaltInvocationError
+
+from tests.support.fake_proc import add_process
 
 pytestmark = pytest.mark.slow
 
 OLD, NEW = "10.66.0.2", "203.0.113.20"
 SNAPSHOT = "__replicate_100-0_1798673912__"
 UNREACHABLE = "echo 'ssh: connect to host 10.66.0.2 port 22: Connection timed out' >&2; exit 255"
+MIGRATION = "zfs - -with-snapshots 0 -snapshot __migration__ -delete-snapshot __migration__ -allow-rename 1"
+TO_DIRECTORY = "raw+size - -with-snapshots 0 -allow-rename 1"
+LOGIN = {"SSH_CONNECTION": f"{OLD} 40000 10.66.0.1 22", "SSH_TTY": ""}
+#: the age of every process of the test, in seconds.
+AGE = 3600
+HOST, CONTAINER = 4026531836, 4026532999
 NOTHING = {"ended": [], "left": [], "retried": []}
+
+
+def describe_task(age=AGE + 5, guest=100, space=HOST):
+    """Return the peer's first process as a migration."""
+    return age, f"task UPID:pve2:{4711:08X}:0A:6B000000:qmigrate:{guest}:root@pam:", space
 
 
 def format_row(port, peer_port, silent_s=60, retries=0, inode=1):
@@ -34,10 +49,12 @@ class TransferNode(World):
     def __init__(self, path, monkeypatch):
         super().__init__(path, monkeypatch)
         self.children = []
+        (self.bin / "child").mkdir()
         self.mount()
         self.tool("pvesr", "exit 0")
         self.tool("ss", 'cat "$WORLD/root/own"')
-        self.tool("ssh", 'cat "$WORLD/root/of-peer"')
+        answers = '*" ps "*) cat processes ;; *" ip "*) cat addresses ;; *) cat of-peer ;;'
+        self.tool("ssh", f'cd "$WORLD/root"; case "$*" in {answers} esac')
         nodes = {"pve1": {"id": 1, "online": 1}, "pve2": {"id": 2, "online": 1, "ip": OLD}}
         self.file("etc/pve/.members", json.dumps({"nodename": "pve1", "version": 1, "nodelist": nodes}))
         self.file("etc/hosts", f"{NEW} pve2\n")
@@ -55,24 +72,40 @@ class TransferNode(World):
             (self.root / f"proc/{pid}").symlink_to(f"/proc/{pid}")
         return child, worker
 
-    def receive(self, snapshot=SNAPSHOT, silent_s=60):
+    def receive(self, silent_s=60):
+        return self.start_import(f"zfs - -with-snapshots 1 -snapshot {SNAPSHOT} -allow-rename 0", silent_s)
+
+    def start_import(self, words, silent_s=60, login=LOGIN):
         self.tool("pvesm", 'trap : TERM HUP; sleep 90 & echo $!; wait $! || : >"$WORLD/root/rolled-back"')
         self.file("own", format_row(22, 40000, silent_s))
-        words = f"import tank:vm-100-disk-0 zfs - -with-snapshots 1 -snapshot {snapshot} -allow-rename 0"
-        return self.start(
-            ["pvesm", *words.split()], env=os.environ | {"SSH_CONNECTION": f"{OLD} 40000 10.66.0.1 22"}
-        )
+        return self.start(["pvesm", "import", "tank:vm-100-disk-0", *words.split()], env=os.environ | login)
+
+    def run_on_peer(self, *rows):
+        """Give the peer processes besides its init, each as ``(age, command line, PID namespace)``."""
+        lines = [
+            f"{pid:7} {space} {age:7} {command}\n" for pid, (age, command, space) in enumerate(rows, 4711)
+        ]
+        self.file("processes", "".join([f"      1 {HOST}  900000 /sbin/init\n", *lines]))
+
+    def end_orphans(self):
+        return [stall["volume"] for stall in self.salt["pvesr.end_orphans"]()["ended"]]
+
+    def list_awaited(self, *kinds):
+        return [(row["kind"], row["guest"]) for row in self.salt["pve_node.awaited_tasks"](list(kinds))]
 
     def send(self, task="", **state):
         """Start a job whose child has a socket. It exits with 7 if it sees that child end."""
         title = f'$0 = sprintf("task UPID:pve1:%08X:0A:0B:{task}:100:root\\@pam:", $$);' if task else ""
-        script = title + '$| = 1; if (!fork) { print "$$\\n"; exec "sleep", 90 } wait; exit 7'
+        script = title + '$| = 1; if (!fork) { print "$$\\n"; exec @ARGV } wait; exit 7'
+        self.tool("child/ssh", "sleep 90; :")
+        child = [str(self.bin / "child/ssh"), "-o", "HostKeyAlias=pve2"] if task else ["sleep", "90"]
         with (
             socket.socket() as connection,
             self.file(f"{replication_state.LOG_FOLDER}/100-0", "").open() as log,
         ):
             self.file("own", format_row(40000, 22, inode=os.fstat(connection.fileno()).st_ino, **state))
-            job = self.start(["perl", "-e", script], stdin=connection, stderr=log)[0]
+            job = self.start(["perl", "-e", script, *child], stdin=connection, stderr=log)[0]
+        assert not task or until(lambda: self.log.exists() and "child/ssh" in self.log.read_text())
         started = (self.root / f"proc/{job.pid}/stat").read_text().rpartition(")")[2].split()[19]
         self.record_job(pid=job.pid, ptime=started)
         return job
@@ -87,7 +120,7 @@ class TransferNode(World):
 @pytest.fixture
 def node(tmp_path, monkeypatch):
     monkeypatch.setattr(files, "host", lambda: "pve1")
-    monkeypatch.setattr(processes.Process, "age", 3600)
+    monkeypatch.setattr(processes.Process, "age", AGE)
     world = TransferNode(tmp_path, monkeypatch)
     yield world
     for child in world.children:
@@ -113,12 +146,6 @@ def test_a_receive_ends_without_the_rollback_that_any_other_end_causes(node):
     assert until((node.root / "rolled-back").exists)
     with pytest.raises(SaltInvocationError, match="100-0"):
         end("100-0")
-
-
-def test_an_import_that_is_no_replication_is_left_alone(node):
-    receiver = node.receive("__migration__")[0]
-    assert node.salt["pvesr.end_receives"](100) == {"ended": []}
-    assert node.salt["pvesr.end_stalled"]() == NOTHING and receiver.poll() is None
 
 
 def test_a_silent_receive_is_judged_by_its_other_end(node):
@@ -220,3 +247,218 @@ def test_only_a_job_that_met_a_restart_of_pve_cluster_is_tried_again_and_only_on
         node.record_job(fail_count=failures, last_try=last_try)
         assert node.salt["pvesr.end_stalled"]()["retried"] == retried, cause
     assert node.calls("pvesr") == ["pvesr schedule-now 100-0"] * 2
+
+
+# ---- imports that have lost their sender
+
+
+@pytest.mark.parametrize("source", ["-", "tcp://10.66.0.0/24"])
+@pytest.mark.parametrize(
+    ("of_source", "is_ended"),
+    [
+        pytest.param([], True, id="the task was stopped"),
+        pytest.param(
+            [(AGE, f"ssh pvesm import tank:vm-100-disk-0 {MIGRATION}", HOST)], True, id="its ssh is left"
+        ),
+        pytest.param([describe_task(age=60)], True, id="a repeat runs"),
+        pytest.param([describe_task(guest=101)], True, id="another guest migrates"),
+        pytest.param([describe_task(space=CONTAINER)], True, id="a container has the title"),
+        pytest.param([describe_task()], False, id="the task lives"),
+    ],
+)
+def test_a_migrations_import_is_ended_once_its_task_is_gone(node, source, of_source, is_ended):
+    receiver = node.start_import(MIGRATION.replace(" - ", f" {source} "))[0]
+    node.file("of-peer", format_row(40000, 22, retries=6))
+    node.run_on_peer(*of_source)
+    assert node.list_causes() == ["orphaned"] * is_ended
+    assert node.end_orphans() == ["tank:vm-100-disk-0"] * is_ended
+    assert (receiver.wait(10) == -signal.SIGKILL) if is_ended else (receiver.poll() is None)
+    assert not (node.root / "rolled-back").exists()
+
+
+def test_only_end_stalled_ends_a_migrations_import_by_hand(node):
+    receiver = node.start_import(MIGRATION)[0]
+    node.file("of-peer", format_row(40000, 22, retries=6))
+    node.run_on_peer(describe_task())
+    assert node.salt["pvesr.end_stalled"]() == NOTHING
+    node.run_on_peer()
+    assert node.salt["pvesr.end_receives"](100) == {"ended": []} and receiver.poll() is None
+    assert node.salt["pvesr.end_stalled"]([])["ended"] and receiver.wait(10) == -signal.SIGKILL
+
+
+@pytest.mark.parametrize(
+    ("words", "login"),
+    [
+        pytest.param(MIGRATION.replace(" - ", " unix:///run/pve/100.storage "), LOGIN, id="remote migration"),
+        pytest.param(MIGRATION.replace(" - ", " /root/disk.zfs "), LOGIN, id="from a file"),
+        pytest.param("zfs - -with-snapshots 1", LOGIN, id="other words"),
+        pytest.param(MIGRATION, {"SSH_CONNECTION": ""}, id="on the console"),
+        pytest.param(MIGRATION, LOGIN | {"SSH_TTY": "/dev/pts/0"}, id="in a terminal"),
+        pytest.param(f"zfs - -with-snapshots 1 -snapshot {SNAPSHOT}", {"SSH_CONNECTION": ""}, id="a replica"),
+    ],
+)
+def test_any_other_import_is_left_alone(node, words, login):
+    receiver = node.start_import(words, login=login)[0]
+    node.place_guest("pve1")
+    node.run_on_peer()
+    node.file("of-peer", format_row(22, 41000))
+    assert node.end_orphans() == [] and node.salt["pvesr.end_stalled"]() == NOTHING
+    assert receiver.poll() is None
+
+
+@pytest.mark.parametrize("is_member", [True, False])
+def test_an_import_from_an_unlisted_address_is_ended_only_if_a_member_has_that(node, is_member):
+    address = "10.99.0.2"
+    node.start_import(MIGRATION, login=LOGIN | {"SSH_CONNECTION": f"{address} 40000 10.99.0.1 22"})
+    node.file("own", format_row(22, 40000).replace(OLD, address))
+    own = [{"local": address if is_member else OLD, "prefixlen": 24}]
+    node.file("addresses", json.dumps([{"ifname": "eth2", "flags": ["UP"], "addr_info": own}]))
+    node.run_on_peer()
+    assert bool(node.end_orphans()) == is_member
+
+
+@pytest.mark.parametrize("start", [TransferNode.receive, lambda node: node.start_import(MIGRATION)])
+def test_a_source_that_cannot_be_asked_proves_nothing_while_it_has_the_guest(node, start):
+    start(node)
+    for answer in ("echo 'Host key verification failed.' >&2; exit 255", "exit 0", UNREACHABLE):
+        node.tool("ssh", answer)
+        assert node.end_orphans() == [], answer
+    node.place_guest("pve1")
+    assert node.end_orphans()
+
+
+def test_a_replications_import_is_left_to_a_paused_sender_and_not_to_its_next_attempt(node):
+    node.receive()
+    node.file("of-peer", format_row(40000, 22))
+    node.run_on_peer((AGE, f"ssh -- pvesm import tank:vm-100-disk-0 zfs - -snapshot {SNAPSHOT}", HOST))
+    assert node.end_orphans() == []
+    node.run_on_peer(
+        (9, "ssh -- pvesm import tank:vm-100-disk-0 zfs - -snapshot __replicate_100-0_9__", HOST)
+    )
+    assert node.end_orphans()
+
+
+def test_an_import_that_moves_is_ended_only_under_a_guest_of_this_node(node):
+    node.receive(silent_s=0.1)
+    node.run_on_peer()
+    assert node.end_orphans() == [] and not node.calls("ssh")
+    node.place_guest("pve1")
+    assert node.end_orphans()
+
+
+def test_a_slow_script_with_the_words_of_a_migration_is_left_alone(node):
+    node.start_import(TO_DIRECTORY)
+    node.run_on_peer()
+    node.file("of-peer", format_row(40000, 22))
+    assert node.end_orphans() == []
+    node.file("of-peer", format_row(22, 41000))
+    assert node.end_orphans()
+
+
+@pytest.mark.parametrize("is_replaced_first", [False, True])
+def test_half_a_volume_is_named_until_another_takes_its_name(node, is_replaced_first):
+    disk = node.root / "vm-100-disk-1.raw"  # the name on its command line was taken
+    node.tool("pvesm", f"sleep 90 | dd of={disk} & echo $!; wait")
+    node.file("own", format_row(22, 40000))
+    node.start(
+        ["pvesm", "import", "local:100/vm-100-disk-0.raw", *TO_DIRECTORY.split()], env=os.environ | LOGIN
+    )
+    node.run_on_peer()
+    node.file("of-peer", format_row(22, 41000))
+    assert until(disk.exists)
+
+    def replace_disk():
+        node.file("new", "the guest's only disk").replace(disk)
+
+    if is_replaced_first:
+        replace_disk()
+    assert node.end_orphans() and disk.exists()
+    with mock.patch.object(files, "root", lambda: str(node.root)):
+        assert partial_volumes.list_volumes() == (
+            [] if is_replaced_first else ["local:100/vm-100-disk-1.raw"]
+        )
+        replace_disk()
+        assert partial_volumes.list_volumes() == []
+
+
+def test_the_beacons_search_reads_other_processes_twice_and_finds_a_later_import(node, monkeypatch):
+    monkeypatch.setattr(files, "root", lambda: str(node.root))
+    add_process(node.root, 1, ["/sbin/init"])
+    scan = ImportScan()
+    with mock.patch.object(processes, "find_process", wraps=processes.find_process) as find:
+        assert [scan.has_silent_import() for _ in range(4)] == [False] * 4
+    assert find.call_count == 2 and not node.calls()
+    node.receive(silent_s=1)
+    assert [scan.has_silent_import() for _ in range(3)] == [False] * 3
+    node.file("own", format_row(22, 40000))
+    assert scan.has_silent_import() and not node.calls("ssh")
+
+
+# ---- migrations
+
+
+def test_an_idle_migration_is_judged_by_its_other_end(node):
+    node.send("qmigrate")
+    for of_peer, causes in [
+        (format_row(22, 40000), []),  # it waits for a slow disk
+        (format_row(22, 40000, retries=6), ["unanswered"]),
+        (format_row(22, 41000), ["orphaned"]),
+    ]:
+        node.file("of-peer", of_peer)
+        assert node.list_causes() == causes, of_peer
+        assert node.list_awaited("migration") == [("migration", "100")] * (not causes)
+
+
+@pytest.mark.parametrize(
+    ("log", "owner", "can_stop"),
+    [
+        ("migration active, transferred 1.0 GiB of 4.0 GiB VM-state", "pve1", True),
+        ("migration status: completed", "pve1", False),
+        ("start final cleanup", "pve1", False),
+        ("copying local disk images", "pve2", False),
+        (None, "pve1", False),
+    ],
+)
+def test_a_hanging_migration_can_be_stopped_while_its_source_has_the_guest(node, log, owner, can_stop):
+    worker = node.send("qmigrate", retries=6)
+    node.place_guest(owner)
+    if log:
+        node.file(f"var/log/pve/tasks/B/UPID:pve1:{worker.pid:08X}:0A:0B:qmigrate:100:root@pam:", log)
+    (stall,) = node.salt["pvesr.stalled"]()
+    assert stall["can_stop"] is can_stop
+
+
+@pytest.mark.parametrize("receiver", ["import", "tunnel"])
+def test_a_migration_to_this_node_is_awaited_only_while_its_task_lives_and_is_not_cut(node, receiver):
+    if receiver == "import":
+        node.start_import(MIGRATION)
+    else:
+        node.tool("qm", "sleep 90 & echo $!; wait")
+        node.file("own", format_row(22, 40000))
+        node.start(["qm", "/usr/sbin/qm", "mtunnel"], env=os.environ | LOGIN)
+    for of_source, retries, awaited in [
+        ([describe_task()], 0, [("migration", "100")]),
+        ([describe_task()], 6, []),
+        ([describe_task(age=60)], 0, []),
+        ([], 0, []),
+    ]:
+        node.run_on_peer(*of_source)
+        node.file("of-peer", format_row(40000, 22, retries=retries))
+        assert node.list_awaited("migration", "startall") == awaited
+
+
+def test_a_restart_of_pve_cluster_spares_only_the_tasks_that_it_is_asked_to(node):
+    node.send("startall")
+    assert node.list_awaited("migration") == []
+    result = node.salt["pve_node.restart_pve_cluster"](NEW, spare=["startall"])
+    assert [task["kind"] for task in result["busy"]] == ["startall"] and not node.calls("systemctl")
+
+
+def test_an_orphan_is_counted_for_the_metrics_and_not_ended(node, monkeypatch):
+    monkeypatch.setattr(files, "root", lambda: str(node.root))
+    assert stalled_transfers.count_orphans() == 0
+    receiver = node.start_import(MIGRATION)[0]
+    node.run_on_peer()
+    assert stalled_transfers.count_orphans() == 1 and receiver.poll() is None
+    node.tool("ss", "exit 1")
+    assert stalled_transfers.count_orphans() is None

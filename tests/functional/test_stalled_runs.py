@@ -139,7 +139,7 @@ def test_status_shows_the_command_while_the_failed_network_is_still_down(site):
 @pytest.mark.parametrize("kind", ["migration", "backup"])
 def test_a_task_that_hangs_is_a_warning(site, kind):
     task = "UPID:pve1:00000007:0A:0B:type:100:root@pam:"
-    strand_send(site, kind=kind, task=task)
+    strand_send(site, kind=kind, task=task, job="")
     site.sim.dead = {"private"}
     for report in (site.type(FAILOVER), site.status()):
         finding = select(report, "task-hangs")[0]
@@ -151,6 +151,48 @@ def test_a_failed_job_has_the_cause_from_its_log_and_its_next_try(site):
     site.backend.jobs["pve1"] = {"100-0": JOB | failure | {"next_sync": "2026-11-23_09:45:07"}}
     (item,) = (row for row in site.type("salt-run corosync.verify")["checklist"] if not row["ok"])
     assert "dataset is busy" in item["seen"] and "09:45:07" in item["seen"]
+
+
+@pytest.mark.parametrize("can_stop", [True, False, None])
+def test_the_command_that_stops_a_migration_is_printed_only_while_that_is_safe(site, can_stop):
+    task = "UPID:pve1:00000007:0A:0B:vzmigrate:100:root@pam:"
+    strand_send(site, kind="migration", task=task, job="", can_stop=can_stop)
+    assert ("pvesh delete" in select(site.status(), "task-hangs")[0]["remedy"]) == bool(can_stop)
+
+
+@pytest.mark.parametrize(("due", "shown"), [("2026-11-23_09:45:07", "09:45:07"), ("pending", "")])
+def test_a_job_that_awaits_its_next_try_is_not_left_to_the_operator(site, due, shown):
+    failure = {"state": "command 'ssh' failed: exit code 137", "fail_count": 1, "next_sync": due}
+    site.backend.jobs["pve1"] = {"100-0": JOB | failure}
+    site.sim.dead = {"private"}
+    set_ha(site, True)
+    report = site.type(FAILOVER)
+    (waiting,) = select(report, "replication-waiting")
+    assert report["retcode"] == 0 and not select(report, "check-by-hand")
+    assert waiting["data"]["next_try"] == due and shown in waiting["text"] and shown in report["summary"]
+
+
+def test_a_broken_job_is_left_to_the_operator_although_it_has_a_next_try(site):
+    failure = {"state": "No common base snapshot", "fail_count": 1, "next_sync": "pending"}
+    site.backend.jobs["pve1"] = {"100-0": JOB | failure}
+    report = site.type(FAILOVER)
+    assert select(report, "check-by-hand") and not select(report, "replication-waiting")
+
+
+def test_status_and_the_checklist_name_what_interrupted_tasks_have_left(site):
+    nodes = site.backend
+    more = {"pve1": {"partial_volumes": ["local:100/vm-100-disk-0.raw"]}}
+    guests = {"pve1": {"guests": {"locked": {"100": "qm"}, "unstarted": ["101", "102"]}}}
+    report_facts, report_exit = nodes.report_facts, nodes.corosync_exit_facts
+    nodes.report_facts = lambda name: report_facts(name) | more.get(name, {})
+    nodes.corosync_exit_facts = lambda name, primary: report_exit(name, primary) | guests.get(name, {})
+    for report in (site.status(), site.type("salt-run corosync.verify")):
+        assert "pvesm free local:100/vm-100-disk-0.raw" in select(report, "volume-partial")[0]["remedy"]
+        assert "qm unlock 100" in select(report, "guest-locked")[0]["remedy"]
+        assert "--vms 101,102" in select(report, "guests-not-started")[0]["remedy"]
+    handover = {"kind": "migration", "pid": 7, "guest": "100", "job": "", "volume": "", "task": "UPID:pve2:"}
+    more["pve2"] = {"transfers": [handover]}
+    assert not select(site.status(), "guest-locked")
 
 
 def test_a_receive_under_its_guest_has_one_command(site):

@@ -11,9 +11,8 @@ from reinstalled import add_replicated_guest
 from lab import seed
 from lab.cluster import MASTER, wait_for
 from lab.consoles import type_in_turn
+from tests.lab.sending import DISK, SCHEDULER, is_busy, list_receivers, pause_reader, start_send
 
-DISK = f"{seed.VOLUMES}/vm-100-disk-0"
-SCHEDULER = "lab-scheduler"
 SESSION = "lab-session"
 
 
@@ -28,33 +27,10 @@ def cluster(lab):
         lab.call("pve2", "pvesr.end_receives", "100")
 
 
-def start_send(lab):
-    """Have the scheduler begin a send of ten minutes. The next attempt has no rate limit."""
-    lab.exec("pve1", ["dd", "if=/dev/urandom", f"of={DISK}", "bs=1M", "count=60"], check=True)
-    lab.exec("pve1", ["pvesr", "update", seed.JOB, "--rate", "0.1"], check=True)
-    lab.exec("pve1", ["systemd-run", "--collect", f"--unit={SCHEDULER}", "pvesr", "run"], check=True)
-    wait_for(lambda: is_busy(lab), 30, what="the receive to begin")
-    lab.exec("pve1", ["pvesr", "update", seed.JOB, "--delete", "rate"], check=True)
-
-
 def cut_send(lab):
     start_send(lab)
     lab.stop_switch("vrack")
     wait_for(lambda: not any(map(lab.quorate, lab.nodes)), 40, what="the nodes to lose quorum")
-
-
-def pause_reader(lab):
-    """Have the send wait, as for a slow disk."""
-    reader = lab.exec("pve1", ["pgrep", "-x", "cstream"], check=True).stdout.strip()
-    lab.exec("pve1", ["kill", "-STOP", reader], check=True)
-
-
-def is_busy(lab):
-    return "%recv" in lab.exec("pve2", ["zfs", "list", "-H", "-t", "snapshot", "-o", "clones"]).stdout
-
-
-def list_receivers(lab):
-    return lab.exec("pve2", ["pgrep", "-f", "pvesm import"]).stdout.split()
 
 
 def is_replicated(lab):

@@ -266,6 +266,13 @@ STALL = {
     "cause!": one_of("unanswered", "orphaned"),
     "guest! job! volume! task! peer! address!": text,
     "pid! seconds!": COUNT,
+    "can_stop": flag,
+}
+#: as ``pve_node.awaited_tasks`` lists it.
+AWAITED_TASK = {
+    "kind!": one_of("migration", "startall"),
+    "guest!": text,
+    "task!": fits("a UPID", lambda value: isinstance(value, str) and value.startswith("UPID:")),
 }
 #: as ``pvesr.end_stalled`` returns it.
 ENDED_STALLS = {"ended! left!": [STALL], "retried!": TEXTS}
@@ -330,7 +337,8 @@ _FACTS = {
     "receiving_guests": [VMID],
     "transfers": [TRANSFER],
     "stalls": [STALL],
-    "interrupted_jobs": TEXTS,
+    "interrupted_jobs partial_volumes": TEXTS,
+    "is_starting_guests spares_tasks": flag,
     "hosts_changed": number,
     "problems portless no_carrier noout stopped_services": TEXTS,
 }
@@ -369,6 +377,7 @@ EXIT = {
     "certificates": translated(CERTIFICATES, compat.convert_certificates),
     "jobs": {text: JOB},
     "stalls": [STALL],
+    "guests": {"locked!": {VMID: one_of("qm", "pct")}, "unstarted!": [VMID]},
     "joined": number,
     "last_tries": {text: {text: number}},
     "ssh": {text: maybe({"ok!": flag, "error": text, "connection": {"to": text}})},

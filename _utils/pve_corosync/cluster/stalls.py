@@ -1,4 +1,4 @@
-"""Whether a transfer hangs on its network. Pure.
+"""Whether a transfer hangs on its network, and whether an import still has a sender. Pure.
 
 Only TCP knows: ``zfs send`` keeps logging while nothing moves. Silence alone proves nothing either, because a
 slow disk at one end silences the connection too. But then both ends still have it, and neither repeats a
@@ -11,23 +11,35 @@ from collections.abc import Sequence
 from typing import Literal
 
 from pve_corosync.tools.connections import Connection
-from pve_corosync.tools.transfers import Transfer
+from pve_corosync.tools.process_list import ListedProcess
+from pve_corosync.tools.transfers import Transfer, identify_transfer
 
 #: seconds without a packet from the peer, and repeats without an answer, before a transfer counts as stalled.
 STALL_S = 10.0
 MIN_RETRIES = 3
+#: seconds by which two nodes may disagree on an age: ``ps`` rounds down, and clocks drift.
+AGE_MARGIN_S = 2.0
 
 #: ``unanswered``: packets do not get through. ``orphaned``: the other end is gone, so it can never go on.
 Cause = Literal["unanswered", "orphaned"]
 
 
-class Stall(Transfer):
-    """A transfer that hangs."""
-
-    peer: str  #: the target of a send, or the node that now has the guest of a receive; "" for a task
+class _Stall(Transfer):
+    peer: str  #: the node at the other end, or ""; for a replication's receive the one that has the guest now
     address: str  #: the one on which it waits
     seconds: int
     cause: Cause
+
+
+class Stall(_Stall, total=False):
+    """A transfer that hangs."""
+
+    can_stop: bool  #: of a migration: its source still has the guest, so stopping the task is safe
+
+
+def is_orphaned_import(stall: Stall) -> bool:
+    """Return whether an import can only fail, and then rolls back or destroys whatever has its name."""
+    return stall["kind"] == "receive" and stall["cause"] == "orphaned"
 
 
 def is_unanswered(connection: Connection) -> bool:
@@ -41,3 +53,26 @@ def compare_ends(own: Sequence[Connection], of_peer: Sequence[Connection]) -> Ca
     if not all(ends):
         return "orphaned"
     return "unanswered" if any(end and end.retries >= MIN_RETRIES for end in ends) else None
+
+
+def has_sender(of_source: Sequence[ListedProcess], receive: Transfer, snapshot: str, age: float) -> bool:
+    """Return whether the source of an import still has the work that has started it.
+
+    Each attempt of a job has a snapshot of its own, which its ssh names. A migration's ssh can outlive its
+    task, so only the task counts.
+
+    :param snapshot: the one that the import receives. :param age: of the import, in seconds.
+    """
+    if receive["job"]:
+        return any(snapshot in process.command for process in of_source)
+    return bool(list_migrations(of_source, receive["guest"], age))
+
+
+def list_migrations(of_source: Sequence[ListedProcess], guest: str, age: float) -> list[Transfer]:
+    """Return the migrations that may have started a process on their target. A younger one is a repeat.
+
+    :param guest: a VMID, or "" for any. :param age: of that process, in seconds.
+    """
+    older = (process for process in of_source if process.age + AGE_MARGIN_S >= age)
+    found = filter(None, (identify_transfer(process.pid, [process.command]) for process in older))
+    return [row for row in found if row["kind"] == "migration" and guest in ("", row["guest"])]

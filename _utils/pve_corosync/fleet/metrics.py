@@ -48,6 +48,7 @@ HELP = {
     "device_votes": "Votes of the quorum device; absent without one.",
     "failover_works": "1 if the last rehearsal of a failover to this layout (corosync.probe) went well.",
     "failover_rehearsed_time_seconds": "When that was, in seconds of the epoch.",
+    "orphaned_imports": "Imports without a sender, which can roll back or destroy a guest's disk.",
     "last_run_time_seconds": "When the last run of this project ended on this node, in seconds of the epoch.",
     "last_run_ok": "1 if it reached what it wanted on this node.",
     "watch_armed": "1 if the watch may fail over by itself, 0 if it only reports; absent without a watch.",
@@ -81,6 +82,7 @@ def text(
     in_force = find_active_layouts(cluster, layouts)
     goal = layouts[choose_reference_layout(in_force, wanted or "")] if in_force else Layout()
     samples = [*_of_daemon(node), *_of_links(node, goal), ("written_time_seconds", {}, now)]
+    samples.append(("orphaned_imports", {}, facts.get("orphaned_imports")))
     samples += _sample_counters(node, counters) if counters else ()
     names = sorted({*layouts, *in_force})  # a derived layout has a sample only while it is active
     samples += [("layout_in_force", {"layout": name}, name in in_force) for name in names]

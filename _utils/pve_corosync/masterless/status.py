@@ -19,6 +19,7 @@ from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.pillar import reader
 from pve_corosync.report import Report, add_failure_finding
 from pve_corosync.run.planning import select_active_layout
+from pve_corosync.run.stalled_transfers import add_stalls
 from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.verification.receives import check_receives
 
@@ -51,6 +52,8 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
         conclusion = local_step.diagnose_pending_nodes(request, observed) or verdict.of_request(
             request, observed, findings, on_node=request.console
         )
+        if observed.node(facts["node"]).quorate:  # it may take seconds
+            observed = add_stalls(local, observed)
         receives = check_receives(observed, request.console)
         conclusion = put_receives_first(conclusion, receives, request.console)
         findings = request.config.add_warnings(findings + receives)

@@ -308,7 +308,7 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
     manual_repairs = repairs.find_manual_repairs(run.request.view(cluster), items)
     if manual_repairs and not errors(accepted):
         run.add_findings(*manual_repairs)
-        return run.ends(result, repairs.summarize(items))
+        return run.ends(result, repairs.summarize(items, manual_repairs))
     run.report_state(cluster)
     verify_hint = format_message("next-look", command=format_command(run.request, "verify"))
     run.report["next"] = [format_message("next-work", command=commands.command("rebuild", node)), verify_hint]

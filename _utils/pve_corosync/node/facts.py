@@ -29,7 +29,9 @@ from pve_corosync.node import (
     files,
     firewall_facts,
     free_space,
+    partial_volumes,
     pong_sample,
+    processes,
     replication_state,
     runs,
     sent_files,
@@ -37,6 +39,7 @@ from pve_corosync.node import (
     stored_records,
     subprocesses,
     systemd_timer,
+    tasks,
     transfers,
     undo_notes,
 )
@@ -107,8 +110,14 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         report["rolls_back"] = True
     if sent := sent_files.read():
         report["sent"] = sent
-    if running := transfers.list_transfers():
-        report["transfers"] = running
+    table = processes.ProcessTable()
+    report["spares_tasks"] = True
+    if tasks.list_guest_starts(table):
+        report["is_starting_guests"] = True
+    if running := transfers.find_transfers(table):
+        report["transfers"] = [*running.values()]
+    if partial := partial_volumes.list_volumes():
+        report["partial_volumes"] = partial
     if interrupted := replication_state.list_interrupted_jobs():
         report["interrupted_jobs"] = interrupted
     _add_receiving_guests(report, rows[VMLIST])
@@ -151,7 +160,8 @@ def _add_open_vswitch(report: dict[str, Any], ip_text: str) -> None:
 
 def _add_receiving_guests(report: dict[str, Any], vmlist: node_facts.Row) -> None:
     """Add this node's own guests into whose disks it receives, or a problem if that is not known."""
-    vmids = sorted({row["guest"] for row in report.get("transfers", ()) if row["kind"] == "receive"})
+    receives = [row for row in report.get("transfers", ()) if row["kind"] == "receive" and row["job"]]
+    vmids = sorted({row["guest"] for row in receives})
     if not vmids:
         return
     try:

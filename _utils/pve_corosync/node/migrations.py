@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from pve_corosync.cluster.ha_services import AT_REST, Services
-from pve_corosync.node import files, subprocesses
+from pve_corosync.node import files, subprocesses, transfers
 from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import migration
 from pve_corosync.tools.section_config import parse_sections
@@ -96,8 +96,7 @@ def read_last_error(service: str, seconds: float) -> str:
 
 def has_incoming() -> bool:
     """Return whether a VM is migrating to this node: it has no task here, only a tunnel (QemuMigrate.pm)."""
-    commands = ProcessTable().read_commands("qm", "perl").values()
-    return any(argv[-2:] == ["/usr/sbin/qm", "mtunnel"] for argv in commands)
+    return bool(transfers.find_tunnels(ProcessTable()))
 
 
 def _query_api(path: str, timeout: float, *options: str) -> tuple[Any, str]:

@@ -64,6 +64,13 @@ class Process:
                 paths.append(os.readlink(files.path(f"/proc/{self.pid}/fd/{descriptor}")))
         return paths
 
+    def is_writing_to(self, path: str) -> bool:
+        """Return whether its standard output is the file that has a path now."""
+        try:
+            return os.path.samefile(files.path(f"/proc/{self.pid}/fd/1"), path)
+        except OSError:
+            return False
+
     def list_sockets(self) -> list[int]:
         """Return the inodes of its sockets."""
         names = (name.partition(":") for name in self.list_open_files())

@@ -1,145 +1,196 @@
-"""Finding this node's transfers that hang on a network, and ending the replications among them.
+"""Finding this node's transfers that hang on a network, and ending the replications and imports among them.
 
-Proxmox VE sets no timeout on its ssh. After a cut, a sender holds the lock of all jobs for 15 minutes, and a
-receiver keeps its volume busy for two hours. Without a transfer, nothing here starts a program or waits.
+Proxmox VE sets no timeout on its ssh. After a cut, a sender holds the lock of all jobs for 15 minutes. An
+import waits for two hours, and then rolls back or destroys its volume, whoever uses that by then. Without a
+transfer, nothing here starts a program or waits.
 """
 
 from __future__ import annotations
 
-import json
-import logging
 import time
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from dataclasses import dataclass, replace
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster.stalls import STALL_S, Cause, Stall, compare_ends, is_unanswered
-from pve_corosync.node import (
-    cluster_file,
-    etc_pve_client,
-    files,
-    peers,
-    primary_network,
-    replication_state,
-    subprocesses,
-    transfers,
-)
+from pve_corosync.cluster.stalls import STALL_S, Cause, Stall, has_sender, is_orphaned_import, is_unanswered
+from pve_corosync.node import files, replication_state, subprocesses, tasks, transfers
 from pve_corosync.node.processes import Process, ProcessTable
-from pve_corosync.tools import connections, datacenter, ssh
+from pve_corosync.node.transfer_peers import Peer, find_address, find_member, find_owner, read_etc_pve
+from pve_corosync.tools import connections, datacenter
 from pve_corosync.tools.connections import Connection
-from pve_corosync.tools.transfers import REPLICATION, Transfer
-
-log = logging.getLogger(__name__)
+from pve_corosync.tools.tasks import can_stop_migration
+from pve_corosync.tools.transfers import Transfer, find_snapshot, find_target, is_migration_import
 
 #: a replication that has been silent for so many seconds is watched until it moves or counts as stalled.
 SUSPECT_S = 1.0
-CONNECT_TIMEOUT = 4
-ASK_TIMEOUT = 8.0
 #: where QEMU or the kernel sends for a task: an insecure migration; a backup to SMB, NFS or a Backup Server.
 _TASK_PORTS: dict[str, Collection[int]] = {"migration": range(60000, 60051), "backup": (445, 2049, 8007)}
+
+#: selects the transfers to check, such as ``transfers.find_imports``.
+Finder = Callable[[ProcessTable], dict[Process, Transfer]]
 
 
 @dataclass(frozen=True)
 class _Sample:
-    """A transfer with its connections, of which it has at least one."""
+    """A transfer with its processes and its connections, of which it has at least one."""
 
     transfer: Transfer
+    family: list[Process]
     connections: list[Connection]
 
     @property
     def silent_s(self) -> float:
         return min(connection.silent_s for connection in self.connections)
 
+    @property
+    def address(self) -> str:
+        return self.connections[0].peer
+
+    def describe_stall(self, peer: str, cause: Cause) -> Stall:
+        seconds = int(self.silent_s)
+        return {**self.transfer, "peer": peer, "address": self.address, "seconds": seconds, "cause": cause}
+
 
 def list_stalls() -> list[Stall]:
-    """Return this node's transfers that hang."""
-    return [*_find_stalls(_take_samples()).values()]
+    """Return this node's transfers that hang. A migration whose task lives is listed only by its source."""
+    return [*filter(_is_listed, find_stalls(transfers.find_transfers).values())]
+
+
+def find_stalls(find: Finder) -> dict[Process, Stall]:
+    return _examine_samples(_take_samples(find), find)
+
+
+def has_silent_import() -> bool:
+    """Return whether an import has received nothing for long enough to be examined. It asks no other node."""
+    return any(sample.silent_s >= STALL_S for sample in _take_samples(transfers.find_imports).values())
+
+
+def end_orphans(test: bool = False) -> list[Stall]:
+    """End the imports that are proven to be orphans, and return them.
+
+    A replication into a guest of this node is one even while its data moves.
+    """
+    samples = _take_samples(transfers.find_imports)
+    host = files.host()
+    orphans = {
+        process: sample.describe_stall(host, "orphaned")
+        for process, sample in samples.items()
+        if sample.transfer["job"] and find_owner(sample.transfer["guest"]) == host
+    }
+    others = {process: sample for process, sample in samples.items() if process not in orphans}
+    for process, stall in _examine_samples(others, transfers.find_imports).items():
+        if is_orphaned_import(stall):
+            orphans[process] = stall
+    if not test:
+        for process, stall in orphans.items():
+            transfers.end_receive(process, stall["volume"])
+    return [*orphans.values()]
+
+
+def count_orphans() -> int | None:
+    """Return how many imports :func:`end_orphans` would end; None if that is not known."""
+    try:
+        return len(end_orphans(test=True))
+    except files.Failed:
+        return None
 
 
 def end_stranded(
     given_up: Collection[str] | None = (), test: bool = False
 ) -> tuple[list[Stall], list[Stall]]:
-    """End the replications that hang for good; return them, and the stalls that are left.
+    """End the replications and imports that hang for good; return them, and the stalls that are left.
 
-    One that hangs on the network which replication still uses is left: it goes on after the repair, and a new
-    one could not do better.
+    A replication that hangs on the network which it still uses is left: it goes on after the repair, and a
+    new one could not do better.
 
     :param given_up: nodes whose stalled replications end on any network; None for all nodes.
     """
-    samples = _take_samples()
+    samples = _take_samples(transfers.find_transfers)
     deadline = time.monotonic() + STALL_S
     while time.monotonic() < deadline and any(
-        SUSPECT_S <= row.silent_s < STALL_S for row in samples.values()
+        row.transfer["job"] and SUSPECT_S <= row.silent_s < STALL_S for row in samples.values()
     ):
         time.sleep(SUSPECT_S / 2)
-        samples = _take_samples()
+        samples = _take_samples(transfers.find_transfers)
     ended = []
     left = []
-    for process, stall in _find_stalls(samples).items():
+    for process, stall in _examine_samples(samples, transfers.find_transfers).items():
         if not _is_stranded(stall, given_up):
             left.append(stall)
             continue
-        if not test:
-            end = transfers.end_send if stall["kind"] == "send" else transfers.end_receive
-            end(process)
+        if not test and stall["kind"] == "send":
+            transfers.end_send(process)
+        elif not test:
+            transfers.end_receive(process, stall["volume"])
         ended.append(stall)
-    return ended, left
+    return ended, [*filter(_is_listed, left)]
+
+
+def _is_listed(stall: Stall) -> bool:
+    return is_orphaned_import(stall) or not is_migration_import(stall)
 
 
 def _is_stranded(stall: Stall, given_up: Collection[str] | None) -> bool:
-    if stall["kind"] not in REPLICATION:
-        return False
+    if not stall["job"]:
+        return is_orphaned_import(stall)
     if stall["cause"] == "orphaned" or given_up is None or stall["peer"] in given_up:
         return True
-    settings = datacenter.settings(_read_etc_pve("datacenter.cfg") or "")
+    settings = datacenter.settings(read_etc_pve("datacenter.cfg") or "")
     if subnet := datacenter.find_subnets(settings).get("replication"):
         return not ip.is_in(stall["address"], subnet)
-    return _find_address(stall["peer"]) not in (None, stall["address"])
+    return find_address(stall["peer"]) not in (None, stall["address"])
 
 
-def _take_samples() -> dict[Process, _Sample]:
+def _take_samples(find: Finder) -> dict[Process, _Sample]:
     processes = ProcessTable()
-    running = transfers.find_transfers(processes)
+    running = find(processes)
     if not running:
         return {}
     table = connections.parse_connections(subprocesses.output(connections.COMMAND))
-    return {
-        process: _Sample(transfer, own)
-        for process, transfer in running.items()
-        if (family := processes.list_family(process))
-        and (own := _select_connections(family, transfer, table))
-    }
+    samples = {}
+    for process, transfer in running.items():
+        if (family := processes.list_family(process)) and (
+            own := _select_connections(family, transfer, table)
+        ):
+            samples[process] = _Sample(transfer, family, own)
+    return samples
 
 
 def _select_connections(
     family: list[Process], transfer: Transfer, table: list[Connection]
 ) -> list[Connection]:
-    """Return a transfer's connections; of a task, which may have several peers, the unanswered ones."""
+    """Return a transfer's connections. One unanswered connection stalls a task, whatever its others do."""
     inodes = {inode for member in family for inode in member.list_sockets()}
-    own = [
-        row for row in table if row.inode in inodes or row.peer_port in _TASK_PORTS.get(transfer["kind"], ())
-    ]
-    if transfer["kind"] == "receive" and (login := ssh.connection(family[0].read_variable("SSH_CONNECTION"))):
-        of_sshd = (ip.canonical(login["from"]), login["from_port"], login["to_port"])
+    own = [row for row in table if row.inode in inodes]
+    if transfer["task"]:
+        targets = {row.peer for row in own} if transfer["kind"] == "migration" else set()
+        ports = _TASK_PORTS[transfer["kind"]]
+        own += [row for row in table if row.peer_port in ports and (row.peer in targets or not targets)]
+    elif transfer["kind"] != "send":
+        if not (login := transfers.read_login(family[0])):
+            return []  # somebody has typed it
+        of_sshd = (login["from"], login["from_port"], login["to_port"])
         own += [row for row in table if (row.peer, row.peer_port, row.port) == of_sshd]
     age = min(member.age for member in family)  # to start a process is progress, too
     own = [replace(row, silent_s=min(row.silent_s, age)) for row in own]
-    return own if transfer["kind"] in REPLICATION else [*filter(is_unanswered, own)]
+    unanswered = [*filter(is_unanswered, own)]
+    if transfer["kind"] == "backup" or (transfer["task"] and unanswered):
+        return unanswered
+    return own
 
 
-def _find_stalls(samples: dict[Process, _Sample]) -> dict[Process, Stall]:
+def _examine_samples(samples: dict[Process, _Sample], find: Finder) -> dict[Process, Stall]:
     silent = {process: sample for process, sample in samples.items() if sample.silent_s >= STALL_S}
     if not silent:
         return {}
     with ThreadPoolExecutor(len(silent)) as pool:
         results = {
-            process: pool.submit(copy_context().run, _examine, process, sample)
-            for process, sample in silent.items()
+            process: pool.submit(copy_context().run, _examine, sample) for process, sample in silent.items()
         }
     # it may have moved or finished while its peer was asked
-    still_silent = [process for process, sample in _take_samples().items() if sample.silent_s >= STALL_S]
+    still_silent = {process for process, sample in _take_samples(find).items() if sample.silent_s >= STALL_S}
     return {
         process: stall
         for process, result in results.items()
@@ -147,62 +198,61 @@ def _find_stalls(samples: dict[Process, _Sample]) -> dict[Process, Stall]:
     }
 
 
-def _examine(process: Process, sample: _Sample) -> Stall | None:
+def _examine(sample: _Sample) -> Stall | None:
     """Return the stall of a silent transfer; None if it waits for a disk, or if that is not known."""
-    peer = _find_peer(process, sample.transfer)
-    cause: Cause | None = None
-    if peer == files.host():  # its guest was recovered onto this node
-        cause = "orphaned"
-    elif any(map(is_unanswered, sample.connections)):
-        cause = "unanswered"
-    elif peer:
-        cause = _ask_peer(peer, sample.connections)
+    transfer = sample.transfer
+    name = _find_peer(sample)
+    if transfer["kind"] == "receive":
+        cause = _examine_import(sample, name)
+    else:
+        cause = _examine_connections(sample, Peer(name, sample.address) if name else None)
     if not cause:
         return None
-    address = sample.connections[0].peer
-    return {
-        **sample.transfer,
-        "peer": peer,
-        "address": address,
-        "seconds": int(sample.silent_s),
-        "cause": cause,
-    }
+    stall = sample.describe_stall(name, cause)
+    if transfer["kind"] == "migration" and transfer["task"]:
+        is_here = find_owner(transfer["guest"]) == files.host()
+        stall["can_stop"] = is_here and can_stop_migration(tasks.read_log(transfer["task"]))
+    return stall
 
 
-def _find_peer(process: Process, transfer: Transfer) -> str:
-    """Return the node at the other end of a replication, or ""; only a guest's own node sends its disks."""
+def _examine_connections(sample: _Sample, peer: Peer | None) -> Cause | None:
+    if any(map(is_unanswered, sample.connections)):
+        return "unanswered"
+    return peer.compare_connections(sample.connections) if peer else None
+
+
+def _examine_import(sample: _Sample, source: str) -> Cause | None:
+    """Return why an import hangs. It is orphaned only on proof: a source that cannot be asked gives none."""
+    receive = sample.transfer
+    if source == files.host():  # its guest was recovered onto this node
+        return "orphaned"
+    if not source:
+        return _examine_connections(sample, None) if receive["job"] else None
+    peer = Peer(source, sample.address)
+    snapshot = find_snapshot(sample.family[0].read_argv())
+    age = sample.family[0].age
+    of_source = peer.list_processes()
+    if of_source:
+        is_abandoned = not has_sender(of_source, receive, snapshot, age)
+    else:  # a migration hands its guest over only after its last import
+        is_abandoned = peer.is_unreachable and find_owner(receive["guest"]) == files.host()
+    if is_abandoned and snapshot:
+        return "orphaned"
+    cause = _examine_connections(sample, peer)
+    if receive["job"] or not cause:
+        return cause
+    # without Proxmox VE's snapshot, only the broken connection tells an orphan from somebody's slow script
+    return "orphaned" if is_abandoned else "unanswered"
+
+
+def _find_peer(sample: _Sample) -> str:
+    """Return the member at the other end, or "". Only a guest's own node replicates its disks."""
+    transfer, process = sample.transfer, sample.family[0]
     if transfer["kind"] == "send":
         return replication_state.read_running_jobs().get((process.pid, process.started), "")
-    if transfer["kind"] != "receive":
-        return ""
-    try:
-        return json.loads(_read_etc_pve(".vmlist") or "{}")["ids"][transfer["guest"]]["node"]
-    except (KeyError, ValueError):
-        return ""
-
-
-def _ask_peer(peer: str, own: list[Connection]) -> Cause | None:
-    """Compare connections with their other ends. The peer is asked at its name's address, then at theirs."""
-    has_key = _read_etc_pve(f"nodes/{peer}/ssh_known_hosts") is not None
-    for address in dict.fromkeys(filter(None, (_find_address(peer), own[0].peer))):
-        command = ssh.ssh_command(
-            peer, address, connections.COMMAND, known_hosts=has_key, connect_timeout=CONNECT_TIMEOUT
-        )
-        result = peers.patiently(command, ASK_TIMEOUT)
-        # a true answer has at least this login's own connection
-        if result.rc == 0 and (of_peer := connections.parse_connections(result.out)):
-            return compare_ends(own, of_peer)
-        if not ssh.is_unreachable(result.err, result.rc):
-            log.warning("%s did not list its connections: %s", peer, result.complaint)
-            return None
-    return "unanswered"
-
-
-def _find_address(node: str) -> str | None:
-    """Return the address of a node's name. During a move, the hosts file has it before ``.members``."""
-    known = primary_network.build_guard((), ())
-    return known.names.get(node) or known.published.get(node)
-
-
-def _read_etc_pve(name: str) -> str | None:
-    return etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]
+    if transfer["job"]:
+        return find_owner(transfer["guest"])
+    if transfer["task"]:
+        return find_target(member.read_argv() for member in sample.family if member.name == "ssh")
+    login = transfers.read_login(process)
+    return find_member(login["from"]) if login else ""

@@ -1,21 +1,23 @@
-"""Finding the replications, migrations and backups that run on this node, and ending a replication."""
+"""Finding the replications, migrations and backups that run on this node, and ending a send or an import."""
 
 from __future__ import annotations
 
 import logging
 import os
 import signal
+from typing import Any
 
-from pve_corosync.node import files, processes, replication_state
+from pve_corosync import addresses as ip
+from pve_corosync.node import files, partial_volumes, processes, replication_state
 from pve_corosync.node.processes import Process, ProcessTable
 from pve_corosync.node.wait import poll_until
-from pve_corosync.tools.transfers import Transfer, identify_transfer
+from pve_corosync.tools import ssh, system
+from pve_corosync.tools.transfers import Transfer, identify_transfer, is_migration_import, is_tunnel
 
 log = logging.getLogger(__name__)
 
 #: seconds for ZFS to discard half a stream, or for a job to delete its snapshots.
 END_TIMEOUT = 30.0
-_PROCESS_NAMES = ("pvesm", "perl", "task UPID:")
 
 
 def list_transfers() -> list[Transfer]:
@@ -25,11 +27,7 @@ def list_transfers() -> list[Transfer]:
 
 def find_transfers(table: ProcessTable) -> dict[Process, Transfer]:
     """Return this node's transfers by their processes. A job that a migration runs counts as that."""
-    transfers = {
-        process: transfer
-        for process, argv in table.read_commands(*_PROCESS_NAMES).items()
-        if (transfer := identify_transfer(process.pid, argv))
-    }
+    transfers = _identify_processes(table, system.TASK_PREFIX) | find_imports(table)
     for pid, started in replication_state.read_running_jobs():
         process = processes.find_process(pid)
         if not process or process.started != started or process in transfers or not process.is_trusted():
@@ -40,20 +38,59 @@ def find_transfers(table: ProcessTable) -> dict[Process, Transfer]:
     return transfers
 
 
-def end_receive(receiver: Process) -> None:
+def find_imports(table: ProcessTable) -> dict[Process, Transfer]:
+    """Return the imports of replications and migrations. The words of the latter alone prove little."""
+    return {
+        process: transfer
+        for process, transfer in _identify_processes(table, "pvesm", "perl").items()
+        if transfer["kind"] == "receive" and (transfer["job"] or read_login(process))
+    }
+
+
+def find_tunnels(table: ProcessTable) -> dict[Process, Transfer]:
+    """Return this node's ends of the live migrations to it. They show neither guest nor task."""
+    return {
+        process: Transfer(kind="migration", pid=process.pid, guest="", job="", volume="", task="")
+        for process, argv in table.read_commands("qm", "perl").items()
+        if is_tunnel(argv)
+    }
+
+
+def find_migration_ends(table: ProcessTable) -> dict[Process, Transfer]:
+    """Return the tasks of the migrations from this node, and the imports and tunnels of those to it."""
+    return find_tunnels(table) | {
+        process: transfer
+        for process, transfer in find_transfers(table).items()
+        if transfer["kind"] == "migration" or is_migration_import(transfer)
+    }
+
+
+def read_login(process: Process) -> dict[str, Any] | None:
+    """Return the ssh connection that has started a process; None without one, or if it has a terminal."""
+    login = ssh.connection(process.read_variable("SSH_CONNECTION"))
+    if not login or process.read_variable("SSH_TTY"):
+        return None
+    return login | {"from": ip.canonical(login["from"])}
+
+
+def end_receive(receiver: Process, volume: str) -> None:
     """End a ``pvesm import`` without a change of its volume, and wait until the volume is free.
 
     If it sees ``zfs recv`` fail, it rolls the volume back or destroys it, even under a running guest
     (``volume_import`` in PVE/Storage/ZFSPoolPlugin.pm). So it dies first, by a signal that it cannot catch.
 
+    :param volume: the one on its command line.
     :raises files.Failed: a process is still there.
     """
     log.info("ending %s", " ".join(receiver.read_argv()))
     receiver.send_signal(signal.SIGSTOP)  # it must start no further child
     family = ProcessTable().list_family(receiver)
+    output = partial_volumes.find_output(family)
     for process in family:
         process.send_signal(signal.SIGKILL)
     poll_until(lambda: processes.describe_survivors(family), END_TIMEOUT)
+    if output:
+        partial_volumes.record_volume(volume, output)
 
 
 def end_send(job: Process) -> None:
@@ -76,6 +113,11 @@ def end_send(job: Process) -> None:
         return ""
 
     poll_until(find_obstacle, END_TIMEOUT)
+
+
+def _identify_processes(table: ProcessTable, *names: str) -> dict[Process, Transfer]:
+    commands = table.read_commands(*names).items()
+    return {process: found for process, argv in commands if (found := identify_transfer(process.pid, argv))}
 
 
 def _find_job(process: Process) -> str:

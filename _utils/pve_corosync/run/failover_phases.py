@@ -68,7 +68,8 @@ def _change_links(given: PhaseInput) -> Report:
 
 
 def _move_names(given: PhaseInput) -> Report:
-    return followup_phases.move_primary(given.request, given.backend, services=False)
+    is_rollback = given.link_options.get("is_rollback", False)
+    return followup_phases.move_primary(given.request, given.backend, services=False, is_rollback=is_rollback)
 
 
 def _update_certificates(given: PhaseInput) -> Report:

@@ -27,6 +27,7 @@ from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Outage, Run
 from pve_corosync.run.stalled_transfers import free_replication
+from pve_corosync.run.task_wait import TaskWait
 from pve_corosync.run.write_guards import check_guards
 from pve_corosync.tools import datacenter, pve
 from pve_corosync.tools.ssh import is_job_broken
@@ -119,7 +120,7 @@ def phase(work: Callable[..., Result]) -> Callable[..., Report]:
 
 
 @phase
-def move_primary(run: Phase, test: bool = False, services: bool = True) -> Result:
+def move_primary(run: Phase, test: bool = False, services: bool = True, is_rollback: bool = False) -> Result:
     """Have the names resolve to the layout's primary network, and PVE's pmxcfs publish it, node by node."""
     try:
         observed, findings = run.gather()  # it adapts the layout
@@ -159,12 +160,15 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
             return run.ends("refused", format_message("node-refused"))
         words = {"network": network, "nodes": hosts or nobody, "restarted": restarted, "data": data}
         return run.ends("test", format_message("names-to/test", **words))
+    tasks = TaskWait(run, observed, is_rollback)
+    if not tasks.await_reported(sorted({*hosts, *movers})):
+        return run.ends("failed", format_message("names-to/busy"))
     wait = run.settings["phase_timeout"] + move_guard.ADMISSION_TIMEOUT
     if hosts and run.do(format_message("names-to", network=network), hosts, "pve_node.names", call, wait)[1]:
         return run.ends("failed", format_message("names-to/failed"))
     if movers:
         run.report["ha"] = {"action": "none", "text": format_message("ha-stays")}
-    if stopped := _restart_in_turn(run, observed, {name: wanted[name] for name in movers}):
+    if stopped := _restart_in_turn(run, observed, {name: wanted[name] for name in movers}, tasks):
         return run.ends("failed", format_message("names-to/stopped", node=stopped))
     data = changes["datacenter"] = ""
     followed = True
@@ -266,7 +270,7 @@ def _datacenter(run: Phase) -> list[Finding]:
     return findings
 
 
-def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str]) -> str:
+def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str], tasks: TaskWait) -> str:
     """Restart pve-cluster node by node; return the node whose restart did not end well, or "".
 
     A node begins only when it sees the new addresses of those before it and can write, and it ends with a
@@ -278,17 +282,29 @@ def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str]) -
     has_own_gates = all(observed.node(name).combines_calls for name in addresses)
     wait = limit * (3 if has_own_gates else 1) + run.settings["step_margin"]
     moved: dict[str, str] = {}
+
+    def restart(node: str, call: dict[str, Any]) -> tuple[dict, dict]:
+        """Restart a node's pve-cluster, once no task that has begun meanwhile would break."""
+        text = format_message("restart-pve-cluster")
+        while True:
+            spare = {"spare": tasks.kinds} if tasks.kinds else {}
+            good, bad = run.do(text, [node], "pve_node.restart_pve_cluster", call | spare, wait)
+            if bad or not good[node].get("busy"):
+                return good, bad
+            run.mark_unchanged()
+            if not tasks.await_tasks([node], {node: good[node]["busy"]}):
+                return {}, {node: format_message("names-to/busy")}
+
     for node, address in addresses.items():
         call = {"address": address, "timeout": limit} | _describe_override(run.request)
         if has_own_gates:
             call["after"] = dict(moved)
-        text = format_message("restart-pve-cluster")
-        good, bad = run.do(text, [node], "pve_node.restart_pve_cluster", call, wait)
+        good, bad = restart(node, call)
         if not bad and good[node].get("waits_for"):
             run.mark_unchanged()
             if not _confirm_addresses(run, moved):
                 return [*moved][-1]
-            good, bad = run.do(text, [node], "pve_node.restart_pve_cluster", call | {"after": {}}, wait)
+            good, bad = restart(node, call | {"after": {}})
         if bad:
             return node
         if has_own_gates and _report_closed_gates(run, node, {node: good[node]["gate"]}):

@@ -7,7 +7,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import found
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
-from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.run import Run
 from pve_corosync.verification.stalls import report_ended, report_tasks
 
@@ -15,7 +15,7 @@ from pve_corosync.verification.stalls import report_ended, report_tasks
 WAIT_S = 90.0
 
 
-def add_stalls(backend: MasterBackend, cluster: Cluster) -> Cluster:
+def add_stalls(backend: RunBackend, cluster: Cluster) -> Cluster:
     """Return the cluster with the fact ``stalls``. A node without a transfer costs no call."""
     nodes = [name for name, node in cluster.answered.items() if node.transfers]
     if not nodes:
@@ -45,12 +45,14 @@ def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) 
         nodes, "pvesr.end_stalled", {"nodes": None if on_any_network else offline}, WAIT_S
     )
     jobs: dict[str, set[str]] = {"ended": set(), "retried": set()}
+    volumes: set[str] = set()
     for node, answer in sorted(answers.items()):
         outcome, error = response_schemas.checked(answer, response_schemas.ENDED_STALLS)
         if error:
             errors[node] = error
             continue
-        jobs["ended"].update(stall["job"] for stall in outcome["ended"])
+        jobs["ended"].update(stall["job"] for stall in outcome["ended"] if stall["job"])
+        volumes.update(stall["volume"] for stall in outcome["ended"] if not stall["job"])
         jobs["retried"].update(outcome["retried"])
         run.add_findings(*(report_ended(node, stall) for stall in outcome["ended"]))
         if run.request.console:  # a master's run has them from its exit checklist
@@ -59,6 +61,8 @@ def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) 
         words = {"minion": run.request.minions[node]}
         run.add_findings(found("replication-unfreed", node=node, error=error, words=words))
     done = [format_message(f"end-stalled/{key}", jobs=sorted(names)) for key, names in jobs.items() if names]
+    if volumes:
+        done.append(format_message("end-stalled/imports", volumes=sorted(volumes)))
     if done or errors:
         run.note_act(run.add_row(text, nodes, errors, begun))
     return "; ".join(done)

@@ -75,10 +75,19 @@ def starts_at_boot(text: str) -> bool:
     return re.search(r"^onboot:\s*1\s*$", _drop_snapshots(text), re.MULTILINE) is not None
 
 
+def is_template(text: str) -> bool:
+    return re.search(r"^template:\s*1\s*$", _drop_snapshots(text), re.MULTILINE) is not None
+
+
+def find_lock(text: str) -> str:
+    """Return the lock in a guest's config file, or ""."""
+    lock = re.search(r"^lock:\s*(\S+)", _drop_snapshots(text), re.MULTILINE)
+    return lock[1] if lock else ""
+
+
 def has_leftover_lock(text: str) -> bool:
     """Return whether a guest's config file has one of :data:`LEFTOVER_LOCKS`."""
-    lock = re.search(r"^lock:\s*(\S+)", _drop_snapshots(text), re.MULTILINE)
-    return lock is not None and lock[1] in LEFTOVER_LOCKS
+    return find_lock(text) in LEFTOVER_LOCKS
 
 
 def list_ids(text: str) -> list[str]:

@@ -1,26 +1,28 @@
 """The command lines of Proxmox VE's processes that move a guest's data over a network.
 
-Sources: ``storage_migrate`` in PVE/Storage.pm, and ``fork_worker`` in PVE/RESTEnvironment.pm.
+Sources: ``storage_migrate`` in PVE/Storage.pm, and ``start_remote_tunnel`` in PVE/QemuMigrate.pm.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Literal, TypedDict
 
+from pve_corosync.tools import tasks
+
+#: ``receive`` is a ``pvesm import``: of a replication job, or of a migration if it has no job.
 Kind = Literal["send", "receive", "migration", "backup"]
-#: the two ends of a replication job.
-REPLICATION = ("send", "receive")
 
 _TASK_KINDS: dict[str, Kind] = {"qmigrate": "migration", "vzmigrate": "migration", "vzdump": "backup"}
-_TASK = re.compile(
-    r"task (?P<task>UPID:[^:]+:(?P<pid>[0-9A-F]{8}):\w+:\w+:(?P<type>\w+):(?P<guest>[0-9]*):\S+:)"
+#: a remote migration reads from ``unix://``, and a restore from a file.
+_IMPORT = r"(?:\S+ (?:-\S+ )*)?(?:\S*/)?pvesm import (?P<volume>\S+) \S+ (?:-|tcp://\S+) -with-snapshots [01]"
+_OF_JOB = re.compile(_IMPORT + r" -snapshot __replicate_(?P<job>(?P<guest>[0-9]+)-[0-9]+)_[0-9]+__")
+_OF_MIGRATION = re.compile(
+    _IMPORT + r"(?: -snapshot __migration__(?: -delete-snapshot \S+)?)? -allow-rename [01]"
 )
-_IMPORT = re.compile(
-    r"(?:\S+ (?:-\S+ )*)?(?:\S*/)?pvesm import (?P<volume>\S+) .*"
-    r" -snapshot __replicate_(?P<job>(?P<guest>[0-9]+)-[0-9]+)_[0-9]+__"
-)
+#: as in ``tank:vm-100-disk-0``, ``local:100/vm-100-disk-0.raw`` and ``local:100/data.raw``.
+_OWNER = re.compile(r"[:/](?:vm|subvol|base|basevol)-([0-9]+)-[^/]+$|[:/]([0-9]+)/[^/]+$")
 
 
 class Transfer(TypedDict):
@@ -35,14 +37,38 @@ class Transfer(TypedDict):
 
 
 def identify_transfer(pid: int, argv: Sequence[str]) -> Transfer | None:
-    """Return the receive of a replication job, the migration or the backup that a command line shows."""
+    """Return the import, the migration or the backup that a command line shows."""
     line = " ".join(argv)
-    if match := _IMPORT.match(line):
+    if match := _OF_JOB.match(line):
         return Transfer(
             kind="receive", pid=pid, guest=match["guest"], job=match["job"], volume=match["volume"], task=""
         )
-    match = _TASK.match(line)
-    if match and match["type"] in _TASK_KINDS and int(match["pid"], 16) == pid:  # its forks keep the title
-        kind = _TASK_KINDS[match["type"]]
-        return Transfer(kind=kind, pid=pid, guest=match["guest"], job="", volume="", task=match["task"])
+    if (match := _OF_MIGRATION.fullmatch(line)) and (owner := _OWNER.search(match["volume"])):
+        guest = owner[1] or owner[2]
+        return Transfer(kind="receive", pid=pid, guest=guest, job="", volume=match["volume"], task="")
+    task = tasks.identify_worker(pid, line)
+    if task and task.type in _TASK_KINDS:
+        return Transfer(
+            kind=_TASK_KINDS[task.type], pid=pid, guest=task.id, job="", volume="", task=task.upid
+        )
     return None
+
+
+def is_migration_import(transfer: Transfer) -> bool:
+    return transfer["kind"] == "receive" and not transfer["job"]
+
+
+def is_tunnel(argv: Sequence[str]) -> bool:
+    """Return whether a command line is the target's end of a live migration, which has no task there."""
+    return list(argv[-2:]) == ["/usr/sbin/qm", "mtunnel"]
+
+
+def find_snapshot(argv: Sequence[str]) -> str:
+    """Return the snapshot that an import receives; "" on a storage without snapshots."""
+    return next((value for option, value in zip(argv, argv[1:]) if option == "-snapshot"), "")
+
+
+def find_target(commands: Iterable[Sequence[str]]) -> str:
+    """Return the node to which a task's ssh commands lead, or "" (PVE/SSHInfo.pm)."""
+    options = (word.partition("=") for argv in commands for word in argv)
+    return next((node for key, _, node in options if key == "HostKeyAlias"), "")

@@ -1,20 +1,25 @@
-"""The findings on guests whose disks a replication can still roll back. Pure.
+"""The findings on guests whose disks an import can still roll back or destroy. Pure.
 
 The receiving end of a send that was cut off waits for two hours. If HA or an operator moves the guest there
 meanwhile, the receiver's failure undoes all that the guest has written (``volume_import``, ZFSPoolPlugin.pm).
+That of a migration destroys the volume of its name, which a repeated migration may have taken.
 """
 
 from __future__ import annotations
 
+from typing import Any
+
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.stalls import is_orphaned_import
 from pve_corosync.findings import Finding, found
 
 RECEIVING = "guest-disks-receiving"
+ORPHANED = "import-orphaned"
 
 
 def check_receives(cluster: Cluster, console: commands.Console | None = None) -> list[Finding]:
-    """Return a warning for each node that receives into disks of its own guests, also if it is skipped.
+    """Return a warning for each node with an import that endangers a disk, also if it is skipped.
 
     :param console: where the command is typed, if there is no master.
     """
@@ -23,10 +28,19 @@ def check_receives(cluster: Cluster, console: commands.Console | None = None) ->
         if guests := node.receiving_guests:
             command = format_end_receives(cluster, name, console)
             findings.append(found("guest-disks-receiving", command=command, node=name, guests=guests))
+        for stall in node.stalls:
+            if is_orphaned_import(stall) and not stall["job"]:
+                command = _format_call(cluster, name, "pvesr.end_stalled", console)
+                data: dict[str, Any] = {"node": name, "guest": stall["guest"], "volume": stall["volume"]}
+                findings.append(found("import-orphaned", command=command, **data))
     return findings
 
 
 def format_end_receives(cluster: Cluster, node: str, console: commands.Console | None = None) -> str:
     """Return the command that ends the receives into the disks of a node's own guests."""
     call = f"pvesr.end_receives {','.join(cluster.node(node).receiving_guests)}"
+    return _format_call(cluster, node, call, console)
+
+
+def _format_call(cluster: Cluster, node: str, call: str, console: commands.Console | None) -> str:
     return console.command(call, [node]) if console else commands.salt([cluster.get_minion(node)], call)

@@ -24,6 +24,7 @@ from pve_corosync.rules.conf_copies import in_file
 from pve_corosync.tools.ssh import classify_job_error, is_job_broken
 from pve_corosync.verification import old_copies
 from pve_corosync.verification.checklist import World, select_failed_jobs
+from pve_corosync.verification.stalls import list_hanging_jobs
 
 
 def _advise_on_next_start(world: World, node: Node) -> list[str]:
@@ -127,11 +128,41 @@ def find_manual_repairs(cluster: Cluster, items: list[ChecklistItem]) -> list[Fi
         if not remedies or not all(remedies):
             return []
         remedy = "; ".join(dict.fromkeys(remedies))
-        warnings.append(found("check-by-hand", remedy=remedy, item=item["item"], seen=item["seen"]))
+        waiting = _report_waiting_jobs(world) if item["item"] == "replication" else []
+        warnings += waiting or [found("check-by-hand", remedy=remedy, item=item["item"], seen=item["seen"])]
     return warnings
 
 
-def summarize(items: list[ChecklistItem]) -> str:
-    """Return the summary of an exit checklist whose failed checks are left to the operator."""
-    failed = [item["item"] for item in items if not item["ok"]]
-    return format_message("checks/by-hand", good=len(items) - len(failed), count=len(items), items=failed)
+def _report_waiting_jobs(world: World) -> list[Finding]:
+    """Return a warning for each failed job if the scheduler will repair them all, and otherwise nothing."""
+    command = commands.command("replicate", world.layout.name, world.cluster.skip)
+    warnings = []
+    for node in world.here:
+        if list_hanging_jobs(node):
+            return []
+        for name, job in select_failed_jobs(world, node, node.exit.get("jobs") or {}).items():
+            due = job.get("next_sync")
+            if not due or job["state"] in ("OK", "SYNCING") or is_job_broken(job["state"]):
+                return []
+            words = {"when": _describe_next_try(due), "command": command}
+            warnings.append(found("replication-waiting", node=node.name, job=name, next_try=due, words=words))
+    return warnings
+
+
+def _describe_next_try(due: str) -> str:
+    """:param due: as ``pvesr status`` prints it: ``pending``, or the date and the time."""
+    return format_message(
+        "next-try/pending" if due == "pending" else "next-try/at", time=due.partition("_")[2]
+    )
+
+
+def summarize(items: list[ChecklistItem], warnings: list[Finding]) -> str:
+    """Return the summary of an exit checklist whose failed checks no run repairs.
+
+    :param warnings: from :func:`find_manual_repairs`.
+    """
+    counts = {"good": sum(item["ok"] for item in items), "count": len(items)}
+    if manual := [item["data"]["item"] for item in warnings if item["code"] == "check-by-hand"]:
+        return format_message("checks/by-hand", items=manual, **counts)
+    last = max((item["data"]["next_try"] for item in warnings), key=lambda due: (due != "pending", due))
+    return format_message("checks/waiting", when=_describe_next_try(last), **counts)

@@ -11,12 +11,12 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.stalls import Stall
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
-from pve_corosync.tools.transfers import REPLICATION
+from pve_corosync.verification.guest_tasks import check_guest_tasks
 from pve_corosync.verification.receives import format_end_receives
 
 
 def check_stalls(cluster: Cluster) -> list[Finding]:
-    """Return the findings on the stalls that the nodes have reported."""
+    """Return the findings on the stalls that the nodes have reported, and on what earlier ones have left."""
     findings = []
     for name, node in cluster.members.items():
         for stall in list_hanging_jobs(node):
@@ -25,11 +25,11 @@ def check_stalls(cluster: Cluster) -> list[Finding]:
             command = format_end_receives(cluster, name) if is_under_guest else _choose_command(cluster)
             findings.append(found("replication-hangs", command=command, words=words, node=name, **stall))
         findings += report_tasks(name, node.stalls)
-    return findings
+    return findings + check_guest_tasks(cluster)
 
 
 def list_hanging_jobs(node: Node) -> list[Stall]:
-    return [stall for stall in node.stalls if stall["kind"] in REPLICATION]
+    return [stall for stall in node.stalls if stall["kind"] in ("send", "receive") and stall["job"]]
 
 
 def describe_hanging_job(node: Node, stall: Stall) -> str:
@@ -43,7 +43,9 @@ def describe_hanging_job(node: Node, stall: Stall) -> str:
 
 
 def report_ended(node: str, stall: Stall) -> Finding:
-    """Return the finding on a replication that a node has ended."""
+    """Return the finding on a replication or an import that a node has ended."""
+    if not stall["job"]:
+        return found("import-ended", node=node, guest=stall["guest"], volume=stall["volume"])
     return found(
         "replication-ended",
         node=node,
@@ -56,7 +58,15 @@ def report_ended(node: str, stall: Stall) -> Finding:
 
 def report_tasks(node: str, stalls: Iterable[Stall]) -> list[Finding]:
     """Return a warning for each migration and backup among a node's stalls. Nothing ends these."""
-    return [found("task-hangs", stall["kind"], node=node, **stall) for stall in stalls if stall["task"]]
+    return [_report_task(node, stall) for stall in stalls if stall["task"]]
+
+
+def _report_task(node: str, stall: Stall) -> Finding:
+    if stall["kind"] == "backup":
+        return found("task-hangs", "backup", node=node, **stall)
+    key = "migration/vzmigrate" if ":vzmigrate:" in stall["task"] else "migration/qmigrate"
+    case = "can-stop" if stall.get("can_stop") else ""
+    return found("task-hangs", case, node=node, words={"effect": format_message(key)}, **stall)
 
 
 def _choose_command(cluster: Cluster) -> str:

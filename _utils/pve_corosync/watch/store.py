@@ -22,6 +22,7 @@ from pve_corosync.watch.state import State
 
 STATE = "watch.json"
 PAUSE = "watch-pause.json"
+IMPORTS = "watch-imports.json"
 LOCK = "watch.lock"
 NOTES = "watch"
 
@@ -31,6 +32,7 @@ REPEAT_AFTER_S = 300
 IDLE_S = 600
 
 _PAUSE_SHAPE = {"until!": response_schemas.number}
+_IMPORTS_SHAPE = {"text!": response_schemas.text, "time!": response_schemas.number}
 _SUSPICION_SHAPE = {
     "kind!": response_schemas.text,
     "first! seen! since! due!": response_schemas.number,
@@ -103,6 +105,16 @@ class WatchStore:
     def pause(self, until: float) -> None:
         """Pause the watch until a time; a time in the past resumes it."""
         files.write_json(self._path(PAUSE), {"until": until})
+
+    def read_import_note(self) -> dict | None:
+        """Return ``{"text", "time"}`` of the last event on an import that still endangers a disk."""
+        return stored_records.read(self._path(IMPORTS), _IMPORTS_SHAPE)
+
+    def save_import_note(self, text: str, now: float) -> None:
+        files.write_json(self._path(IMPORTS), {"text": text, "time": now})
+
+    def remove_import_note(self) -> None:
+        files.remove(self._path(IMPORTS))
 
     def record_check(self, minions: Iterable[str], due: float | None, checked_at: float) -> None:
         """Record a check for the reactor: its lock, when the next routine check is due, and when it queried

@@ -74,7 +74,7 @@ def test_no_signal_goes_to_a_process_that_has_inherited_the_id(root, signals):
     receiver = processes.find_process(PID)
     add_process(root, PID, ["kvm"], started=2000)
     add_process(root, PID + 1, ["swtpm"], parent=PID, started=2001)
-    transfers.end_receive(receiver)
+    transfers.end_receive(receiver, IMPORT[2])
     assert signals == []
 
 
@@ -82,5 +82,5 @@ def test_an_import_is_killed_before_its_zfs_recv(root, signals):
     """An import that sees its child die rolls the disk back. After the ids wrap, the child's is lower."""
     add_process(root, 300, ["zfs", "recv"], parent=PID)
     add_process(root, PID, IMPORT)
-    transfers.end_receive(processes.find_process(PID))
+    transfers.end_receive(processes.find_process(PID), IMPORT[2])
     assert signals == [(PID, signal.SIGSTOP), (PID, signal.SIGKILL), (300, signal.SIGKILL)]

@@ -389,3 +389,13 @@ def test_a_pillar_that_is_wrong_does_not_take_the_beacon_out(watch, function):
     """Its events are what has the master look, and tell that the pillar is wrong."""
     text = jinja2.Template(STATE.read_text()).render(salt={"pillar.get": lambda _key, _default: watch})
     assert list(yaml.safe_load(text)["watch of corosync"]) == [function]
+
+
+def test_a_silent_import_is_reported_like_any_other_fault_and_searched_for_rarely(monkeypatch, tmp_path):
+    minion = Minion(monkeypatch, tmp_path)
+    searches = []
+    minion.functions[beacon.IMPORTS] = lambda: searches.append(minion.clock) or len(searches) in (2, 3)
+    events = minion.tick(seconds=4 * beacon.IMPORTS_S)
+    kinds = [(event["tag"], bool(event["wrong"])) for event in events]
+    assert kinds == [("begin", False), ("change", True), ("still", True), ("still", True), ("change", False)]
+    assert len(searches) == 4

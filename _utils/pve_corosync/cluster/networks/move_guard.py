@@ -55,6 +55,11 @@ class MoveGuard:
         peers = [peer for peer in addresses if peer != self.node and peer not in self.offline]
         return [peer for peer, answer in self._ping(addresses, peers).items() if answer is None]
 
+    def reaches_all(self, addresses: Addresses) -> bool:
+        """Return whether every peer in this node's quorum answers on a network."""
+        peers = [peer for peer in addresses if peer != self.node and peer not in self.offline]
+        return all(self._ping(addresses, peers).values())
+
     def check_restart(self) -> str:
         """Check a restart of pve-cluster, which publishes the address in the hosts file.
 

@@ -1,0 +1,43 @@
+"""Messages on the imports of disks, on migrations, and on the tasks that a move of the names waits for."""
+
+TEXT = """
+import-orphaned | {node} still waits for the rest of {volume}, from a migration of guest {guest} that has ended. When that connection ends, Proxmox VE can destroy the volume of that name, even a newer one
+import-ended | {node} has ended the import of {volume}, whose migration no longer runs
+checks/orphaned | the cluster works, but the import of an ended migration can destroy a disk
+end-stalled/imports | ended the orphaned {volumes:import|imports} of {volumes}
+volume-partial | {volume} on {node} is half a copy, from a migration that was cut off
+    -> to remove it, on {node}: pvesm free {volume}
+watch-import | {what}
+watch-import-ended | {node} has ended the orphaned import of {volume}, which could have rolled back or destroyed a disk of guest {guest}
+    -> no action needed; {salt-run:corosync.status} names a half-written volume, if one is left
+
+# guests
+migration/qmigrate | The VM may be down: its writes to local disks block
+migration/vzmigrate | The container is stopped meanwhile
+guest-locked | guest {guest} on {node} has the lock `migrate`, but no migration runs. It cannot be started, backed up or replicated
+guest-locked/qm |
+    -> if the VM also has a process on another node, stop that first, there: qm stop {guest} --skiplock --migratedfrom {node}. Then on {node}: qm unlock {guest}; if it is paused: qm resume {guest}
+guest-locked/pct |
+    -> on {node}: pct unlock {guest}
+guests-not-started | {guests:guest|guests} {guests:and} on {node} {guests:is|are} still off: /etc/pve went away while the node was starting its guests
+    -> pvesh create /nodes/{node}/startall --vms {ids}
+
+# the wait before the names move
+await-tasks | wait for {what:and}
+awaited-tasks | waited for {what:and}
+awaited/migration | the migration of guest {guest} from {node}
+awaited/startall | the start of the guests on {node}
+names-to/busy | stopped, because a restart of pve-cluster would break a running task
+tasks-running | after {seconds} s, the names still wait for {what:and}: {tasks}
+    -> when that has ended, repeat the command. To move the names anyway, add {add:force=tasks-running}
+tasks-running/state | apply the state again when that has ended, or give it force: tasks-running
+tasks-running/ignored | the names move without further waiting for {what:and}, which has taken over {seconds} s
+    -> {salt-run:corosync.status} names the guests that stay off
+
+# a job between two tries
+replication-waiting | job {job} on {node} waits for its next try {when}
+    -> no action needed; to run it now: {command}
+next-try/at | at {time}
+next-try/pending | within a minute
+checks/waiting | {good} of {count} checks are true; replication waits for its next try {when}
+"""  # noqa: E501

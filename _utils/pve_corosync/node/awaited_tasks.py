@@ -1,0 +1,100 @@
+"""The tasks that a restart of pve-cluster on this node would break; ``cluster.task_wait`` has the reasons."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Collection
+
+from pve_corosync.cluster import task_wait
+from pve_corosync.cluster.stalls import list_migrations
+from pve_corosync.cluster.task_wait import MIGRATION, START_ALL, AwaitedTask
+from pve_corosync.messages import format_message
+from pve_corosync.node import files, primary_network, stalled_transfers, tasks, transfer_peers, transfers
+from pve_corosync.node.processes import Process, ProcessTable
+from pve_corosync.pillar.layout import Layout
+
+log = logging.getLogger(__name__)
+
+
+class LocalTaskWait:
+    """All waits of a highstate's move of the names; ``run.task_wait`` has those of a run.
+
+    :param limit: seconds for them together; None if pve-cluster will not restart.
+    """
+
+    def __init__(self, layout: Layout, force: Collection[str], limit: float | None) -> None:
+        self.layout = layout
+        self.kinds = [] if limit is None else task_wait.choose_kinds(True, force)
+        self.limit = limit or 0.0
+        self.waited_s = 0.0
+        self.notes: list[str] = []
+
+    def await_tasks(self) -> None:
+        """:raises files.Failed: a task has outlasted the wait of a planned move."""
+        begun = time.monotonic() - self.waited_s
+        while busy := self._list_tasks():
+            by_node = {files.host(): busy}
+            if self.waited_s >= self.limit:
+                is_planned = MIGRATION in self.kinds
+                item = task_wait.report_overdue(by_node, self.waited_s, is_planned)
+                if is_planned:
+                    raise files.Failed(f"{item['text']}; {format_message('tasks-running/state')}")
+                self.notes.append(item["text"])
+                self.kinds = []
+                return
+            note = format_message("awaited-tasks", what=task_wait.describe_tasks(by_node))
+            if note not in self.notes:
+                log.warning(format_message("await-tasks", what=task_wait.describe_tasks(by_node)))
+                self.notes.append(note)
+            time.sleep(task_wait.POLL_S)
+            self.waited_s = time.monotonic() - begun
+
+    def _list_tasks(self) -> list[AwaitedTask]:
+        busy = list_awaited_tasks(self.kinds)
+        if busy and MIGRATION in self.kinds and self._has_network_failed():
+            self.kinds = task_wait.choose_kinds(False, ())
+        return [task for task in busy if task["kind"] in self.kinds]
+
+    def _has_network_failed(self) -> bool:
+        """Return whether a peer is unreachable on the network of this node's name, or on one that is left."""
+        guard = primary_network.build_guard((), ())
+        left = {guard.published.get(guard.node), *self.layout.abandoned_addresses}
+        networks = (
+            addresses for addresses in self.layout.networks.values() if addresses.get(guard.node) in left
+        )
+        return not all(guard.reaches_all(dict(addresses)) for addresses in networks)
+
+
+def list_awaited_tasks(kinds: Collection[str]) -> list[AwaitedTask]:
+    """Return the tasks of some kinds that work on this node. A migration that hangs is none of them."""
+    if not kinds:
+        return []
+    table = ProcessTable()
+    awaited = []
+    if START_ALL in kinds:
+        awaited += [
+            AwaitedTask(kind=START_ALL, guest="", task=task.upid) for task in tasks.list_guest_starts(table)
+        ]
+    if MIGRATION in kinds and (ends := transfers.find_migration_ends(table)):
+        stalled = stalled_transfers.find_stalls(transfers.find_migration_ends)
+        found: dict[str, str] = {}
+        for process, end in ends.items():
+            if process not in stalled:
+                found |= {end["task"]: end["guest"]} if end["task"] else _ask_source(process, end["guest"])
+        awaited += [AwaitedTask(kind=MIGRATION, guest=guest, task=upid) for upid, guest in found.items()]
+    return awaited
+
+
+def _ask_source(receiver: Process, guest: str) -> dict[str, str]:
+    """Return ``{UPID: VMID}`` of the migrations that may have started an import or a tunnel.
+
+    The receivers of a migration that was cut off outlive it by hours.
+    """
+    login = transfers.read_login(receiver)
+    source = login and transfer_peers.find_member(login["from"])
+    if not login or not source:
+        return {}
+    age = receiver.age
+    listed = transfer_peers.Peer(source, login["from"]).list_processes()
+    return {row["task"]: row["guest"] for row in list_migrations(listed, guest, age)}

@@ -1,0 +1,43 @@
+"""What interrupted tasks have left of this node's guests: a lock, or a guest that is still off."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from pve_corosync.node import files, tasks
+from pve_corosync.node.processes import ProcessTable
+from pve_corosync.tools import guests
+from pve_corosync.tools.tasks import START_ALL, has_missed_etc_pve
+
+
+def list_migration_locks(configs: Mapping[str, str]) -> list[str]:
+    """Return the guests that have the lock ``migrate``, and no task on this node.
+
+    :param configs: ``{VMID: configuration}``.
+    """
+    locked = {vmid for vmid, text in configs.items() if guests.find_lock(text) == "migrate"}
+    if locked:
+        locked -= {task.id for task in tasks.list_running(ProcessTable())}
+    return sorted(locked, key=int)
+
+
+def list_missed_starts(configs: Mapping[str, str]) -> list[str]:
+    """Return the guests that the last ``startall`` may have missed for lack of ``/etc/pve``.
+
+    It dies at the first guest for which it finds no quorum (PVE/API2/Nodes.pm). A guest that has had a task
+    since then is in somebody's hands.
+    """
+    ended = tasks.list_ended()
+    last = max(
+        (task for task in ended if task.type == START_ALL), key=lambda task: task.started, default=None
+    )
+    if not last or last.started < int(files.booted()) or not has_missed_etc_pve(tasks.read_log(last.upid)):
+        return []
+    running = tasks.list_running(ProcessTable())
+    if any(task.type == START_ALL for task in running):
+        return []
+    handled = {task.id for task in running} | {task.id for task in ended if task.started > (last.ended or 0)}
+    due = {
+        vmid for vmid, text in configs.items() if guests.starts_at_boot(text) and not guests.is_template(text)
+    }
+    return sorted(due - handled, key=int)

@@ -1,0 +1,43 @@
+"""The tasks of Proxmox VE on this node, from its processes and its logs. Nothing here needs quorum."""
+
+from __future__ import annotations
+
+import os
+
+from pve_corosync.node import files
+from pve_corosync.node.processes import ProcessTable
+from pve_corosync.tools import system, tasks
+from pve_corosync.tools.tasks import Task
+
+#: the bytes that are read of a file's end; a migration adds a line each second.
+_TAIL = 262144
+
+
+def list_running(table: ProcessTable) -> list[Task]:
+    workers = table.read_commands(system.TASK_PREFIX)
+    return [
+        task for process, argv in workers.items() if (task := tasks.identify_worker(process.pid, argv[0]))
+    ]
+
+
+def list_guest_starts(table: ProcessTable) -> list[Task]:
+    """Return the running tasks that start this node's guests in turn."""
+    return [task for task in list_running(table) if task.type == tasks.START_ALL]
+
+
+def list_ended() -> list[Task]:
+    return tasks.parse_index(_read_tail(tasks.INDEX))
+
+
+def read_log(upid: str) -> str:
+    """Return the end of a task's log; "" if it cannot be read."""
+    return _read_tail(tasks.locate_log(upid))
+
+
+def _read_tail(name: str) -> str:
+    try:
+        with open(files.path(name), "rb") as file:
+            file.seek(max(0, os.fstat(file.fileno()).st_size - _TAIL))
+            return file.read().decode("latin-1")
+    except OSError:
+        return ""

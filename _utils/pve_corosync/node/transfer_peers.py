@@ -1,0 +1,111 @@
+"""The node at the other end of a transfer: which one it is, and what it still has of that transfer."""
+
+from __future__ import annotations
+
+import json
+import logging
+from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
+
+from pve_corosync import addresses as ip
+from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.stalls import Cause, compare_ends
+from pve_corosync.node import cluster_file, etc_pve_client, files, last_pillar, peers, primary_network
+from pve_corosync.pillar.config import parse_pillar
+from pve_corosync.tools import connections, corosync, process_list, ssh
+from pve_corosync.tools.connections import Connection
+from pve_corosync.tools.process_list import ListedProcess
+
+log = logging.getLogger(__name__)
+
+CONNECT_TIMEOUT = 4
+ASK_TIMEOUT = 8.0
+
+
+class Peer:
+    """Another member. It is asked over ssh at its name's address, and then at that of the transfer."""
+
+    def __init__(self, name: str, address: str = "") -> None:
+        self.name = name
+        #: those that have not failed yet, so that an offline node is waited for once.
+        self._addresses = [*dict.fromkeys(filter(None, (find_address(name), address)))]
+        self._has_key = read_etc_pve(f"nodes/{name}/ssh_known_hosts") is not None
+
+    @property
+    def is_unreachable(self) -> bool:
+        return not self._addresses
+
+    def compare_connections(self, own: list[Connection]) -> Cause | None:
+        """Return why silent connections to it hang; None if they merely wait, or if that is not known."""
+        # a true answer has at least this login's own connection
+        if of_peer := connections.parse_connections(self._ask(connections.COMMAND)):
+            return compare_ends(own, of_peer)
+        return "unanswered" if self.is_unreachable else None
+
+    def list_processes(self) -> list[ListedProcess]:
+        """Return root's processes outside its containers; none if they are not known."""
+        return process_list.parse_processes(self._ask(process_list.COMMAND))
+
+    def has_address(self, address: str) -> bool:
+        try:
+            interfaces = corosync.ip_addresses(self._ask(["ip", "-j", "address", "show"]))
+        except corosync.OutputError:
+            return False
+        return any(text.partition("/")[0] == address for texts in interfaces.values() for text in texts)
+
+    def _ask(self, remote: list[str]) -> str:
+        """Return the output of a command on it; "" if that has failed."""
+        while self._addresses:
+            command = ssh.ssh_command(
+                self.name,
+                self._addresses[0],
+                remote,
+                known_hosts=self._has_key,
+                connect_timeout=CONNECT_TIMEOUT,
+            )
+            result = peers.patiently(command, ASK_TIMEOUT)
+            if result.rc == 0:
+                return result.out
+            if not ssh.is_unreachable(result.err, result.rc):
+                log.warning("%s failed on %s: %s", remote[0], self.name, result.complaint)
+                break
+            del self._addresses[0]
+        return ""
+
+
+def find_member(address: str) -> str:
+    """Return the other member that has an address, or "". The network of migrations may be in no file."""
+    known = primary_network.build_guard((), ())
+    own = Node("", {"local": {"text": files.read_text(files.path(files.LOCAL_CONF))}})
+    config = parse_pillar(last_pillar.load().get("pillar")).config
+    networks = [*own.configured.values(), known.names, known.published]
+    members = sorted({name for network in networks for name in network} - {files.host()})
+    for network in (*networks, *(config.networks.values() if config else ())):
+        for name in members:
+            if name in network and ip.canonical(network[name]) == address:
+                return name
+
+    def has_address(name: str) -> bool:
+        return Peer(name).has_address(address)
+
+    with ThreadPoolExecutor(len(members) or 1) as pool:
+        answers = {name: pool.submit(copy_context().run, has_address, name) for name in members}
+    return next((name for name, answer in answers.items() if answer.result()), "")
+
+
+def find_owner(guest: str) -> str:
+    """Return the node that has a guest's configuration, or ""."""
+    try:
+        return json.loads(read_etc_pve(".vmlist") or "{}")["ids"][guest]["node"]
+    except (KeyError, ValueError):
+        return ""
+
+
+def find_address(node: str) -> str | None:
+    """Return the address of a node's name. During a move, the hosts file has it before ``.members``."""
+    known = primary_network.build_guard((), ())
+    return known.names.get(node) or known.published.get(node)
+
+
+def read_etc_pve(name: str) -> str | None:
+    return etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]

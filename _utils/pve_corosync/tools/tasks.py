@@ -1,0 +1,62 @@
+"""The tasks of Proxmox VE: their ids, their logs, and the index of those that have ended.
+
+Sources: PVE/UPID.pm, and ``fork_worker`` and ``active_workers`` in PVE/RESTEnvironment.pm.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+FOLDER = "/var/log/pve/tasks"
+INDEX = f"{FOLDER}/index"
+#: starts the guests that have ``onboot``, as soon as a node that has booted gets quorum.
+START_ALL = "startall"
+
+_UPID = r"UPID:[^:\s/]+:([0-9A-F]{8}):\w+:([0-9A-F]+):(\w+):([^:\s/]*):[^:\s/]+:"
+_TITLE = re.compile(f"task ({_UPID})")
+_INDEX_ROW = re.compile(rf"^({_UPID}) ([0-9A-F]{{8}}) ", re.MULTILINE)
+#: from here on the target has the guest (``phase2`` in PVE/QemuMigrate.pm; PVE/LXC/Migrate.pm).
+_HANDOVER = re.compile(r"migration (?:status: )?completed|average migration speed|start final cleanup")
+#: how Proxmox VE's programs fail while pve-cluster restarts (PVE/Cluster.pm, PVE/AbstractConfig.pm).
+_NO_ETC_PVE = re.compile(r"no quorum|ipcc_send_rec|Configuration file '\S+' does not exist")
+
+
+@dataclass(frozen=True)
+class Task:
+    """A task. Its times are in seconds since the epoch."""
+
+    upid: str
+    type: str
+    id: str  #: the VMID, if it works on one guest
+    started: int
+    ended: int | None = None
+
+
+def identify_worker(pid: int, title: str) -> Task | None:
+    """Return the task whose worker a process is. The worker's forks keep its title."""
+    match = _TITLE.match(title)
+    if not match or int(match[2], 16) != pid:
+        return None
+    return Task(match[1], type=match[4], id=match[5], started=int(match[3], 16))
+
+
+def parse_index(text: str) -> list[Task]:
+    return [
+        Task(upid, type=kind, id=name, started=int(started, 16), ended=int(ended, 16))
+        for upid, _pid, started, kind, name, ended in _INDEX_ROW.findall(text)
+    ]
+
+
+def locate_log(upid: str) -> str:
+    """Return the path of a task's log. Its folder is the last digit of the start time."""
+    return f"{FOLDER}/{upid.split(':')[4][-1]}/{upid}"
+
+
+def can_stop_migration(log: str) -> bool:
+    """Return whether a migration's log shows that the source still has the guest."""
+    return bool(log) and not _HANDOVER.search(log)
+
+
+def has_missed_etc_pve(log: str) -> bool:
+    return bool(_NO_ETC_PVE.search(log))

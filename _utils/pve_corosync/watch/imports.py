@@ -1,0 +1,121 @@
+"""The watch's guard against imports that would roll back or destroy a guest's disk.
+
+It runs after a check has released its lock: a node may wait for an offline peer, and no failover may wait for
+that. The nodes decide what is an orphan (``node.stalled_transfers``). Ending one is no failover.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import time
+from typing import Any
+
+from pve_corosync.adapters.managed_cluster import ManagedCluster
+from pve_corosync.cluster import response_schemas
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
+from pve_corosync.findings import Finding, found
+from pve_corosync.pillar.config import WatchPolicy
+from pve_corosync.plan import phases
+from pve_corosync.report import Report
+from pve_corosync.run.stalled_transfers import WAIT_S
+from pve_corosync.tools import salt_errors
+from pve_corosync.verification.receives import check_receives
+from pve_corosync.watch.decisions import Decision
+from pve_corosync.watch.store import REPEAT_AFTER_S, WatchStore
+
+_ANSWER_SCHEMA = {"ended!": [response_schemas.TRANSFER]}
+
+
+def outranks(decision: Decision, observed: Cluster, store: WatchStore) -> bool:
+    """Return whether a decision that all is well must not be reported, because a disk is in danger."""
+    if decision.do != "nothing" or decision.why["severity"] != "info":
+        return False
+    nodes = _list_importing_nodes(observed)
+    return any(node.receiving_guests for node in nodes) or bool(nodes and store.read_import_note())
+
+
+def guard_disks(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore, observed: Cluster) -> Report:
+    """End the orphaned imports if the watch is armed, and else report them.
+
+    Return the keys that replace those in the report of the check.
+    """
+    nodes = _list_importing_nodes(observed)
+    is_armed = policy.failover is not None and time.time() >= store.load().paused_until
+    ended, left = _end_imports(managed, nodes) if nodes and is_armed else ([], nodes)
+    for item in ended:
+        store.fire(item["code"], Decision("nothing", item).to_dict())
+    if nodes and not is_armed:
+        left = _add_orphans(managed, nodes)
+    dangers = check_receives(observed.with_nodes(*left).as_seen_by(*(node.name for node in left)))
+    if not dangers:
+        store.remove_import_note()
+        return _conclude(store, ended[-1], True) | {"findings": ended} if ended else {}
+    first = dangers[0]
+    item = found("watch-import", command=first["command"], words={"what": first["text"]}, **first["data"])
+    return _conclude(store, item, _report_danger(store, item)) | {"findings": [*ended, *dangers]}
+
+
+def _list_importing_nodes(observed: Cluster) -> list[Node]:
+    return [
+        node
+        for node in observed.answered.values()
+        if node.receiving_guests or any(row["kind"] == "receive" for row in node.transfers)
+    ]
+
+
+def _end_imports(managed: ManagedCluster, nodes: list[Node]) -> tuple[list[Finding], list[Node]]:
+    """Return the findings on the imports that were ended, and the nodes that have failed to end theirs."""
+    answers, errors = _call_nodes(managed, nodes, "pvesr.end_orphans", {})
+    for node in nodes:
+        if node.receiving_guests and salt_errors.classify_error(errors.get(node.name, "")) == "unavailable":
+            answers |= _call_nodes(managed, [node], "pvesr.end_receives", {"guests": node.receiving_guests})[
+                0
+            ]
+    ended = [
+        found("watch-import-ended", node=name, guest=row["guest"], volume=row["volume"])
+        for name, rows in sorted(answers.items())
+        for row in rows
+    ]
+    return ended, [node for node in nodes if not answers.get(node.name)]
+
+
+def _add_orphans(managed: ManagedCluster, nodes: list[Node]) -> list[Node]:
+    """Return the nodes with their orphaned imports as the fact ``stalls``."""
+    answers = _call_nodes(managed, nodes, "pvesr.end_orphans", {"test": True})[0]
+    schema = [response_schemas.STALL]
+    return [
+        node.with_facts(stalls=response_schemas.checked(answers.get(node.name), schema)[0]) for node in nodes
+    ]
+
+
+def _call_nodes(
+    managed: ManagedCluster, nodes: list[Node], function: str, call: dict[str, Any]
+) -> tuple[dict[str, list[dict[str, Any]]], dict[str, str]]:
+    """Return ``{node: the imports in its answer}``, and the errors of the other nodes."""
+    names = [node.name for node in nodes]
+    answers, errors = phases.values(names, managed.call_nodes(names, function, call, WAIT_S))
+    checked = {name: response_schemas.checked(answer, _ANSWER_SCHEMA)[0] for name, answer in answers.items()}
+    return {name: answer["ended"] for name, answer in checked.items() if answer}, errors
+
+
+def _report_danger(store: WatchStore, item: Finding) -> bool:
+    """Fire the event, unless it would repeat within :data:`REPEAT_AFTER_S`; return whether it was fired."""
+    now = time.time()
+    note = store.read_import_note()
+    if note and note["text"] == item["text"] and 0 <= now - note["time"] < REPEAT_AFTER_S:
+        return False
+    store.fire(item["code"], Decision("nothing", item).to_dict())
+    store.save_import_note(item["text"], now)
+    return True
+
+
+def _conclude(store: WatchStore, item: Finding, was_fired: bool) -> Report:
+    """Store a finding as the last check's outcome, unless the next has begun; return it for the report."""
+    event = {"code": item["code"], "text": item["text"], "remedy": item["remedy"], "time": time.time()}
+    with store.lock() as is_free:
+        if is_free:
+            state = store.load()
+            store.save(dataclasses.replace(state, checked=event, said=event if was_fired else state.said))
+    fields = Decision("nothing", item).to_dict()
+    return {"result": fields["code"], "summary": fields["text"], "decision": fields}

@@ -1,0 +1,83 @@
+"""What one node reports of guests that an interrupted migration or ``startall`` has left behind."""
+
+import json
+
+import pytest
+
+from tests.functional._pve_world import World
+from tests.support.fake_proc import add_process
+
+pytestmark = pytest.mark.slow
+
+BOOTED = 1_800_000_000
+NO_QUORUM = "Starting VM 100\nTASK ERROR: cluster not ready - no quorum?\n"
+CONFIGS = {
+    "100": "onboot: 1\n",  # it runs
+    "101": "onboot: 1\n",
+    "102": "onboot: 1\ntemplate: 1\n",
+    "103": "onboot: 1\n",  # HA has it
+    "104": "memory: 512\n",
+    "105": "onboot: 1\n",
+    "106": "lock: migrate\n",
+    "107": "lock: backup\n[old]\nlock: migrate\n",
+}
+
+
+@pytest.fixture
+def node(tmp_path, monkeypatch):
+    monkeypatch.setattr("pve_corosync.node.files.host", lambda: "pve1")
+    monkeypatch.setattr("pve_corosync.node.files.booted", lambda: BOOTED)
+    node = World(tmp_path, monkeypatch)
+    node.mount()
+    node.file(
+        "etc/pve/.vmlist", json.dumps({"ids": {vmid: {"node": "pve1", "type": "qemu"} for vmid in CONFIGS}})
+    )
+    for vmid, text in CONFIGS.items():
+        node.file(f"etc/pve/nodes/pve1/qemu-server/{vmid}.conf", text)
+    node.file("etc/pve/ha/resources.cfg", "vm: 103\n\tstate started\n")
+    rows = (f"{vmid} name {'running' if vmid == '100' else 'stopped'} 512 1.00 0" for vmid in CONFIGS)
+    node.tool("qm", "\n".join(f"echo '{row}'" for row in rows))
+    return node
+
+
+def format_upid(kind, guest="", started=BOOTED + 30):
+    return f"UPID:pve1:{4711:08X}:0000AAAA:{started:08X}:{kind}:{guest}:root@pam:"
+
+
+def end_task(node, kind, log, started, guest=""):
+    upid = format_upid(kind, guest, started)
+    node.file(f"var/log/pve/tasks/{started % 16:X}/{upid}", log)
+    with (node.root / "var/log/pve/tasks/index").open("a") as index:
+        print(upid, f"{started + 10:08X}", log.splitlines()[-1].removeprefix("TASK "), file=index)
+
+
+def list_unstarted(node):
+    return node.salt["pve_guests.interrupted"]()["unstarted"]
+
+
+def test_the_guests_that_a_dead_startall_has_missed_are_named_until_somebody_handles_them(node):
+    end_task(node, "startall", NO_QUORUM, BOOTED + 30)
+    assert list_unstarted(node) == ["101", "105"]
+    end_task(node, "qmshutdown", "TASK OK", BOOTED + 300, "105")
+    assert list_unstarted(node) == ["101"]
+    end_task(node, "startall", "TASK OK", BOOTED + 400)
+    assert list_unstarted(node) == []
+
+
+@pytest.mark.parametrize(
+    ("log", "started"),
+    [
+        pytest.param("waiting for quorum ...\ngot quorum\nTASK OK", BOOTED + 30, id="it went well"),
+        pytest.param("TASK ERROR: received interrupt", BOOTED + 30, id="somebody stopped it"),
+        pytest.param(NO_QUORUM, BOOTED - 300, id="before the boot"),
+    ],
+)
+def test_any_other_startall_names_no_guest_and_starts_no_program(node, log, started):
+    end_task(node, "startall", log, started)
+    assert list_unstarted(node) == [] and not node.calls("qm")
+
+
+def test_the_lock_of_a_migration_is_reported_only_without_its_task(node):
+    assert node.salt["pve_guests.interrupted"]()["locked"] == {"106": "qm"}
+    add_process(node.root, 4711, [f"task {format_upid('qmigrate', '106')}"])
+    assert node.salt["pve_guests.interrupted"]()["locked"] == {}

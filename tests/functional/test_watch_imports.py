@@ -1,0 +1,144 @@
+"""The watch and status on an import that can roll back or destroy a disk, on simulated nodes."""
+
+import pytest
+from pve_corosync.watch.store import REPEAT_AFTER_S
+
+from tests.support.incidents.world import open_plain_world
+
+pytestmark = pytest.mark.slow
+
+VOLUME = "tank:vm-100-disk-0"
+IMPORT = {"kind": "receive", "pid": 4711, "guest": "100", "job": "", "volume": VOLUME, "task": ""}
+STALL = {"peer": "pve2", "address": "10.66.0.2", "seconds": 60, "cause": "orphaned"}
+
+
+class Importer:
+    """pve1 with one import, whose node functions it stands for."""
+
+    def __init__(self, world):
+        self.world = world
+        self.imports = [IMPORT]
+        self.is_orphan = True
+        self.more_facts = {}
+        nodes = world.nodes
+        facts, exit_facts = world.sim.facts, nodes.corosync_exit_facts
+        world.sim.facts = lambda name, group: facts(name, group) | self.report_facts(name)
+        nodes.corosync_exit_facts = lambda name, primary: (
+            exit_facts(name, primary) | {"stalls": self.list_orphans(name)}
+        )
+        nodes.pvesr_stalled = self.list_orphans
+        nodes.pvesr_end_orphans = self.end_orphans
+        nodes.pvesr_end_receives = lambda name, guests: self.end_orphans(name)
+        nodes.pvesr_end_stalled = lambda name, nodes=None: (
+            self.end_orphans(name) | {"left": [], "retried": []}
+        )
+
+    def report_facts(self, name):
+        return {"transfers": self.imports} | self.more_facts if name == "pve1" and self.imports else {}
+
+    def list_orphans(self, name):
+        return [row | STALL for row in self.imports if self.is_orphan and name == "pve1"]
+
+    def end_orphans(self, name, test=False):
+        ended = self.list_orphans(name)
+        if ended and not test:
+            self.imports = []
+        return {"ended": ended}
+
+    def recover_guest(self):
+        """Make it a replication into a guest that HA has recovered onto the node."""
+        self.imports = [IMPORT | {"job": "100-0"}]
+        self.more_facts = {"receiving_guests": ["100"]}
+
+    def check(self):
+        """Run a check of the watch; return its report, and the last words of its events' tags."""
+        self.world.events.clear()
+        report = self.world.run("corosync.watch_look")
+        return report, [tag.rpartition("/")[2] for tag, _data in self.world.events]
+
+
+@pytest.fixture
+def node():
+    with open_plain_world() as world:
+        world.pillar["watch"] = {"failover": "degraded"}
+        yield Importer(world)
+
+
+def list_codes(report):
+    return [item["code"] for item in report["findings"]]
+
+
+@pytest.mark.parametrize("is_replication", [False, True])
+def test_an_armed_watch_ends_an_orphan_and_counts_no_failover(node, is_replication):
+    if is_replication:
+        node.recover_guest()
+    report, events = node.check()
+    assert not node.imports and report["result"] == events[-1] == "watch-import-ended"
+    assert "ended" not in events and not node.world.watch_runs and "steps" not in report
+    assert node.check()[0]["result"] == "watch-healthy"
+
+
+def test_the_watch_ends_a_receive_under_a_guest_on_a_node_of_the_previous_release(node):
+    node.recover_guest()
+    node.world.nodes.returns["pvesr.end_orphans", "pve1"] = "'pvesr.end_orphans' is not available."
+    assert node.check()[1] == ["watch-import-ended"] and "pvesr.end_receives" in node.world.called
+
+
+def test_an_import_that_the_node_fails_to_end_is_reported(node):
+    node.recover_guest()
+    node.world.nodes.returns["pvesr.end_orphans", "pve1"] = "ERROR: zfs was killed, but still waits"
+    report, events = node.check()
+    assert events == ["watch-import"] and "pvesr.end_receives 100" in report["decision"]["remedy"]
+
+
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_a_watch_that_may_not_act_reports_the_orphan_and_stops_calling_the_cluster_healthy(node, is_paused):
+    if is_paused:
+        node.world.run("corosync.watch", pause=7200)
+    else:
+        node.world.pillar["watch"] = {}
+    report, events = node.check()
+    assert events[-1] == "watch-import" and report["decision"]["remedy"].endswith("pvesr.end_stalled")
+    assert node.check()[1] == []
+    node.world.nodes.sleep(REPEAT_AFTER_S)
+    assert node.check()[1] == ["watch-import"] and node.imports
+    assert node.world.run("corosync.watch")["watch"]["said"]["code"] == "watch-import"
+
+
+def test_an_import_without_proof_is_no_news(node):
+    node.is_orphan = False
+    report, events = node.check()
+    assert report["result"] == "watch-healthy" and events == ["watch-healthy"] and node.imports
+
+
+def test_a_cluster_without_an_import_costs_no_further_call(node):
+    node.imports = []
+    node.check()
+    assert not [function for function in node.world.called if function.startswith("pvesr.")]
+
+
+def test_a_failover_does_not_wait_for_the_imports(node):
+    node.is_orphan = False
+    node.world.sim.dead.add("vrack")
+    node.world.settle()
+    node.check()
+    assert node.world.watch_runs and "pvesr.end_orphans" not in node.world.called
+
+
+def test_status_and_verify_fail_until_the_named_command_has_ended_the_import(node):
+    assert node.world.run("corosync.verify")["retcode"] == 1
+    report = node.world.run("corosync.status")
+    assert report["retcode"] == 1 and "import-orphaned" in list_codes(report)
+    node.world.type(report["verdict"]["command"])
+    assert node.world.run("corosync.status")["retcode"] == node.world.run("corosync.verify")["retcode"] == 0
+
+
+def test_status_on_the_console_names_a_command_without_a_master(node):
+    (report,) = node.world.type("salt-call --local corosync.status", ["pve1"])
+    assert report["retcode"] == 1 and report["verdict"]["command"] == "salt-call --local pvesr.end_stalled"
+
+
+def test_a_failover_ends_the_orphan_and_names_its_volume(node):
+    report = node.world.run("corosync.failover")
+    (ended,) = [item for item in report["findings"] if item["code"] == "import-ended"]
+    assert report["retcode"] == 0 and ended["data"]["volume"] == VOLUME
