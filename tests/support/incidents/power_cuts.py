@@ -39,9 +39,8 @@ class PowerCuts:
             for name in sorted(starting.intersection(world.running)):
                 starting.remove(name)
                 self.highstate(name)
-            before = line.describe()
             report = self._type("salt-run corosync.watch_look")[0]
-            if was_working and watch_duty.is_booting(world) and line.describe() != before:
+            if was_working and watch_duty.is_booting(world) and report.get("steps"):
                 raise BrokenRule("no harm", f"the watch has acted {line.now:.0f} s after a power cut")
             return report
 
