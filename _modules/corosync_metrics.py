@@ -71,6 +71,7 @@ def metrics(path: Path | None = None) -> str:
         wanted = config.default_layout
         if config.watch:
             watch = {"armed": bool(config.watch.failover), "looked": runs.watch_looked()}
+            watch["blocked"] = runs.is_watch_blocked()
     except reader.LayoutError:
         known = {}  # corosync.status reports a wrong pillar; here its layouts are missing
     facts = __salt__["corosync.facts"]()

@@ -143,6 +143,13 @@ groups:
         annotations:
           summary: 'the watch has not checked {{ $labels.instance }} for a day: it would do nothing in an outage'
           action: 'salt-run corosync.watch'
+      - alert: CorosyncWatchBlocked
+        expr: pve_corosync_watch_blocked == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'the watch of {{ $labels.instance }} could not act if a network failed'
+          action: 'salt-run corosync.watch'
       - alert: CorosyncMetricsOld
         expr: time() - pve_corosync_written_time_seconds > 300
         labels: {severity: warning}

@@ -12,6 +12,7 @@ import pytest
 from tests.support.incidents.drawing import NODE_SEEDS, draw_sequence
 from tests.support.incidents.known_failures import KNOWN_FAILURES
 from tests.support.incidents.player import play, shrink
+from tests.support.incidents.power_cuts import POWER_SEEDS
 from tests.support.incidents.rules import GRAVE_RULES
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.transcript import Transcript
@@ -19,8 +20,9 @@ from tests.support.incidents.transcript import Transcript
 CI_COUNT = 50
 CI_NODE_COUNT = 10
 NIGHTLY_COUNT = 150
-FIXED_SEEDS = range(NODE_SEEDS.stop)
-FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", len(FIXED_SEEDS)))
+CI_POWER_COUNT = 4
+FIXED_SEEDS = {*range(NODE_SEEDS.stop), *POWER_SEEDS[:60]}
+FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", NODE_SEEDS.stop))
 NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
@@ -260,9 +262,9 @@ MENDED = {
 
 def choose_marks(seed):
     """Return the marks that assign a seed to CI, the nightly or the weekly run."""
-    if seed < CI_COUNT or seed in NODE_SEEDS[:CI_NODE_COUNT]:
+    if seed < CI_COUNT or seed in (*NODE_SEEDS[:CI_NODE_COUNT], *POWER_SEEDS[:CI_POWER_COUNT]):
         return []
-    if seed < NIGHTLY_COUNT or seed in NODE_SEEDS or seed in NEW_SEEDS:
+    if seed < NIGHTLY_COUNT or seed in NODE_SEEDS or seed in POWER_SEEDS or seed in NEW_SEEDS:
         return [pytest.mark.nightly]
     return [pytest.mark.nightly, pytest.mark.weekly]
 

@@ -52,6 +52,7 @@ HELP = {
     "last_run_time_seconds": "When the last run of this project ended on this node, in seconds of the epoch.",
     "last_run_ok": "1 if it reached what it wanted on this node.",
     "watch_armed": "1 if the watch may fail over by itself, 0 if it only reports; absent without a watch.",
+    "watch_blocked": "1 if the watch has found that it could not act; absent without a watch.",
     "watch_looked_time_seconds": "When the watch last looked at this node, in seconds of the epoch.",
     "written_time_seconds": "When these metrics were made, in seconds of the epoch.",
 }
@@ -72,7 +73,7 @@ def text(
     :param facts: of ``corosync.facts``, with pings and a timed write.
     :param layouts: of the pillar, resolved; ``{}`` without.
     :param wanted: the layout that the pillar wants. :param last: ``{"time", "ok"}`` of the last run here.
-    :param watch: ``{"armed", "looked": seconds of the epoch or None}``; None if the pillar has none.
+    :param watch: ``{"armed", "blocked", "looked": seconds of the epoch or None}``; None without a watch.
     :param rehearsed: ``{"layout", "ok", "time"}`` of the last rehearsal of a failover; None without one.
     :param counters: of the daemon; None if it did not answer.
     """
@@ -107,6 +108,7 @@ def text(
     if watch:
         samples += [
             ("watch_armed", {}, watch.get("armed")),
+            ("watch_blocked", {}, watch.get("blocked")),
             ("watch_looked_time_seconds", {}, watch.get("looked")),
         ]
     lines = []

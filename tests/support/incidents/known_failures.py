@@ -50,7 +50,7 @@ KNOWN_FAILURES = {
         "watch: it did not end this: traffic: migration of pve1-pve2 is on cable, which is down, "
         "though lan works",
         "That node could not rejoin unaided after the change, so the watch leaves it to the operator.",
-        seeds=(298,),
+        seeds=(298, 3_000_052),
     ),
     "a failover is repeated by a name whose network was renumbered, and interrupted": KnownFailure(
         """recommended/2/old: ring1 fails; ring0 fails; operator; renumber ring0 unapplied; ring0 returns;

@@ -1,0 +1,171 @@
+"""The armed watch after a power cut: what is not up yet has not failed."""
+
+import pytest
+
+from tests.support import simulation
+from tests.support.timeline import NEVER, begins_like, open_watched_cluster
+
+pytestmark = pytest.mark.slow
+
+
+def check_left_alone(line, **delays):
+    line.cut_power(**delays)
+    line.watch(max(delays.values()) + 60)
+    assert line.is_unchanged and not line.outsiders
+    assert line.reports[-1]["result"] == "watch-healthy"
+
+
+@pytest.mark.parametrize("last_boot", [90, 0], ids=["a node is late too", "all nodes are up"])
+def test_the_timers_stay_while_the_fallback_is_late(last_boot):
+    with open_watched_cluster("recommended/3", protect=True) as line:
+        check_left_alone(line, ring1=60, pve3=last_boot)
+
+
+def test_late_rings_cause_no_failover_without_the_slowest_node():
+    with open_watched_cluster("recommended/3", home="auto") as line:
+        check_left_alone(line, ring0=60, ring1=60, pve3=90)
+
+
+@pytest.mark.parametrize("late", [60, 280])
+def test_a_late_switch_moves_nothing(late):
+    with open_watched_cluster("guide/3") as line:
+        check_left_alone(line, private=late)
+
+
+def test_the_names_stay_while_their_network_is_late_and_the_rings_have_quorum():
+    with open_watched_cluster("recommended/3") as line:
+        check_left_alone(line, lan=200)
+
+
+def test_a_late_port_of_one_node_moves_nothing_while_the_others_write():
+    with open_watched_cluster("guide/3") as line:
+        line.sim.dead |= {("private", "pve3", peer) for peer in ("pve1", "pve2")}
+        line.cut_power()
+        line.watch(200)
+        assert line.is_unchanged and line.outsiders == ["pve3"]
+
+
+@pytest.mark.parametrize("delays", [{}, {"pve3": NEVER}], ids=["all nodes boot", "a node stays off"])
+def test_a_network_that_stays_down_is_left_when_the_grace_ends(delays):
+    with open_watched_cluster("guide/3") as line:
+        line.cut_power(private=NEVER, **delays)
+        line.watch(420, lambda: not line.outsiders)
+        assert not line.outsiders
+        assert 300 <= line.reports[-1]["times"]["links"] - simulation.NOW - line.start < 330
+
+
+@pytest.mark.parametrize(("grace", "due"), [(0, 15), ("2m", 120)])
+def test_the_pillar_sets_the_grace(grace, due):
+    with open_watched_cluster("guide/3", boot_grace=grace) as line:
+        line.cut_power(private=NEVER)
+        line.watch(420, lambda: not line.outsiders)
+        assert due <= line.reports[-1]["times"]["links"] - simulation.NOW - line.start < due + 30
+
+
+def test_one_node_that_has_run_for_long_ends_the_grace():
+    with open_watched_cluster("guide/3") as line:
+        for name in ("pve2", "pve3"):
+            line.world.power_off(name)
+            line.world.boot(name)
+        line.cut_network("private")
+        line.watch(60, lambda: not line.outsiders)
+        assert not line.outsiders
+
+
+def test_nodes_of_an_earlier_release_report_no_boot_and_get_no_grace():
+    with open_watched_cluster("guide/3") as line:
+        line.world.nodes.first_release = {"pve2"}
+        line.cut_power(private=NEVER)
+        line.watch(30)
+        assert "watch-failover" in [report["result"] for report in line.reports]
+
+
+def test_writes_that_have_worked_since_the_boot_are_restored_at_once_and_failed_back():
+    """HA's watchdog may run, however young the nodes are."""
+    with open_watched_cluster("guide/3", home="auto", healthy_for=20) as line:
+        line.cut_power()
+        line.watch(30)
+        line.cut_network("private")
+        line.watch(60, lambda: not line.outsiders)
+        assert line.reports[-1]["times"]["links"] - simulation.NOW - line.start <= 12
+        line.bring_up("private")
+        line.watch(line.now + 120)
+        assert [layout for layout, _skip in line.world.watch_runs] == ["degraded", "nominal"]
+
+
+def test_an_open_watchdog_ends_the_grace_although_corosync_has_forgotten_its_members():
+    with open_watched_cluster("guide/3") as line:
+        line.cut_power(private=NEVER)
+        line.sim.daemons["pve1"].ha = {"armed": True, "configured": True}
+        line.watch(30)
+        assert "watch-failover" in [report["result"] for report in line.reports]
+
+
+def see_outage(line):
+    """Have the watch see the ring fail, and not end that."""
+    line.world.pillar["watch"]["failover"] = None
+    line.cut_network("private")
+    line.watch(20)
+    line.world.pillar["watch"]["failover"] = "auto"
+
+
+def test_after_a_reset_by_ha_the_watch_waits_only_for_the_last_node():
+    with open_watched_cluster("guide/3") as line:
+        see_outage(line)
+        line.cut_power(dark_s=120, pve3=90)
+        line.watch(89)
+        assert line.is_unchanged
+        line.watch(150, lambda: not line.outsiders)
+        assert not line.outsiders and line.world.watch_runs == [("degraded", [])]
+
+
+@pytest.mark.parametrize(("is_repaired", "dark_s"), [(True, 120), (False, 86400)], ids=["over", "old"])
+def test_an_earlier_outage_is_no_reset_by_ha(is_repaired, dark_s):
+    with open_watched_cluster("guide/3") as line:
+        see_outage(line)
+        if is_repaired:
+            line.bring_up("private")
+            line.watch(line.now + 20)
+        line.cut_power(dark_s, private=100)
+        line.watch(160)
+        assert line.is_unchanged and not line.outsiders
+
+
+def test_a_second_power_cut_within_the_grace_is_no_reset_by_ha():
+    with open_watched_cluster("guide/3") as line:
+        line.cut_power(private=NEVER)
+        line.watch(100)
+        line.cut_power(dark_s=30, private=100)
+        line.watch(160)
+        assert line.is_unchanged and not line.outsiders
+
+
+def test_the_watch_and_status_say_what_they_wait_for_and_a_typed_failover_does_not_wait():
+    with open_watched_cluster("guide/3") as line:
+        line.cut_power(private=NEVER, pve3=NEVER)
+        line.watch(50)
+        decision = line.reports[-1]["decision"]
+        assert (decision["code"], decision["do"], decision["severity"]) == (
+            "watch-booting",
+            "wait",
+            "warning",
+        )
+        assert "private" in decision["text"] and "pve3" in decision["text"]
+        verdict = line.world.ask_status()
+        assert begins_like(verdict["text"], "watch/boot-grace")
+        assert verdict["command"] == decision["remedy"] == "salt-run corosync.failover skip=pve3"
+        assert line.world.follow(verdict["command"])["retcode"] == 0
+        assert not line.outsiders and line.now < 200
+
+
+def test_a_clock_that_is_set_forward_does_not_end_healthy_for(monkeypatch):
+    with open_watched_cluster("guide/3", home="auto") as line:
+        line.cut_network("private")
+        line.watch(60)
+        line.bring_up("private")
+        line.watch(200)
+        monkeypatch.setattr(simulation, "NOW", simulation.NOW + 7200)
+        line.watch(600)
+        assert len(line.world.watch_runs) == 1
+        line.watch(760)
+        assert [layout for layout, _skip in line.world.watch_runs] == ["degraded", "nominal"]

@@ -1,0 +1,119 @@
+"""The watch says when it could not act, and status says when it is at work."""
+
+from unittest import mock
+
+import pytest
+from pve_corosync.node import runs
+
+from tests.support.incidents.world import open_plain_world
+from tests.support.timeline import begins_like, open_watched_cluster
+
+pytestmark = pytest.mark.slow
+
+
+def join_in_web_interface(world):
+    """Make pve4 a member without a minion or an entry in the pillar; return that entry."""
+    entry = world.pillar["nodes"].pop("pve4")
+    del world.node_of[entry["minion"]]
+    world.sim.unknown = frozenset({"pve4"})
+    return entry
+
+
+def list_blocked(world):
+    """Return the nodes whose metrics say that the watch could not act."""
+    return [name for name in world.running if world.nodes.run_on_node(name, runs.is_watch_blocked)]
+
+
+def list_with_timers(world):
+    return [name for name, daemon in world.sim.daemons.items() if "knet_pong_count" in daemon.text]
+
+
+def test_a_member_that_the_pillar_lacks_is_reported_by_event_and_metric_until_it_is_added():
+    with open_watched_cluster("recommended/4", protect=True) as line:
+        world = line.world
+        entry = join_in_web_interface(world)
+        decision = world.run("corosync.watch_look")["decision"]
+        assert (decision["code"], decision["severity"]) == ("watch-blocked", "warning")
+        assert "pve4" in decision["text"] and decision["remedy"]
+        assert world.events[-1][0].endswith("/watch/watch-blocked")
+        assert list_blocked(world) == ["pve1", "pve2", "pve3"]
+        assert world.next_check <= world.now + 300, "no beacon reports an edit of the pillar"
+
+        world.run("corosync.watch_look")
+        assert world.called.count("corosync.note_watch") == 1
+
+        world.pillar["nodes"]["pve4"], world.node_of[entry["minion"]] = entry, "pve4"
+        world.sim.unknown = frozenset()
+        assert world.run("corosync.watch_look")["result"] == "watch-healthy" and not list_blocked(world)
+
+
+def test_the_timers_are_lifted_and_restored_on_a_member_that_the_pillar_lacks():
+    with open_watched_cluster("recommended/4", protect=True, healthy_for=60) as line:
+        join_in_web_interface(line.world)
+        line.cut_network("ring1")
+        line.watch(60)
+        assert not list_with_timers(line.world) and not line.outsiders
+        line.bring_up("ring1")
+        line.watch(200)
+        assert len(list_with_timers(line.world)) == 4 and not line.outsiders and not line.sim.lost
+
+
+def test_the_timers_stay_while_such_a_member_is_off():
+    """It would be locked out by its old file, and the watch could not bring it back."""
+    with open_watched_cluster("recommended/4", protect=True) as line:
+        join_in_web_interface(line.world)
+        line.world.power_off("pve4")
+        line.cut_network("ring1")
+        line.watch(60)
+        assert line.is_unchanged
+
+
+@pytest.mark.parametrize("failover", ["degraded", "auto", None])
+def test_an_armed_watch_warns_if_no_failover_would_end_the_next_outage(failover):
+    with open_plain_world() as world:
+        world.pillar["watch"] = {"failover": failover}
+        assert world.run("corosync.watch_look")["result"] == "watch-healthy"
+        world.sim.harm("pve2", "no address on the second network")
+        assert world.run("corosync.watch_look")["result"] == (
+            "watch-blocked" if failover else "watch-healthy"
+        )
+
+
+def test_status_says_that_the_watch_holds_and_keeps_the_command():
+    with open_watched_cluster("recommended/3", primary_hold=600) as line:
+        line.cut_network("lan")
+        before = line.world.ask_status()
+        line.world.run("corosync.watch_look")
+        during = line.world.ask_status()
+        assert begins_like(during["text"], "watch/holds") and not begins_like(before["text"], "watch/holds")
+        assert before["text"].removesuffix(":") in during["text"]
+        assert during | {"text": ""} == before | {"text": ""}
+
+        line.world.nodes.sleep(600)  # no check has followed
+        assert line.world.ask_status()["text"] == before["text"]
+
+
+def test_status_does_not_rely_on_a_watch_that_is_paused():
+    with open_watched_cluster("recommended/3", primary_hold=600) as line:
+        line.cut_network("lan")
+        before = line.world.ask_status()
+        line.world.run("corosync.watch_look")
+        line.world.run("corosync.watch", pause=600)
+        assert line.world.ask_status()["text"] == before["text"]
+
+
+def test_status_says_that_the_run_under_way_is_that_of_the_watch():
+    with open_watched_cluster("guide/3") as line:
+        world, reports = line.world, []
+
+        def ask_status_once():
+            world.on_change = lambda: None
+            reports.append(world.run("corosync.status"))
+
+        world.on_change = ask_status_once
+        line.cut_network("private")
+        with mock.patch.object(world.nodes, "corosync_stage", wraps=world.nodes.corosync_stage) as stage:
+            line.watch(30)
+        verdict = reports[0]["verdict"]
+        assert verdict["kind"] == "busy" and world.messages[verdict["text"]][0] == "watch/running"
+        assert "watch" in stage.call_args_list[0].kwargs["by"], "the finding run-busy names it"
