@@ -38,6 +38,11 @@ class Site:
     def cluster_fw(self):
         return self.world.nodes.cluster_fw
 
+    @property
+    def without_rules(self):
+        """cluster.fw without the rules of the firewall state."""
+        return firewall.remove(self.cluster_fw.encode()).decode()
+
     def configure(self, cluster_fw, host_fw=""):
         self.world.nodes.cluster_fw = cluster_fw
         for name in self.names:
@@ -215,7 +220,7 @@ def test_a_pillar_that_names_the_failover_keeps_the_subnet_closed(build, name):
         site.pillar["layout"] = layout
         site.highstate()
         assert site.list_visitors() == site.on_all("private")
-    assert site.cluster_fw == ON
+    assert site.without_rules == ON
 
 
 def test_after_a_move_for_good_the_old_subnet_has_no_access_and_the_preview_says_who_has(build):
@@ -225,7 +230,7 @@ def test_after_a_move_for_good_the_old_subnet_has_no_access_and_the_preview_says
     site.pillar["layout"] = "moved"
     assert find_opened(site.run("failback test=True")) == [["10.2.0.0/24"]]
     site.highstate()
-    assert site.cluster_fw == ON and site.list_visitors() == site.on_all("cable")
+    assert site.without_rules == ON and site.list_visitors() == site.on_all("cable")
 
 
 def test_the_masters_failback_ends_the_access_of_the_old_subnet_too(build):

@@ -411,9 +411,8 @@ def test_a_highstate_at_boot_writes_no_table_while_pve_firewall_is_starting(node
 
 
 def test_the_state_shows_whom_a_new_table_admits_in_a_few_lines(node):
-    diff = states(node)["pve_firewall.managed"]("x", networks=NETWORKS, management=MANAGEMENT)["changes"][
-        "diff"
-    ]
+    ret = states(node)["pve_firewall.managed"]("x", networks=NETWORKS, management=MANAGEMENT)
+    diff = ret["changes"]["diff"]
     assert len(diff.splitlines()) < 10 and all(source in diff for source in (*PEERS, *MANAGEMENT))
 
 

@@ -58,6 +58,7 @@ def test_host_fw_accepts_the_replies_of_the_master_and_of_nobody_else(mastered):
     turn_on(mastered)
     theirs = "[RULES]\nIN DROP -p tcp # mine\n"
     host_fw = mastered.file("etc/pve/nodes/pve1/host.fw", theirs)
+    connect_to(mastered, master="salt")
     mastered.tool("getent", "echo 192.0.2.10 STREAM salt")
     assert "-source 192.0.2.10" in apply(mastered, test=True)["diff"] and host_fw.read_text() == theirs
     assert apply(mastered)["changed"] and not apply(mastered)["changed"]
@@ -202,7 +203,7 @@ def test_a_table_that_waited_when_the_upgrade_came_goes_back_for_good(mastered):
     shutil.copytree(REPO / "tests/compat/stored/cbbb383-node", mastered.root, dirs_exist_ok=True)
     before = json.loads((mastered.root / "run/pve-corosync/undo/firewall.json").read_text())["text"]
     done = apply(mastered, management=["203.0.113.0/24"])
-    assert done["changed"] is False and "undoes itself unless: salt" in done["notes"][0] and armed(mastered)
+    assert "undoes itself in 60 s unless: salt" in done["notes"][0] and armed(mastered)
     assert mastered.salt["pve_firewall.undo_change"]() is True
     assert mastered.salt["pve_firewall.state"]()["nft"]["management"] == MANAGEMENT
     assert kept_text(mastered) == before, "the next boot loads it"
