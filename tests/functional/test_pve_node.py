@@ -215,6 +215,14 @@ def test_restart_is_refused_where_it_would_harm(node):
     assert node.calls("systemctl restart") == []
 
 
+def test_a_pmxcfs_in_local_mode_is_not_restarted(node):
+    moved(node)
+    node.file("etc/pve/.members", json.dumps({"nodename": "pve1", "version": 0}))
+    with pytest.raises(CommandExecutionError, match="pmxcfs -l"):
+        node.salt["pve_node.restart_pve_cluster"]("198.51.100.10")
+    assert node.calls("systemctl restart") == []
+
+
 def test_restart_that_does_not_come_back_quotes_the_journal(node):
     node.salt["pve_node.names"](ADDRESSES)
     node.tool("journalctl", "echo '[main] crit: Unable to resolve node name'")

@@ -203,6 +203,11 @@ def restart(address: str, timeout: float, always: bool, force: Collection[str] =
     write_guard.check_address(wanted[name])
     if reason := cluster_file.find_write_obstacle():
         raise files.Failed(f"{reason}: that comes before a restart of pve-cluster")
+    if not read_members()["cluster"]:  # it takes writes, so it does not just wait for Corosync
+        raise files.Failed(
+            "pmxcfs runs in local mode (pmxcfs -l), so pve-cluster is not restarted: when that work is done,"
+            " end that pmxcfs, then: systemctl start pve-cluster"
+        )
     if refusal := build_guard((), force).check_restart():
         raise files.Failed(refusal)
     start = time.monotonic()
