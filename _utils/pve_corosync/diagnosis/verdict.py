@@ -5,6 +5,7 @@ Silence proves nothing: what a node did not report is named as not known, and no
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 from typing import Any
@@ -288,7 +289,7 @@ def fresh(case: Diagnosis) -> Conclusion | None:
     about = {"installed": format_message("installed", nodes=fresh), "node": fresh[0]}
     if fresh == case.members:
         address = next(iter(case.layout.links.values())).addresses[fresh[0]]
-        create = f"cmd.run 'pvecm create {case.name} --link0 {address}'"
+        create = "cmd.run " + shlex.quote(shlex.join(["pvecm", "create", case.name, "--link0", address]))
         return case.conclude("fresh", "fresh/all", case.node_command(fresh[:1], create), **about)
     if case.on_node:
         return case.conclude("fresh", "fresh/here", join, **about)
