@@ -2,6 +2,8 @@
 
 import copy
 
+from pve_corosync.cluster import response_schemas
+
 from tests.support import simulation
 
 TWO = ("pve1", "pve2")
@@ -12,6 +14,28 @@ VALUES = (
     *(None, [], {}, "", "x", -1, 0, 1, 2**70, 1e308, float("nan"), True, False, 3.5, b"x"),
     *(["x"], {"x": 1}, {"x": {"y": [1]}}, [None], "\x1b[31m\x00", "10.66.0.1", GONE),
 )
+#: a plain value for each simple check of ``response_schemas``; the first that passes is its example.
+EXAMPLES = ("pve1", 1, True, "100", "600", "space", "qemu-server", "send", "orphaned", [1, 1], {}, None)
+
+
+def list_declared_facts():
+    """Return ``{key: form}`` of a node's facts."""
+    return {
+        key.rstrip("!"): form for keys, form in response_schemas.FACT_FORMS.items() for key in keys.split()
+    }
+
+
+def build_example(form):
+    """Return a value that has a form of ``response_schemas``, with all its keys; None where none is known."""
+    if callable(form):
+        return next((value for value in EXAMPLES if not response_schemas.checked(value, form)[1]), None)
+    if isinstance(form, list):
+        return [build_example(form[0])]
+    return {
+        key: build_example(item)
+        for keys, item in form.items()
+        for key in ([build_example(keys)] if callable(keys) else keys.replace("!", "").split())
+    }
 
 
 def world(dead=()):
@@ -34,7 +58,7 @@ def world(dead=()):
     facts["database"] = {"version": 7, "mtime": 1, "files": {"user.cfg": "0" * 64}}
     facts["undo"] = {"txn": "t", "since": 1.0, "undo": [ENTRY]}
     facts["back"] = {"txn": "t", "layout": "nominal", "due": 1.0}
-    facts |= {"code": "0" * 64, "pillar": "0" * 12}
+    facts |= {"code": {"core": "0" * 12, "modules": "0" * 12}, "pillar": "0" * 12}
     return nodes
 
 
