@@ -14,7 +14,7 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
-from pve_corosync.adapters import job_cache, node_journal
+from pve_corosync.adapters import node_journal, salt_job_cache
 from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Count, Data, Flag, Name, SomeNames
@@ -113,4 +113,5 @@ def clear_job_cache(test: Flag = False) -> dict[str, str]:
 
     Returns ``{"path", "outcome": "absent", "kept", "running" or "started"}``.
     """
-    return {"path": job_cache.locate_cache(__opts__), "outcome": job_cache.clear_cache(__opts__, test).value}
+    outcome = salt_job_cache.clear_cache(__opts__, test)
+    return {"path": salt_job_cache.locate_cache(__opts__), "outcome": outcome.value}

@@ -2,7 +2,7 @@
 
 import pytest
 import yaml
-from pve_corosync.adapters import job_cache
+from pve_corosync.adapters import salt_job_cache
 
 from lab.seed import read_minion_settings
 from tests.support.salt_loaders import build_minion_opts, load_state_run
@@ -19,7 +19,7 @@ class Minion:
 
     def __init__(self, node):
         self.node = node
-        self.own_settings = node.file(f"etc/salt/{job_cache.OWN_SETTINGS}", read_minion_settings())
+        self.own_settings = node.file(f"etc/salt/{salt_job_cache.OWN_SETTINGS}", read_minion_settings())
         main = node.file("etc/salt/minion", f"id: pve1\nroot_dir: {node.root}\n")
         self.cache = node.file("cache/minion_jobs/20260101000000000000/return.p", "").parents[1]
         node.tool("systemd-run", SYSTEMD_RUN)
