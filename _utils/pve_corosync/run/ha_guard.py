@@ -80,7 +80,8 @@ class HaGuard:
             words = {"why": decision["text"], "status": format_command(self.request, "status")}
             return [found("ha-guard", "refuse", words=words)]
         undo = decision["after"]
-        if any(node.disarmed for node in observed.answered.values()):  # by the operator, unless inherited
+        if any(node.disarmed for node in observed.answered.values() if node.quorate):
+            # the operator has done that; if an aborted run has, its entry is added below
             undo = [entry for entry in undo if entry["function"] != ARM]
         known = [(entry["function"], entry["nodes"]) for entry in undo]
         undo += [entry for entry in self.undo if (entry["function"], entry["nodes"]) not in known]
