@@ -62,7 +62,7 @@ def ring_layout(
     The first node to run this state makes the change for all nodes, through ``/etc/pve/corosync.conf``
     and without a restart. Each step is checked on every node. ``test=True`` shows the steps and the
     changes to each file. If this node can see by itself that nothing needs to change, it asks no other
-    node. See highstate.md in the manual.
+    node. See uses.md in the manual.
 
     By default, highstate does not undo a failover. With ``corosync:failback: auto`` in the pillar, it
     fails back once the networks are stable, and succeeds meanwhile. ``home`` or ``layout`` in this state

@@ -262,6 +262,19 @@ def play_cut_transfer(operator):
     assert first["command"].endswith(" pvesr.end_receives 100")
 
 
+@situation(RUNBOOK, "After a power cut")
+def play_power_cut(operator):
+    world = operator.start()
+    for name in world.running:
+        world.power_off(name)
+    operator.cut("private")
+    for name in world.sim.daemons:
+        world.boot(name)
+    world.nodes.sleep(30)
+    command = operator.type("salt-run corosync.status", "errors")["verdict"]["command"]
+    assert operator.run(command)["result"] == "reached"
+
+
 @situation(RUNBOOK, "Network card failed")
 def play_failed_card(operator):
     world = operator.start("guide/2/generated")
