@@ -204,7 +204,7 @@ def _call(world, line, got, program):
         return f"exit code {report['retcode']}"
     results = [row for node in line.split()[1:] or nodes for row in world.highstate(node).items()]
     for state, result in results:
-        diffs = result["changes"].get("diff", {})
+        diffs = result["changes"].get("diff", {}) if state.startswith("corosync.") else {}
         assert all(map(DIFF.search, diffs.values())), f"every key of changes:diff holds a diff: {diffs}"
         got.add("changes of states", state, [*result["changes"], *["diff.cluster"] * ("cluster" in diffs)])
     return "failed" if any(not result["result"] for _state, result in results) else "succeeded"

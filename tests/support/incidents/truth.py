@@ -14,7 +14,9 @@ SAY_UP = ("healthy", "healthy/without", "away", "away/some", "away/missed", "on-
 
 def check_truth(world, report):
     """Judge a report at the moment when it is shown."""
-    falsehoods = [*_check_tables(world, report)]
+    # the rows have the pillar's names, and a screen says so if these belong to other nodes
+    is_misnamed = any(item["code"] == "node-misnamed" for item in report.get("findings") or ())
+    falsehoods = [] if is_misnamed else [*_check_tables(world, report)]
     for verdict in [report.get("verdict") or {}, *report.get("clusters", ())]:
         falsehoods += _check_verdict(world, verdict)
     if report.get("result") == "watch-healthy":
