@@ -35,7 +35,16 @@ tests:
       - {series: 'pve_corosync_watch_looked_time_seconds{instance="pve2"}', values: '60x1600'}
       - {series: 'pve_corosync_watch_armed{instance="pve3"}', values: '1x1600'}
       - {series: 'pve_corosync_watch_looked_time_seconds{instance="pve3"}', values: '60x1440 86460x160'}
+      - {series: 'pve_corosync_watch_blocked{instance="pve2"}', values: '0x5 1x25'}
     alert_rule_test:
+      - {eval_time: 15m, alertname: CorosyncWatchBlocked, exp_alerts: []}
+      - eval_time: 25m
+        alertname: CorosyncWatchBlocked
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: pve2}
+            exp_annotations:
+              summary: 'the watch of pve2 could not act if a network failed'
+              action: 'salt-run corosync.watch'
       - {eval_time: 30m, alertname: CorosyncNotRunning, exp_alerts: []}
       - {eval_time: 30m, alertname: CorosyncDrift, exp_alerts: []}
       - {eval_time: 10m, alertname: CorosyncNoQuorum, exp_alerts: []}

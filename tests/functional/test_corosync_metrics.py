@@ -67,6 +67,14 @@ def test_a_look_of_the_watch_is_in_the_metrics_of_the_node(pair):
     assert "pve_corosync_watch_looked_time_seconds 1" in pair.call("corosync.metrics")
 
 
+def test_the_metrics_say_whether_the_watch_could_act(pair):
+    pair.pillar["watch"] = {"failover": "degraded"}
+    for is_blocked in (True, False):
+        pair.call("corosync.note_watch", is_blocked)
+        assert pair.call("corosync.watch_facts")["facts"]["watch_blocked"] is is_blocked
+        assert f"pve_corosync_watch_blocked {is_blocked:d}\n" in pair.call("corosync.metrics")
+
+
 def test_the_file_is_replaced_as_a_whole_and_readable_for_the_exporter(node):
     target = node.root / PROM.lstrip("/")
     target.parent.mkdir(parents=True)

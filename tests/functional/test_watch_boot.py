@@ -101,6 +101,22 @@ def test_an_open_watchdog_ends_the_grace_although_corosync_has_forgotten_its_mem
         assert "watch-failover" in [report["result"] for report in line.reports]
 
 
+def test_one_check_that_mistakes_a_new_member_for_a_lost_one_ends_no_grace():
+    with open_watched_cluster("guide/3") as line:
+        line.cut_power(private=NEVER)
+        line.watch(60)
+        daemon, publish = line.sim.daemons["pve1"], line.world.publish
+
+        def publish_and_forget(*args):
+            events = publish(*args)
+            daemon.met = frozenset()
+            return events
+
+        daemon.met, line.world.publish = frozenset({"pve1", "pve2"}), publish_and_forget
+        assert line.world.run("corosync.watch_look")["result"] == "watch-booting"
+        assert line.world.events[-2][0].endswith("/watch-second-look") and line.is_unchanged
+
+
 def see_outage(line):
     """Have the watch see the ring fail, and not end that."""
     line.world.pillar["watch"]["failover"] = None

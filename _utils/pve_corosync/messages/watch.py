@@ -32,7 +32,7 @@ watch-disagree | {nodes:and} report different states of link {link}; checking ag
 watch-fresh | {cause}; Corosync on {node} started only {age:g} s ago
 watch-fresh/unknown | {cause}; the uptime of Corosync on {node} is unknown
     -> {salt-run:corosync.status}
-watch-booting | {cause}; the nodes have just booted, so the watch waits {time} more for the rest to come up
+watch-booting | {cause}; the nodes have just booted, so the watch waits {time} more for the rest to come up, unless you fail over
     -> {salt-run:corosync.status}
 watch-second-look | {cause}; checking again before any change
 watch-back-off | {cause}; next try in {seconds:.0f} s

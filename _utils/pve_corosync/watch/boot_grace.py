@@ -16,7 +16,7 @@ from pve_corosync.findings import found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.texts import lasting
-from pve_corosync.watch.decisions import LATER_S, UNCLEAR, Decided, Decision
+from pve_corosync.watch.decisions import DISAGREE_S, LATER_S, UNCLEAR, Decided, Decision
 from pve_corosync.watch.state import SeenOutage, State
 from pve_corosync.watch.watched_cluster import WatchedCluster
 
@@ -59,13 +59,19 @@ def hold_back(
     left = compute_grace(seen.diagnosis, config, before, now)
     if code not in UNCLEAR:
         networks = _list_quorum_faults(seen.diagnosis)
-        outage = SeenOutage(networks, now) if not left else before.outage
+        first = before.outage.first if before.outage and now - before.outage.seen <= RESET_S else now
+        outage = before.outage if left else SeenOutage(networks, first, now)
         state = replace(state, outage=outage if networks else None)
-    if not left or not (decision.acts or code in PREMATURE):
+    was_waiting = before.checked is not None and before.checked["code"] == BOOTING
+    if not (left and code in PREMATURE) and not (decision.acts and (left or was_waiting)):
         return decision, state
     timers = replace(before.timers, own=state.timers.own, suspect=None, due=None)
     state = replace(state, goal=before.goal, blamed=before.blamed, rejoin=before.rejoin, timers=timers)
-    why = found(BOOTING, words={"cause": _describe_missing(seen.diagnosis), "time": lasting(left)})
+    cause = _describe_missing(seen.diagnosis)
+    if not left:  # facts that are read while a link comes up can look like those of one that has failed
+        why = found("watch-second-look", words={"cause": cause})
+        return Decision("wait", why, again_in=DISAGREE_S), state
+    why = found(BOOTING, words={"cause": cause, "time": lasting(left)})
     waiting = Decision("wait", why, again_in=round(min(left, LATER_S), 2))
     return waiting, replace(state, suspect=None, lost=None)
 
@@ -97,7 +103,7 @@ def _is_losing_member(node: Node) -> bool:
 
 def _has_outlasted_boot(outage: SeenOutage | None, diagnosis: Diagnosis, booted: float) -> bool:
     """Return whether a network that failed before the nodes went down is still down."""
-    if not outage or abs(booted - outage.seen) > RESET_S:
+    if not outage or outage.first > booted or abs(booted - outage.seen) > RESET_S:
         return False
     return not {*outage.networks}.isdisjoint(_list_quorum_faults(diagnosis))
 

@@ -67,7 +67,8 @@ class SeenOutage:
     """An outage that the last check has found; see ``watch.boot_grace``."""
 
     networks: list[str]  #: those that kept nodes from writing
-    seen: float
+    first: float  #: when it was first detected
+    seen: float  #: when it was last detected
 
 
 @dataclass(frozen=True)

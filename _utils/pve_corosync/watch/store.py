@@ -54,7 +54,7 @@ _STATE_SHAPE = {
         "next! tries": response_schemas.number,
         "skip faults": response_schemas.TEXTS,
     },
-    "outage": {"networks!": response_schemas.TEXTS, "seen!": response_schemas.number},
+    "outage": {"networks!": response_schemas.TEXTS, "first! seen!": response_schemas.number},
     "rejoin": {"skipped!": response_schemas.TEXTS, "tries! next!": response_schemas.number},
     "away": {"since!": response_schemas.number},
     "healthy": {"since!": response_schemas.number, "pings": [[response_schemas.number]]},
