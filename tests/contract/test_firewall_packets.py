@@ -113,18 +113,3 @@ def test_a_session_that_runs_survives_the_closing(node):
     out, _err = session.communicate("go\n", timeout=patient(10))
     assert out == "0\n"  # every byte was acknowledged
     assert ask(node, "stranger")["22"] is False
-
-
-def test_an_address_that_corosync_sends_to_gets_corosyncs_ports_and_nothing_else(node):
-    wanted = firewall_table.nft_wanted([NODE], [])
-    node.nft("node", firewall_table.nft_text(wanted))
-    ping = (
-        "import os, socket, sys; os.setuid(int(sys.argv[2])); s = socket.socket(2, 2);"
-        " s.bind(('0.0.0.0', 5406)); s.sendto(b'x', (sys.argv[1], 5406))"
-    )
-    node.run("node", sys.executable, "-c", ping, "198.18.2.2", "0")
-    node.run("node", sys.executable, "-c", ping, "198.18.3.3", "65534")
-    assert ask(node, "peer") == dict(OPEN, **{"22": False})
-    assert ask(node, "stranger") == dict(CLOSED, **{"22": False})
-    listing = node.run("node", "nft", "-j", "list", "table", "inet", "pve_corosync").stdout
-    assert firewall_table.listed(listing) == wanted and '"expires"' in listing

@@ -4,6 +4,7 @@ import os
 import pathlib
 import re
 import subprocess
+import sys
 
 import pytest
 from _firewall_node import CLUSTER_FW, MANAGEMENT, NETWORKS, PEERS, apply, build_node, turn_on
@@ -11,6 +12,7 @@ from pve_corosync.node import etc_pve_client
 from pve_corosync.tools import firewall_table
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
+from tests.support import simulated_cluster, simulation
 from tests.support.salt_loaders import build_minion_opts, load_state_run
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
@@ -423,3 +425,77 @@ def test_the_facts_have_the_restrictions_of_the_loaded_table(node):
     ]
     subprocess.run([node.bin / "nft", "flush", "ruleset"], check=True)
     assert "restrictions" not in node.salt["corosync.facts"]()
+
+
+LISTEN = """import socket, sys
+s = socket.socket(type=int(sys.argv[1])); s.bind(("10.66.0.1", int(sys.argv[2]))); s.settimeout(20)
+is_tcp = s.type == socket.SOCK_STREAM
+is_tcp and s.listen(); print(flush=True); sys.stdin.read(); s.settimeout(0.2)
+s.accept() if is_tcp else s.recv(9)"""
+SEND = """import os, socket, sys
+kind, port, source, target, user = sys.argv[1:]; os.setuid(int(user))
+s = socket.socket(type=int(kind)); s.bind((source, int(port) * (kind == "2"))); s.settimeout(0.5)
+s.connect((target, int(port))); s.send(b"x")"""
+#: the type of the socket, and the port.
+KNET, SSH = ("2", "5405"), ("1", "22")
+STRANGER = "10.66.0.200"
+
+
+class Cable:
+    """Real packets between the node, which is 10.66.0.1, and other addresses of its subnet."""
+
+    own, peer = f"pvefw-{os.getpid()}", f"pvefw-peer-{os.getpid()}"
+
+    def build_command(self, space, program, *arguments):
+        return ["ip", "netns", "exec", space, sys.executable, "-S", "-c", program, *arguments]
+
+    def send_from_node(self, target, user=0):
+        subprocess.run(self.build_command(self.own, SEND, *KNET, "10.66.0.1", target, str(user)), check=True)
+
+    def passes(self, source, service):
+        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+        with subprocess.Popen(self.build_command(self.own, LISTEN, *service), **pipes) as listener:
+            assert listener.stdout.readline()
+            send = self.build_command(self.peer, SEND, *service, source, "10.66.0.1", "0")
+            subprocess.run(send, capture_output=True, check=False)
+            listener.communicate()
+        return listener.returncode == 0
+
+
+@pytest.fixture
+def cable(node):
+    own, peer = Cable.own, Cable.peer
+    lines = [f"netns add {peer}", f"-n {own} link add ring type veth peer name ring netns {peer}"]
+    for space, addresses in ((own, ["10.66.0.1"]), (peer, ["10.66.0.2", "10.66.0.3", STRANGER])):
+        lines += [f"-n {space} address add {address}/24 dev ring" for address in addresses]
+        lines.append(f"-n {space} link set ring up")
+    for line in lines:
+        subprocess.run(["ip", *line.split()], check=True)
+    yield Cable()
+    subprocess.run(["ip", "netns", "delete", peer], check=True)
+
+
+def test_an_address_that_corosync_sends_to_gets_its_ports_and_is_no_change(node, cable):
+    apply(node)
+    assert not cable.passes("10.66.0.3", KNET)
+    cable.send_from_node("10.66.0.3")
+    cable.send_from_node(STRANGER, user=65534)
+    assert cable.passes("10.66.0.3", KNET)
+    assert not cable.passes("10.66.0.3", SSH) and not cable.passes(STRANGER, KNET)
+    assert not apply(node)["changed"]
+    assert "expires" in subprocess.check_output([node.bin / "nft", "list", "ruleset"], text=True)
+
+
+def test_a_member_that_the_pillar_lacks_gets_corosync_and_ssh(node, cable):
+    for name in ("etc/corosync/corosync.conf", "etc/pve/corosync.conf"):
+        node.file(name, simulation.conf({0: "vrack"}, ("pve1", "pve2", "pve3"), 5))
+    give_pillar(node, {"management": []})
+    assert run_sls(node)["result"]
+    assert cable.passes("10.66.0.3", KNET) and cable.passes("10.66.0.3", SSH)
+    assert not cable.passes(STRANGER, SSH)
+
+
+def test_a_standalone_node_that_gets_the_pillar_of_a_cluster_keeps_its_ssh(node, cable):
+    others = simulated_cluster.pillar({"pve4": 4, "pve5": 5})
+    node.pillar = {"corosync": others | {"firewall": {"management": []}}}
+    assert run_sls(node)["result"] is False and cable.passes(STRANGER, SSH)

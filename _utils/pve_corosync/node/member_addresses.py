@@ -39,18 +39,21 @@ def read_used_addresses(node: Node, networks: Networks, present: Networks) -> Us
     resolved = {end: _resolve(end[1], hosts_file) for end in _list_link_ends(rows)}
     names = _find_name_addresses(members, nodelist, hosts_file)
     online = {ip.canonical(row["ip"]): name for name, row in nodelist.items() if row["online"] and row["ip"]}
+    in_file = {ip.canonical(text): name for name, text in _list_link_ends(stored.nodes) if ip.parse(text)}
+    seen = [*names.items(), *((name, addresses) for (name, _text), addresses in resolved.items())]
+    is_known = [
+        node.runs or not services.read_units(["corosync"]).get("corosync", {}).get("active"),
+        *(view for view, text in zip((stored, local), copies) if text),
+        *resolved.values(),
+        *map(names.get, nodelist),
+    ]
     used = UsedAddresses(
         files.host(),
         members,
-        shared=online
-        | {ip.canonical(at): name for name, at in _list_link_ends(stored.nodes) if ip.parse(at)},
-        local={at: name for name, addresses in names.items() for at in addresses}
-        | {at: name for (name, _text), addresses in resolved.items() for at in addresses},
+        shared=online | in_file,
+        local={at: name for name, addresses in seen for at in _drop_unusable(addresses)},
         ports=[link_options.port(*link) for link in (stored or local).interfaces.items()],
-        is_complete=(node.runs or not services.read_units(["corosync"]).get("corosync", {}).get("active"))
-        and all(view or not text for view, text in zip((stored, local), copies))
-        and all(resolved.values())
-        and all(names.get(name) for name in nodelist),
+        is_complete=all(is_known),
     )
     for subnet in _read_data_subnets(texts["datacenter.cfg"] or ""):
         in_subnet = _find_data_addresses(subnet, node, used, online, networks, present)
