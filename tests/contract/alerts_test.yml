@@ -192,3 +192,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: pve1}
             exp_annotations: {summary: 'pve1 has quorum, but cannot write to /etc/pve', action: 'salt-run corosync.status'}
+  - interval: 1m
+    input_series:
+      # the watch ends the first one, and nobody the second
+      - {series: 'pve_corosync_orphaned_imports{instance="pve2"}', values: '0 1 1 0x7 1x10'}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: CorosyncOrphanedImport, exp_alerts: []}
+      - eval_time: 16m
+        alertname: CorosyncOrphanedImport
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: pve2}
+            exp_annotations:
+              summary: "a transfer that was cut off can roll back or destroy a guest's disk on pve2"
+              action: 'salt-run corosync.status'

@@ -30,6 +30,7 @@ def test_the_text_has_the_node_and_its_last_run(node):
     assert "pve_corosync_quorate 1\n" in text and text.endswith("# EOF\n")
     assert 'pve_corosync_link_pings{peer="pve2",link="0"} 400\n' in text
     assert "pve_corosync_retransmits 0\n" in text and "last_run" not in text
+    assert "pve_corosync_orphaned_imports 0\n" in text
     for number, ok in ((1, True), (2, False)):
         path = node.file(f"var/lib/pve-corosync/outcomes/2026-{number}.json", json.dumps({"ok": ok}))
         os.utime(path, (1000 + number, 1000 + number))

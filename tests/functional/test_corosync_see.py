@@ -81,6 +81,7 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
     del (
         here["guards_moves"],
         here["combines_calls"],
+        here["spares_tasks"],
     )  # they describe a node's code, and none of that runs over ssh
     assert here.pop("bursts") == here.pop("flaps") == {}, "a console measures its own paths"
     del here["flap_pings"]  # they belong to the flaps

@@ -91,6 +91,13 @@ def test_an_import_that_the_node_fails_to_end_is_reported(node):
     assert events == ["watch-import"] and "pvesr.end_receives 100" in report["decision"]["remedy"]
 
 
+def test_a_migrations_import_that_survives_its_kill_is_reported(node):
+    node.world.nodes.pvesr_end_orphans = lambda name, test=False: (
+        node.end_orphans(name, test) if test else "ERROR"
+    )
+    assert node.check()[1][-1] == "watch-import"
+
+
 @pytest.mark.parametrize("is_paused", [False, True])
 def test_a_watch_that_may_not_act_reports_the_orphan_and_stops_calling_the_cluster_healthy(node, is_paused):
     if is_paused:

@@ -41,12 +41,13 @@ def guard_disks(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore,
     Return the keys that replace those in the report of the check.
     """
     nodes = _list_importing_nodes(observed)
+    if not nodes:
+        store.remove_import_note()
+        return {}
     is_armed = policy.failover is not None and time.time() >= store.load().paused_until
-    ended, left = _end_imports(managed, nodes) if nodes and is_armed else ([], nodes)
+    ended, left = _end_imports(managed, nodes) if is_armed else ([], _add_orphans(managed, nodes))
     for item in ended:
         store.fire(item["code"], Decision("nothing", item).to_dict())
-    if nodes and not is_armed:
-        left = _add_orphans(managed, nodes)
     dangers = check_receives(observed.with_nodes(*left).as_seen_by(*(node.name for node in left)))
     if not dangers:
         store.remove_import_note()
@@ -65,19 +66,20 @@ def _list_importing_nodes(observed: Cluster) -> list[Node]:
 
 
 def _end_imports(managed: ManagedCluster, nodes: list[Node]) -> tuple[list[Finding], list[Node]]:
-    """Return the findings on the imports that were ended, and the nodes that have failed to end theirs."""
+    """Return the findings on the imports that were ended, and the nodes that have ended none."""
     answers, errors = _call_nodes(managed, nodes, "pvesr.end_orphans", {})
     for node in nodes:
         if node.receiving_guests and salt_errors.classify_error(errors.get(node.name, "")) == "unavailable":
-            answers |= _call_nodes(managed, [node], "pvesr.end_receives", {"guests": node.receiving_guests})[
-                0
-            ]
+            call = {"guests": node.receiving_guests}
+            answers |= _call_nodes(managed, [node], "pvesr.end_receives", call)[0]
     ended = [
         found("watch-import-ended", node=name, guest=row["guest"], volume=row["volume"])
         for name, rows in sorted(answers.items())
         for row in rows
     ]
-    return ended, [node for node in nodes if not answers.get(node.name)]
+    failed = [node for node in nodes if node.name not in answers]
+    unchanged = [node for node in nodes if answers.get(node.name) == []]
+    return ended, unchanged + (_add_orphans(managed, failed) if failed else [])
 
 
 def _add_orphans(managed: ManagedCluster, nodes: list[Node]) -> list[Node]:
