@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.imitated_master import LoadedMaster, list_edits, observe_cluster, open_master
 
-pytestmark = [pytest.mark.slow, pytest.mark.releases]
+pytestmark = pytest.mark.slow
 
 ENVIRONMENTS = {
     "etc/master.d/roots.conf": "".join(
@@ -54,6 +54,7 @@ def test_nodes_in_the_second_environment_are_served_there(master, top, settings,
     assert master.read_options() == master.add_own_entries(own, served) and master.list_warnings() == []
 
 
+@pytest.mark.releases
 @pytest.mark.parametrize(
     "roots",
     [

@@ -382,6 +382,22 @@ def test_a_long_step_is_named_while_it_lasts(master, monkeypatch, capsys):
     assert capsys.readouterr().err.count(step) >= 3
 
 
+def test_a_first_cluster_that_is_offline_keeps_its_pillar_beside_a_second_one(master):
+    master.type()
+    master.offline = {*master.minions}
+    master.facts |= observe_cluster("test", [4, 5])
+    master.type()
+    clusters = [master.read_pillar(minion)["corosync"]["cluster_name"] for minion in master.minions]
+    assert clusters == ["prod", "prod", "test", "test"]
+
+
+def test_nodes_get_no_states_while_they_get_the_pillar_of_another_cluster(master):
+    master.type(tgt="pve[12]*")
+    master.write({"srv/pillar/top.sls": "base: {'pve*': [corosync]}"})
+    master.facts |= observe_cluster("test", [4, 5])
+    assert len(list_edits(master.type(tgt="pve[45]*"))) == 1 and master.read_top(master.minions[2]) == {}
+
+
 def test_a_second_cluster_of_the_same_name_is_refused(master):
     master.type()
     master.facts |= observe_cluster("prod", [4, 5])

@@ -18,9 +18,9 @@ from pve_corosync.setup.master_change import MasterChange, list_clusters
 from pve_corosync.setup.nodes import NodeSurvey, group_clusters
 from pve_corosync.setup.plan import (
     STATES,
+    MasterSurvey,
     SetupPlan,
     SharedNames,
-    Survey,
     format_top,
     get_pillar_environment,
     plan_setup,
@@ -59,7 +59,7 @@ class Setup(MasterChange):
         lacks_protection = self.protect and self._check_protection(nodes, generated)
         return self._list_next_steps(plan, nodes, has_edit=plan.lacks_pillar or lacks_protection)
 
-    def _survey(self, own: salt_config.MasterFiles) -> Survey:
+    def _survey(self, own: salt_config.MasterFiles) -> MasterSurvey:
         own.build_drop_in()  # these refusals need no node
         self.disk.require_access()
         self.require_idle()
@@ -76,7 +76,7 @@ class Setup(MasterChange):
             self.answers = {minion: answer for minion, answer in answers.items() if self._is_current(answer)}
         is_short = any(cluster.list_absent() for cluster in group_clusters(nodes))
         pinned = {node.saltenv for node in nodes}
-        return Survey(
+        return MasterSurvey(
             target=self.target,
             nodes=nodes,
             offline=self.offline,

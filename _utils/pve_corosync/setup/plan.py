@@ -29,7 +29,7 @@ class SharedNames:
 
 
 @dataclass(frozen=True)
-class Survey:
+class MasterSurvey:
     """All that setup knows before its first change."""
 
     target: str
@@ -72,7 +72,7 @@ class SetupPlan:
     has_other_states: bool = False  #: a highstate would apply more, or less, than this project's states
 
 
-def plan_setup(survey: Survey, protect: bool) -> SetupPlan:
+def plan_setup(survey: MasterSurvey, protect: bool) -> SetupPlan:
     """Return what setup must do.
 
     :raises RunError: it must do nothing.
@@ -95,7 +95,9 @@ def plan_setup(survey: Survey, protect: bool) -> SetupPlan:
             _ask_for_pillar(plan, lacking)
         elif protect:
             load_config(cluster.nodes[0].pillar)
-    _plan_states(plan, survey)
+    foreign = {node.minion for cluster in clusters for node in cluster.list_lacking() if node.pillar}
+    if foreign <= {*plan.given_pillar}:  # or a scheduled highstate would apply another cluster's pillar
+        _plan_states(plan, survey)
     return plan
 
 
@@ -141,7 +143,7 @@ def _check_identities(clusters: Sequence[ClusterSurvey]) -> None:
                 raise RunError(found("setup-node", "namesake", cluster=cluster.name, minions=cluster.minions))
 
 
-def _plan_fresh_nodes(plan: SetupPlan, survey: Survey) -> None:
+def _plan_fresh_nodes(plan: SetupPlan, survey: MasterSurvey) -> None:
     """A node that is in no cluster needs a pillar that adds it to one."""
     fresh = [node for node in survey.nodes if not node.cluster and node.pillar is None]
     if fresh and all(node.pillar is None for node in survey.nodes):
@@ -155,7 +157,7 @@ def _ask_for_pillar(plan: SetupPlan, nodes: Sequence[NodeSurvey]) -> None:
     plan.lacks_pillar = True
 
 
-def _check_adoption(survey: Survey, cluster: ClusterSurvey) -> None:
+def _check_adoption(survey: MasterSurvey, cluster: ClusterSurvey) -> None:
     """Refuse unless all nodes of a cluster can report their networks, and can get one pillar."""
     problems = [_explain_absence(survey, cluster, name) for name in cluster.list_absent()]
     problems += [found("adopt-stopped", node=node.name) for node in cluster.nodes if not node.is_running]
@@ -167,7 +169,7 @@ def _check_adoption(survey: Survey, cluster: ClusterSurvey) -> None:
         raise RunError(problems)
 
 
-def _explain_absence(survey: Survey, cluster: ClusterSurvey, node: str) -> Finding:
+def _explain_absence(survey: MasterSurvey, cluster: ClusterSurvey, node: str) -> Finding:
     """Return why a member did not answer, by the key that has its name; a minion id may be any other."""
     answering = {node.minion for node in survey.nodes}
     minions = sorted(minion for minion in survey.keys.keys() - answering if minion.partition(".")[0] == node)
@@ -181,29 +183,17 @@ def _explain_absence(survey: Survey, cluster: ClusterSurvey, node: str) -> Findi
     return found("adopt-silent", case, node=node, words=words)
 
 
-def _plan_pillar(plan: SetupPlan, survey: Survey, cluster: ClusterSurvey) -> None:
+def _plan_pillar(plan: SetupPlan, survey: MasterSurvey, cluster: ClusterSurvey) -> None:
     """Give a cluster a pillar file of its own, and no other."""
     name = get_pillar_environment(cluster.nodes[0])
     environment = survey.pillar_environments[name] or Environment()
-    taken = {*environment.pillars, *(pillar.sls for pillar in plan.pillars if pillar.environment == name)}
-    is_free = environment.root and "corosync" not in taken  # Git may have such a file
-    is_own = cluster.is_named_in(environment.pillars.get("corosync"))
-    sls = "corosync" if is_free or is_own else "corosync-" + re.sub(r"\W", "-", cluster.name)
-    if sls not in taken:
-        plan.pillars.append(
-            NewPillar(cluster.minions, sls, name, environment.root and environment.root / f"{sls}.sls")
-        )
-    elif reader.map_minions(environment.pillars.get(sls)) and not cluster.is_named_in(
-        environment.pillars[sls]
-    ):
-        raise RunError(found("setup-node", "namesake", cluster=cluster.name, minions=cluster.minions))
-    pattern = _choose_pattern(survey, cluster.nodes)
-    others = sorted(
-        {str(read_cluster_name(node.pillar)) for node in cluster.nodes if node.pillar is not None}
-    )
+    sls = _plan_pillar_file(plan, cluster, name, environment)
+    others = sorted({str(read_cluster_name(node.pillar)) for node in cluster.nodes if node.pillar})
+    # beside another cluster, the minions that are offline may be that one's
+    pattern = _choose_pattern(survey, cluster.nodes, bool(survey.offline and (others or sls != "corosync")))
     top = _get_own_top(plan, environment)
     # the other cluster's pillar must come from this file, or its entry could not be narrowed here
-    if top is None or not environment.top or (others and not environment.own_top):
+    if top is None or not environment.top or (others and name not in (environment.own_top or ())):
         words = {"exclusion": f"and not {_enclose(pattern)}", "others": others, "minions": cluster.minions}
         case = "foreign" if others else ""
         plan.findings.append(_ask_for_top(PILLAR_ROOTS, environment, {name: {pattern: [sls]}}, case, words))
@@ -215,7 +205,22 @@ def _plan_pillar(plan: SetupPlan, survey: Survey, cluster: ClusterSurvey) -> Non
     plan.given_pillar += cluster.minions
 
 
-def _plan_states(plan: SetupPlan, survey: Survey) -> None:
+def _plan_pillar_file(plan: SetupPlan, cluster: ClusterSurvey, name: str, environment: Environment) -> str:
+    """Return the SLS of a cluster's pillar, and plan to generate it unless it exists."""
+    taken = {*environment.pillars, *(pillar.sls for pillar in plan.pillars if pillar.environment == name)}
+    is_free = environment.root and "corosync" not in taken  # Git may have such a file
+    is_own = cluster.is_named_in(environment.pillars.get("corosync"))
+    sls = "corosync" if is_free or is_own else "corosync-" + re.sub(r"\W", "-", cluster.name)
+    present = environment.pillars.get(sls)
+    if reader.map_minions(present) and not cluster.is_named_in(present):
+        raise RunError(found("setup-node", "namesake", cluster=cluster.name, minions=cluster.minions))
+    if sls not in taken:
+        path = environment.root and environment.root / f"{sls}.sls"
+        plan.pillars.append(NewPillar(cluster.minions, sls, name, path))
+    return sls
+
+
+def _plan_states(plan: SetupPlan, survey: MasterSurvey) -> None:
     """Assign the states to the nodes that lack them, in each node's environment."""
     for name, environment in survey.state_environments.items():
         nodes = [node for node in survey.nodes if node.environment == name]
@@ -231,9 +236,12 @@ def _plan_states(plan: SetupPlan, survey: Survey) -> None:
     plan.has_other_states |= any(node.states - {*STATES} for node in survey.nodes)
 
 
-def _choose_pattern(survey: Survey, nodes: Sequence[NodeSurvey]) -> str:
-    """Return the target, which also matches later nodes, unless it has other nodes than these."""
-    is_whole = len(nodes) == len(survey.nodes)
+def _choose_pattern(survey: MasterSurvey, nodes: Sequence[NodeSurvey], is_exact: bool = False) -> str:
+    """Return the target, which also matches later nodes, unless it has other nodes than these.
+
+    :param is_exact: match no other minion in any case.
+    """
+    is_whole = len(nodes) == len(survey.nodes) and not is_exact
     return survey.target if is_whole else f"L@{','.join(node.minion for node in nodes)}"
 
 
