@@ -11,7 +11,7 @@ import salt.config
 import salt.daemons.masterapi
 import salt.loader
 import salt.utils.job
-from pve_corosync.adapters import master_job_cache, salt_master
+from pve_corosync.adapters import salt_master, salt_stored_returns
 
 pytestmark = pytest.mark.releases
 
@@ -128,7 +128,7 @@ def test_an_edited_configuration_keeps_the_proof_if_the_cache_works(master):
 
 
 def test_on_a_full_disk_only_answers_that_grant_access_need_the_proof(master, monkeypatch):
-    monkeypatch.setattr(master_job_cache, "MIN_FREE_BYTES", 2**70)
+    monkeypatch.setattr(salt_stored_returns, "MIN_FREE_BYTES", 2**70)
     assert master.ask_pve2(master.announce_return) == OWN
     assert master.ask_pve2(master.send_foreign_event, function="pvecm.identity") is None
 

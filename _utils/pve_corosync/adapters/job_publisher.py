@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import KW_ONLY, dataclass, field
 from typing import Any
 
-from pve_corosync.adapters.job_returns import MOST_S, Answer, AnswerReader, Job, JobCache
+from pve_corosync.adapters.job_returns import MOST_S, Answer, AnswerReader, JobCache, PublishedJob
 from pve_corosync.node import files
 
 #: seconds in which answers are read that came in time, from the moment at which the time is seen to be over:
@@ -59,7 +59,7 @@ class JobPublisher:
     reached: Callable[[list[str]], set[str]] = lambda minions: set()
     stuck: set[str] = field(default_factory=set)  #: minions that were given up though their machines are up
     called: set[str] = field(default_factory=set)  #: all minions that were called so far
-    jobs: dict[str, Job] = field(default_factory=dict)  #: all jobs that were published so far, by their ids
+    jobs: dict[str, PublishedJob] = field(default_factory=dict)  #: all so far, by their ids
     job_cache: JobCache | None = None  #: proves who has sent an answer
 
     @contextlib.contextmanager
@@ -168,7 +168,7 @@ class JobPublisher:
         minions = list(ids)
         published = self.client.run_job(minions, fun, list(arg), jid=jid or self.new_jid(), **more)
         if jid := (published or {}).get("jid"):
-            self.jobs.setdefault(jid, Job(fun)).minions.update(minions)
+            self.jobs.setdefault(jid, PublishedJob(fun)).minions.update(minions)
         return jid
 
 

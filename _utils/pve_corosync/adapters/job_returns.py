@@ -22,7 +22,7 @@ GRANTING = ("corosync.device_request", "corosync.rebuild_wanted", "pvecm.identit
 
 
 class JobCache(Protocol):
-    """Where Salt stores returns; ``master_job_cache.LocalJobCache`` explains the methods."""
+    """Where Salt stores returns; ``salt_stored_returns.LocalJobCache`` explains the methods."""
 
     def is_enabled(self, jid: str) -> bool: ...
 
@@ -32,7 +32,7 @@ class JobCache(Protocol):
 
 
 @dataclass
-class Job:
+class PublishedJob:
     """A published job."""
 
     function: str
@@ -54,7 +54,7 @@ class AnswerReader:
     :param cache: None if there is none; then an event is taken for the answer.
     """
 
-    def __init__(self, bus: Any, jobs: Mapping[str, Job], cache: JobCache | None):
+    def __init__(self, bus: Any, jobs: Mapping[str, PublishedJob], cache: JobCache | None):
         self.bus = bus
         self.jobs = jobs
         self.cache = cache

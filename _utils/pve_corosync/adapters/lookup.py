@@ -321,7 +321,9 @@ class _Lookup:
         for minion in [minion for minion in self.broken if self.pillars[minion][0] is None]:
             row = self.last.get(minion) or {}
             name = row.get("cluster")
-            if name := name if name and self.copies.may_belong(minion, name) else self.known.get(minion):
+            if not (name and self.copies.may_belong(minion, name)):
+                name = self.known.get(minion)
+            if name:
                 clusters.setdefault(name, {})[row.get("node") or minion] = {"minion": minion}
         for name, nodes in clusters.items():
             own = {"cluster_name": name, "nodes": nodes}

@@ -26,7 +26,7 @@ import salt.utils.minions
 import salt.utils.network
 from pve_corosync import addresses, commands, render
 from pve_corosync.adapters import master, notices, pillar_inputs, salt_caller, salt_pillar, terminal
-from pve_corosync.adapters.master_job_cache import LocalJobCache
+from pve_corosync.adapters.salt_stored_returns import LocalJobCache
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError, refuse_unknown
 from pve_corosync.api.public_function import PublicFunction
