@@ -12,7 +12,10 @@ CI_COUNT = 6
 NIGHTLY_COUNT = 60
 WEEKLY_COUNT = 500
 
-MENDED = {}
+MENDED = {
+    "the names fail, and a node's two networks are swapped": """rented, private migration/4/bare:
+        slip 595 in corosync:nodes:NAME:addresses; public fails; operator; expect working""",
+}
 
 
 def choose_marks(place):

@@ -33,7 +33,7 @@ class Purpose(enum.Enum):
 def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: Collection[Finding]) -> bool:
     """Return whether the facts are enough for a purpose, but for :func:`list_required`.
 
-    A failback needs the networks that were left. A pillar that does not compile is used only in an outage.
+    A failback needs the networks that were left. A broken or wrong pillar is used only in an outage.
     """
     if purpose is Purpose.OUTCOME:
         return not (quality.has_losses(observed) or any(n.lost_quorum for n in observed.answered.values()))
@@ -43,7 +43,8 @@ def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: C
         return True
     if quality.has_losses(observed) or list_regained_networks(observed.toward(request.layout)):
         return False
-    return not (is_pillar_broken([*findings]) and all(node.quorate for node in observed.answered.values()))
+    is_in_doubt = is_pillar_broken([*findings]) or request.layout.wrong_addresses
+    return not (is_in_doubt and all(node.quorate for node in observed.answered.values()))
 
 
 def list_required(request: Request, observed: Cluster, purpose: Purpose) -> list[str]:

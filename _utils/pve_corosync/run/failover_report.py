@@ -10,6 +10,7 @@ from pve_corosync import results
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.corrected_layouts import correct_layout
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
@@ -141,7 +142,7 @@ def describe_cluster(request: Request, observed: Cluster) -> Report:
     return {
         "state": state_rows.list_node_states(observed),
         "matrix": state_rows.build_link_matrix(observed),
-        "networks": state_rows.list_network_states(observed.toward(request.layout)),
+        "networks": state_rows.list_network_states(observed.toward(correct_layout(request.layout, observed))),
     }
 
 

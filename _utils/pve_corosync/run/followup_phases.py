@@ -27,6 +27,7 @@ from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Outage, Run
 from pve_corosync.run.stalled_transfers import free_replication
+from pve_corosync.run.survey import complete_facts
 from pve_corosync.run.task_wait import TaskWait
 from pve_corosync.run.write_guards import check_guards
 from pve_corosync.tools import datacenter, pve
@@ -129,6 +130,8 @@ def move_primary(run: Phase, test: bool = False, services: bool = True, is_rollb
         wanted = phases.wanted_primary(run.request.layout)
         run.report["primary"] = {"network": network, "addresses": wanted}
     observed = _wait_for_links(run, observed)
+    if run.request.layout.wrong_addresses:  # only pings show an outage of a network without a link
+        observed = complete_facts(run.request, run.backend, observed)
     findings += check_name_addresses(run.request.view(observed))
     if run.refused([*findings, *_check_links(run.request, observed)]):
         # only the steps that restore quorum do without a member that the pillar lacks

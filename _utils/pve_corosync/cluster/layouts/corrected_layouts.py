@@ -20,11 +20,17 @@ def correct_layouts(layouts: Layouts, observed: Cluster) -> Layouts:
     wrong = [] if layouts.is_verbatim else find_wrong_addresses(layouts.home, observed)
     if not wrong:
         return layouts
-    corrected = {name: _correct_layout(layout, wrong) for name, layout in layouts.items()}
+    corrected = {name: _replace_addresses(layout, wrong) for name, layout in layouts.items()}
     return Layouts(corrected, layouts.wanted, layouts.fast_ping)
 
 
-def _correct_layout(layout: Layout, wrong: list[WrongAddress]) -> Layout:
+def correct_layout(layout: Layout, observed: Cluster) -> Layout:
+    """Return one layout without wrong addresses."""
+    wrong = find_wrong_addresses(layout, observed)
+    return _replace_addresses(layout, wrong) if wrong else layout
+
+
+def _replace_addresses(layout: Layout, wrong: list[WrongAddress]) -> Layout:
     networks = {
         name: addresses | {row.node: row.actual for row in wrong if row.network == name}
         for name, addresses in layout.networks.items()
