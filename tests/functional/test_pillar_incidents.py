@@ -15,6 +15,9 @@ WEEKLY_COUNT = 500
 MENDED = {
     "the names fail, and a node's two networks are swapped": """rented, private migration/4/bare:
         slip 595 in corosync:nodes:NAME:addresses; public fails; operator; expect working""",
+    "the consoles of two nodes fail over, and one's networks are swapped": """guide/2/generated:
+        slip 6 in corosync:nodes:NAME:addresses; private fails; the master is cut off; operator;
+        expect working""",
 }
 
 

@@ -72,7 +72,10 @@ def find_mismatches(cluster: Cluster) -> list[Mismatch]:
 
 
 def find_wrong_addresses(layout: Layout, observed: Cluster) -> list[WrongAddress]:
-    """Return the pillar's addresses in whose place a member has another one."""
+    """Return the pillar's addresses in whose place a member has another one.
+
+    :param layout: best the one that runs. In a cluster of two, it decides whose networks are swapped.
+    """
     return [*_AddressCheck(layout, observed).find_all()]
 
 
@@ -158,12 +161,12 @@ class _AddressCheck:
         links = node.running.values()
         return not any(row.get(node.name) == value and row.items() & peers.items() for row in links)
 
-    def _count_agreements(self, node: Node) -> int:
-        """Return for how many of its links and names a node uses the pillar's address."""
+    def _count_agreements(self, node: Node) -> tuple[int, bool]:
+        """Return on how many links a node has the pillar's address, and whether its name has."""
         layout, name = self.layout, node.name
         pairs = [(node.running.get(number, {}), link.addresses) for number, link in layout.links.items()]
-        pairs.append((node.published, layout.primary_addresses))
-        return sum(used.get(name) == wanted.get(name) for used, wanted in pairs)
+        links = sum(used.get(name) == wanted.get(name) for used, wanted in pairs)
+        return links, node.published.get(name) == layout.primary_addresses.get(name)
 
     def _choose(self, node: Node, value: str, candidates: list[str]) -> str:
         """Return the candidate that is in use, or else the one that most resembles the pillar's value."""

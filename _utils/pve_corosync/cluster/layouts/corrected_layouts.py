@@ -17,7 +17,9 @@ from pve_corosync.pillar.layout import Layout, WrongAddress
 
 def correct_layouts(layouts: Layouts, observed: Cluster) -> Layouts:
     """Return the layouts without wrong addresses; the same object if they have none."""
-    wrong = [] if layouts.is_verbatim else find_wrong_addresses(layouts.home, observed)
+    record = observed.find_newest_note(layouts.home.cluster_name)
+    running = layouts.get(record.layout, layouts.home) if record else layouts.home
+    wrong = [] if layouts.is_verbatim else find_wrong_addresses(running, observed)
     if not wrong:
         return layouts
     corrected = {name: _replace_addresses(layout, wrong) for name, layout in layouts.items()}
