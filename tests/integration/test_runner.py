@@ -64,7 +64,7 @@ def test_a_tab_in_the_pillar_hides_no_outage(site):
 
 
 def test_events_tell_the_steps(site):
-    with site.reacting("webhook"), site.heard() as event:
+    with site.heard() as event:
         ret = site.run("corosync.apply", "degraded")
         assert ret.returncode == 0, ret
         assert event(f"corosync/prod/run/{ret.data['jid']}/1")

@@ -72,9 +72,8 @@ def test_an_event_starts_a_process_that_asks_decides_and_acts(site):
     """Heard, looked at twice, and acted upon by real processes: nobody types anything but the event."""
     site.write_pillar(watch={"failover": "degraded", "hold": 1})
     site.cut("vrack")
-    with site.reacting("watch"), site.heard() as event:
-        change = {"id": "pve1.lab.internal", "wrong": ["no quorum"]}
-        site.fire_event("salt/beacon/pve1.lab.internal/corosync/change", change)
+    with site.heard() as event:
+        site.start_watch("change", {"id": "pve1.lab.internal", "wrong": ["no quorum"]})
         first = event("corosync/prod/watch/watch-second-look")
         assert first["do"] == "wait" and "vrack" in first["text"], first
         end = event("corosync/prod/watch/ended")

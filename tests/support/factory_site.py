@@ -16,11 +16,14 @@ from tests.support.package_layout import REPO
 from tests.support.salt_site import Site
 from tests.support.webhook import Webhook
 
+#: only these events start the watch, so that the beacon of one test starts nothing that outlasts it.
+WATCH_TAG = "salt/beacon/test/corosync"
 
-def list_reactors(name):
-    """Return the entries of the manual's ``reactor`` setting that call ``reactor/NAME.sls``."""
-    entries = salt.utils.yaml.safe_load((REPO / "docs/pve-corosync.conf").read_text())["reactor"]
-    return [entry for entry in entries if [f"salt://reactor/{name}.sls"] in entry.values()]
+
+def list_reactors():
+    """Return the manual's ``reactor`` setting, with the watch's entry narrowed to ``WATCH_TAG``."""
+    text = (REPO / "docs/pve-corosync.conf").read_text()
+    return salt.utils.yaml.safe_load(text.replace("salt/beacon/*/corosync", WATCH_TAG))["reactor"]
 
 
 class _OnSimulatedMachine:
@@ -53,7 +56,7 @@ class Minion(_OnSimulatedMachine, SaltMinion):
 
 
 class FactorySite(Site):
-    """Its master has the reactor for rebuilds, and the address of ``webhook``."""
+    """Its master has the reactors of the manual, and the address of ``webhook``."""
 
     def __init__(self, factories, *args):
         super().__init__(*args)
@@ -62,8 +65,7 @@ class FactorySite(Site):
 
     def up(self):
         self.webhook = self.started.enter_context(Webhook())
-        self.settings |= {"reactor": list_reactors("rebuild"), "pve_corosync_webhook": self.webhook.url}
-        self.settings["engines"] = [{"reactor": {}}]  # the runner reactor.add insists on it
+        self.settings |= {"reactor": list_reactors(), "pve_corosync_webhook": self.webhook.url}
         super().up()
 
     def down(self):
@@ -74,23 +76,11 @@ class FactorySite(Site):
         super().reset()
         self.webhook.received.clear()
 
-    @contextlib.contextmanager
-    def reacting(self, name):
-        """Give the master the manual's entries for ``reactor/NAME.sls``, for the block."""
-        entries = [row for entry in list_reactors(name) for row in entry.items()]
-        for tag, files in entries:
-            assert self.salt_run_cli.run("reactor.add", tag, reactors=files).returncode == 0
-        try:
-            yield
-        finally:
-            for tag, _files in entries:
-                assert self.salt_run_cli.run("reactor.delete", tag).returncode == 0
-
-    def fire_event(self, tag, data):
-        """Put an event on the master's bus."""
+    def start_watch(self, kind, data):
+        """Put an event on the master's bus as a beacon does, for which the reactor starts the watch."""
         config = self.config
         with salt.utils.event.get_master_event(config, config["sock_dir"], listen=False) as bus:
-            assert bus.fire_event(data, tag)
+            assert bus.fire_event(data, f"{WATCH_TAG}/{kind}")
 
     def _start_daemons(self):
         master = self.factories.salt_master_daemon(
