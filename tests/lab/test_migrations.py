@@ -5,6 +5,7 @@ The tests type only Proxmox VE's own commands, but they need the stand-ins for `
 
 import shlex
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -166,8 +167,24 @@ def test_a_cut_migration_whose_source_waits_for_its_target_is_reported_and_can_b
 
 
 def test_a_planned_move_waits_for_a_slow_migration(cluster):
-    checksum = start_migration(cluster, 100, megabytes=round(patient(5)))
-    code, report = run(cluster, "corosync.failover")
+    def is_waiting():
+        newer = ["find", "/var/cache/salt/master/jobs", "-type", "f", "-newer", WAITS]
+        return cluster.exec(
+            MASTER, [*newer, "-exec", "grep", "-l", "pve_node.awaited_tasks", "{}", "+"]
+        ).stdout
+
+    for machine in (MASTER, "pve1"):
+        cluster.write(machine, WAITS, "")
+    checksum = start_migration(cluster, 100)
+    hosts = cluster.read("pve1", "/etc/hosts")
+    with ThreadPoolExecutor() as pool:
+        failover = pool.submit(run, cluster, "corosync.failover")
+        wait_for(is_waiting, 120, every=2, what="the run to ask for tasks")
+        time.sleep(15)  # long enough for the silence to be examined
+        is_untouched = cluster.read("pve1", "/etc/hosts") == hosts
+        cluster.exec("pve1", ["rm", WAITS], check=True)
+        code, report = failover.result()
+    assert is_untouched
     assert code == 0 and members(cluster, "pve2")["pve1"] == PUBLIC["pve1"]
     assert read_checksum(cluster, "pve2") == checksum and not find_task(cluster)
     assert "guest-locked" not in codes(report, None)
