@@ -49,7 +49,7 @@ def refreshed(pair):
 
 def test_the_move_is_told_before_done_once_and_then_held(pair, refreshed):
     tested = pair.state("pve_node.primary", "names", test=True)
-    assert tested["result"] is None and set(tested["changes"]) == {"hosts", "members"}, tested
+    assert tested["result"] is None and set(tested["changes"]) == {"hosts", "firewall", "members"}, tested
     assert refreshed() == []
     done = pair.state("pve_node.primary", "names")
     assert done["result"] is True and done["changes"] == tested["changes"], done
@@ -82,7 +82,7 @@ def test_a_datacenter_cfg_that_cannot_be_written_does_not_hide_what_was_changed(
     pair.one.file("etc/pve/priv/lock/file-datacenter_cfg", "")
     ret = pair.state("pve_node.primary", "names", layout="degraded")
     assert ret["result"] is False and "file-datacenter_cfg" in ret["comment"], ret
-    assert set(ret["changes"]) == {"hosts", "members"}
+    assert set(ret["changes"]) == {"hosts", "firewall", "members"}
 
 
 def test_services_that_an_earlier_run_left_are_refreshed(pair, refreshed, monkeypatch):
@@ -99,7 +99,7 @@ def test_services_that_an_earlier_run_left_are_refreshed(pair, refreshed, monkey
 def test_services_that_cannot_be_refreshed_fail_the_state(pair, refreshed, monkeypatch):
     (pair.one.bin.parent / "reload-or-restart-fails").write_text("it is masked\n")
     ret = pair.state("pve_node.primary", "names")
-    assert ret["result"] is False and set(ret["changes"]) == {"hosts", "members"}, ret
+    assert ret["result"] is False and set(ret["changes"]) == {"hosts", "firewall", "members"}, ret
     assert "pveproxy: it is masked" in ret["comment"]
     due(monkeypatch, "pve-firewall runs since before")
     ret = pair.state("pve_node.primary", "names")
@@ -109,7 +109,7 @@ def test_services_that_cannot_be_refreshed_fail_the_state(pair, refreshed, monke
 def test_a_restart_that_fails_does_not_hide_the_changed_names(pair):
     (pair.one.bin.parent / "restart-fails").write_text("it does not start\n")
     told = pair.call("pve_node.hold_primary")
-    assert set(told["changes"]) == {"hosts"} and "it does not start" in told["failed"]
+    assert set(told["changes"]) == {"hosts", "firewall"} and "it does not start" in told["failed"]
     assert pair.context["retcode"] == 1
     assert "198.51.100.10 pve1" in (pair.one.root / "etc/hosts").read_text()
     put(pair.one.root / "etc/hosts", "127.0.0.1 localhost\n10.66.0.1 pve1\n10.66.0.2 pve2\n")
