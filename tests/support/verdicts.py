@@ -32,7 +32,7 @@ def sim(links=None, nodes=TWO, **more):
 def run(layout, result, hour=0.0, **more):
     end = AT - 3600 * hour
     row = {"jid": "7", "layout": layout, "result": result, "begun_at": end - 60, "ended_at": end, "codes": []}
-    return row | more
+    return row | {"by": "root"} | more
 
 
 def off(*names, links=None, nodes=THREE, **more):

@@ -32,7 +32,7 @@ layout-stale/names | layout {layout} does not help if {network} fails: it puts t
 layout-stale/cards | layout {layout} may not help if {network} fails: {spares:and} {spares:is|are} on the same cards
     -> use {better} in corosync:layouts:{layout}, or remove that layout
 latency-hidden | if {network} becomes slow, its average latency of 2048 pings hardly shows it
-    -> link {link} hides a rise in latency until its next change; to end that now, write out the default `ping_precision: 64` in corosync:layouts:{layout}:links:{link}
+    -> link {link} hides slow pings: write out its default `ping_precision: 64`
 package-fault | corosync before {mended} on {nodes:and}: {fault}
     -> upgrade Corosync node by node: salt {minion} pkg.install corosync refresh=True
 arbiter-none | if one of the two nodes fails, the other loses quorum too; a QDevice prevents that (nodes.md in the manual)

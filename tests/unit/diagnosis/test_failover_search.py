@@ -100,12 +100,15 @@ def test_without_votes_there_is_no_way_and_the_reason_is_a_code(cut):
     assert {reason.code for reason in found.reasons["degraded"]} == {"nothing-to-add"}
 
 
-def test_an_error_of_the_pillar_that_keeps_a_node_away_is_named(cut):
+def test_a_wrong_address_of_the_pillar_is_named_and_keeps_no_node_away(cut):
     """The card of pve3 is gone, and its other address is wrong."""
     world = cut(dead=card("pve3"))
     world.pillar["nodes"]["pve3"]["addresses"]["public"] = "198.51.100.99"
-    verdict = world.ask_status()
-    assert "198.51.100.99" in verdict["text"] and "corosync:nodes:pve3:addresses" in verdict["also"][0]
+    status = world.run("corosync.status")
+    keys = [item["data"]["key"] for item in status["findings"] if item["code"] == "pillar-mismatch"]
+    assert keys == ["corosync:nodes:pve3:addresses:public"]
+    assert world.follow(status["verdict"]["command"])["result"] == "reached"
+    assert world.sim.has_quorum("pve3")
 
 
 def card(name):

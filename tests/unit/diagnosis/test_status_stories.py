@@ -101,22 +101,31 @@ def test_the_cause_is_what_was_seen_if_no_link_is_down(plain_world):
     assert world.ask_status()["text"].startswith(format_message("lost", cluster="prod", cause=cause))
 
 
-def test_each_layout_that_is_ruled_out_has_its_reason(plain_world):
+def list_wrong_keys(world):
+    findings = world.run("corosync.status")["findings"]
+    return sorted(item["data"]["key"] for item in findings if item["code"] == "pillar-mismatch")
+
+
+def test_wrong_addresses_are_named_and_rule_out_no_layout(plain_world):
     world = with_third_network(plain_world(TWO, dead={"vrack"}))
-    public = mistype(world, "pve2", "public")
-    third = mistype(world, "pve1", "third")
-    verdict = world.ask_status()
-    assert public in verdict["text"] and "corosync:nodes:pve2:addresses:public" in verdict["also"][0]
-    assert third in verdict["also"][1] and "corosync:nodes:pve1:addresses:third" in verdict["also"][2]
+    mistype(world, "pve2", "public")
+    mistype(world, "pve1", "third")
+    assert list_wrong_keys(world) == [
+        "corosync:nodes:pve1:addresses:third",
+        "corosync:nodes:pve2:addresses:public",
+    ]
+    assert world.follow(world.ask_status()["command"])["result"] == "reached"
 
 
-def test_with_quorum_a_derived_layout_replaces_one_with_a_wrong_address(plain_world):
+def test_with_quorum_a_layout_with_a_wrong_address_fails_over_to_the_real_one(plain_world):
     world = with_third_network(plain_world(TWO, BOTH, dead={"vrack"}))
     del world.pillar["layouts"]["degraded"]
     world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
     assert world.ask_status()["command"] == "salt-run corosync.failover spare"
-    mistype(world, "pve2", "third")
-    assert world.ask_status()["command"] == "salt-run corosync.failover avoid-vrack-via-public"
+    wrong = mistype(world, "pve2", "third")
+    assert world.ask_status()["command"] == "salt-run corosync.failover spare"
+    assert world.follow("salt-run corosync.failover spare")["result"] == "reached"
+    assert not any(wrong in daemon.text for daemon in world.sim.daemons.values())
 
 
 def test_after_a_failover_the_next_failure_is_played_too(plain_world):
@@ -136,5 +145,5 @@ def test_no_failback_is_named_that_would_be_refused(plain_world):
     vrack = mistype(world, "pve2", "vrack")
     assert world.follow("salt-run corosync.failback")["result"] == "refused"
     verdict = world.ask_status()
-    assert (verdict["kind"], verdict["ok"], verdict["command"]) == ("away", True, "")
-    assert vrack in verdict["text"] and "corosync:nodes:pve2:addresses:vrack" in verdict["also"][0]
+    assert (verdict["kind"], verdict["ok"], verdict["command"]) == ("wrong", False, "")
+    assert vrack in verdict["text"] and list_wrong_keys(world) == ["corosync:nodes:pve2:addresses:vrack"]
