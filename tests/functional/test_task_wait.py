@@ -6,6 +6,7 @@ import pytest
 from pve_corosync.api.settings import SETTINGS
 from pve_corosync.messages import format_message
 from pve_corosync.node import awaited_tasks, files
+from pve_corosync.render.progress_screen import ProgressScreen
 
 from tests.support.incidents.world import open_plain_world
 
@@ -96,6 +97,15 @@ def test_a_planned_move_waits_before_it_changes_the_node(node, kind):
     node.start(kind)
     report = node.world.run("corosync.failover")
     assert report["retcode"] == 0 and node.has_moved and not node.has_disturbed_task
+
+
+def test_the_screen_of_a_failover_says_what_it_waits_for(node, monkeypatch):
+    lines = []
+    monkeypatch.setattr(ProgressScreen, "_show_line", lambda screen, text: lines.append(text))
+    monkeypatch.setattr(ProgressScreen, "show_if_slow", lambda screen, text: None)
+    node.start("startall")
+    node.world.run("corosync.failover")
+    assert format_message("await-tasks", what=[format_message("awaited/startall", node="pve2")]) in lines
 
 
 def test_the_wait_is_a_row_of_the_report(node):

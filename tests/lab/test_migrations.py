@@ -62,7 +62,7 @@ def find_zfs_recv(lab):
 
 
 def find_task(lab):
-    return next(iter(lab.call("pve1", "pve_node.tasks")["pve1"]), "")
+    return next(iter(lab.call("-t", "60", "pve1", "pve_node.tasks")["pve1"]), "")
 
 
 def find_session(lab):
@@ -201,7 +201,7 @@ def boot_guests(lab, vmids):
 
 
 def list_stopped(lab, vmids):
-    guests = lab.call("pve1", "pve_guests.list")["pve1"]
+    guests = lab.call("-t", "60", "pve1", "pve_guests.list")["pve1"]
     return [vmid for vmid in vmids if not guests[vmid]["runs"]]
 
 

@@ -56,7 +56,7 @@ class TaskWait:
             current = format_message("await-tasks", what=task_wait.describe_tasks(busy))
             if current != text:
                 text = current
-                run.backend.report_progress(text)
+                run.backend.warn(text)  # a failover's screen drops plain progress that follows another line
             run.backend.sleep(task_wait.POLL_S)
         self.waited_s += run.backend.elapsed() - begun
         if text:
