@@ -13,8 +13,14 @@ from pve_corosync.pillar.config import load_config
 from tests.support.rules_world import problems
 from tests.support.simulated_cluster import pillar
 
-TYPED = {"failback_after": "1d", "watch": {"hold": "8s", "primary_hold": "2 m", "healthy_for": "2h"}}
-SECONDS = {"failback_after": 86400, "watch": {"hold": 8, "primary_hold": 120, "healthy_for": 7200}}
+TYPED = {
+    "failback_after": "1d",
+    "watch": {"hold": "8s", "primary_hold": "2 m", "healthy_for": "2h", "boot_grace": "4m"},
+}
+SECONDS = {
+    "failback_after": 86400,
+    "watch": {"hold": 8, "primary_hold": 120, "healthy_for": 7200, "boot_grace": 240},
+}
 NO_DURATIONS = ["10min", "10M", "1.5h", "-5s", "1h30m", "m", "10ms", "٣s"]
 
 
