@@ -185,6 +185,16 @@ def test_our_rules_change_no_visitors_access_after_a_switch_of_the_firewall(buil
     assert site.can_nodes_connect() and site.list_visitors() == without_rules
 
 
+@pytest.mark.parametrize("host_fw", ["", NFTABLES], ids=["iptables", "nftables"])
+@pytest.mark.parametrize("entry", ["10.99.0.1 {}: pve1 on old", "10.99.0.0/24 {}: local network"])
+def test_the_set_management_of_an_earlier_release_stays_and_admits_the_present_subnet(build, host_fw, entry):
+    site = build("recommended")
+    site.configure(f"{ON}[IPSET management] {firewall.MARK}\n{entry.format(firewall.MARK)}\n", host_fw)
+    site.apply_rules()
+    assert "[IPSET management]" in site.cluster_fw and "10.99." not in site.cluster_fw
+    assert site.can_nodes_connect() and site.list_visitors() == site.on_all("lan")
+
+
 @pytest.mark.parametrize("is_cut", [False, True], ids=["planned", "outage"])
 def test_a_failover_to_a_routed_network_waits_until_the_firewall_admits_the_nodes(build, is_cut):
     site = build(routed="public")

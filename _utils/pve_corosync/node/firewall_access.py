@@ -16,7 +16,7 @@ from pve_corosync import addresses as ip
 from pve_corosync import commands, conf
 from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.node import cluster_file, etc_pve_client, files, firewall_files, last_pillar, subprocesses
-from pve_corosync.tools import firewall_access, hosts, pve
+from pve_corosync.tools import firewall, firewall_access, hosts, pve
 
 #: seconds for a write, while all other nodes write too.
 WRITE_TIMEOUT = 15.0
@@ -167,6 +167,22 @@ def release_expired_entries(pillar: Any = None) -> None:
 def release_entries(nodes: list[str]) -> None:
     """Remove nodes from all entries."""
     firewall_files.edit_cluster_fw(lambda data: firewall_access.release(data, nodes), WRITE_TIMEOUT)
+
+
+def find_lasting_subnet(data: bytes, list_addresses: Callable[[], list[str]]) -> str | None:
+    """Return the subnet that the firewall state must put into the set ``management`` of a cluster.fw.
+
+    proxmox-firewall before 1.2.0 accepts the subnet of a node's name only while there is no such set
+    (firewall.rs create_management_ipset, before commit 0d7d42d).
+    """
+    published = _read_state()[1] if firewall_access.has_set_of_earlier_release(data) else {}
+    if not (current := published.get(files.host())):
+        return None
+    texts = etc_pve_client.read([f"nodes/{node}/host.fw" for node in published], cluster_file.READ_TIMEOUT)
+    if not any(firewall.host_options((text or "").encode("latin-1"))["nftables"] for text in texts.values()):
+        return None
+    addresses = [address for address in published.values() if address]
+    return firewall_access.find_lasting_subnet(data, addresses, _find_subnet(current, list_addresses()))
 
 
 def is_filtering(data: bytes | None = None) -> bool:

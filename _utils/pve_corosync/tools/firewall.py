@@ -44,7 +44,6 @@ _MARKED = re.compile(r"#\s*pve-corosync(:.*)?\s*$")
 _HEADER = re.compile(r"^\s*\[(\w+)(?:\s+(\S+))?\]\s*(?:#.*)?$")
 _OPTION = re.compile(r"^\s*(\w+):\s*(\S+)\s*$")
 _ALIAS = re.compile(r"^\s*local_network\s+(\S+)", re.IGNORECASE)
-_USES_MANAGEMENT = re.compile(r"^[^#]*\+(dc/)?management(\s|$)", re.IGNORECASE)
 _ACCEPTS_SSH = re.compile(r"^\s*IN\s+(SSH\(ACCEPT\)|ACCEPT\s.*-dport\s+(22|ssh)\b)", re.IGNORECASE)
 #: a header of rules takes no comment: this line before it says that we made it.
 _SECTION_NOTE = f"{MARK}: made the next section\n"
@@ -156,6 +155,8 @@ def cluster_fw(
     ports: Iterable[int] = (),
     close_ssh: bool = False,
     ssh_ports: Iterable[int] = (DEFAULT_PORT,),
+    *,
+    local_network: str | None = None,
 ) -> bytes:
     """Return the file with the nodes let in: corosync's UDP ports and ssh; that UDP dropped for all others.
 
@@ -166,6 +167,7 @@ def cluster_fw(
     :param close_ssh: drop ssh from everyone but the nodes and ``management``, ahead of the file's own rules;
         else it is left to those and to the policy.
     :param ssh_ports: the TCP ports on which the nodes reach each other by ssh.
+    :param local_network: a subnet that would lose its access because the set ``management`` exists.
     :raises FirewallError: text before the first section; a bad address.
     """
     sections = _theirs(data)
@@ -190,7 +192,8 @@ def cluster_fw(
         lines.append(_format_management_rule(SET))
     put_first(sections, "RULES", lines)
     if uses_set:
-        _put_entries(sections, MANAGEMENT_SET, _list_missing_entries(data, nodes | admins))
+        accepted = nodes | ({local_network: LOCAL_NETWORK} if local_network else {}) | admins
+        _put_entries(sections, MANAGEMENT_SET, _list_missing_entries(sections, accepted))
     elif admins:  # as the rules of that set, it comes after the administrator's
         put_last(sections, "RULES", [_format_management_rule(SSH_SET)])
     _put_entries(sections, f"IPSET {SET}", {item: nodes[item] for item in drop_covered(nodes)})
@@ -203,24 +206,18 @@ def _uses_management_set(sections: list[FirewallSection]) -> bool:
 
     The state never makes that set: once it exists, proxmox-firewall before 1.2.0 stops accepting the subnet
     of the node's name (firewall.rs create_management_ipset, before commit 0d7d42d). One that an earlier
-    release made stays while the administrator or a failover relies on it.
+    release made stays, because any host.fw, and any guest or its backup, may have a rule that uses it.
     """
-    found_sets = [section for section in sections if section.has_header(MANAGEMENT_SET)]
-    lines = [line for section in found_sets for line in section.lines[1:] if line.partition("#")[0].strip()]
-    if not all(section.made for section in found_sets) or any(MARK not in line for line in lines):
-        return True
-    others = [line for section in sections for line in section.lines]
-    is_needed = any(FAILOVER_MARK in line or _USES_MANAGEMENT.match(line) for line in others)
-    return is_needed and any(_MARKED.search(line) for line in lines)
+    lines = _lines(sections, "ipset", "management")
+    is_theirs = any(section.has_header(MANAGEMENT_SET) and not section.made for section in sections)
+    return is_theirs or any(
+        line.partition("#")[0].strip() and FAILOVER_MARK not in line for line in lines[1:]
+    )
 
 
-def _list_missing_entries(data: bytes, accepted: dict[str, str]) -> dict[str, str]:
+def _list_missing_entries(sections: list[FirewallSection], accepted: dict[str, str]) -> dict[str, str]:
     """Return those of ``{address or CIDR: comment}`` that the set ``management`` needs from the state."""
-    lines = _lines(_theirs(data), "ipset", "management")[1:]
-    if all(MARK in line for line in lines if line.partition("#")[0].strip()):
-        for line in _lines(parse_sections(data), "ipset", "management"):
-            if line.rstrip().endswith(f"{MARK}: {LOCAL_NETWORK}") and parse_entry(line):
-                accepted = accepted | {network(line.split()[0]): LOCAL_NETWORK}
+    lines = _lines(sections, "ipset", "management")[1:]
     have = [entry for line in lines if FAILOVER_MARK not in line and (entry := parse_entry(line))]
     # a second entry with the same address is an error, also if one of them is an exclusion
     taken = [parse_entry(line.lstrip().removeprefix("!")) for line in lines]

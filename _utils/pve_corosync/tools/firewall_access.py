@@ -96,6 +96,31 @@ def find_uncovered(data: bytes, sources: Iterable[str]) -> list[str]:
     ]
 
 
+def has_set_of_earlier_release(data: bytes) -> bool:
+    """Return whether the set has entries of the firewall state, and none of the administrator."""
+    lines = [line for line in _list_lasting_lines(data) if line.partition("#")[0].strip()]
+    return bool(lines) and all(firewall.MARK in line for line in lines)
+
+
+def find_lasting_subnet(data: bytes, addresses: Collection[str], own: str | None) -> str | None:
+    """Return the subnet that the firewall state must list in a set that an earlier release made.
+
+    All nodes come to the same answer. During a failover it is never the subnet of the substitute.
+
+    :param addresses: those of the nodes' names. :param own: the subnet of this node's.
+    """
+    if not has_set_of_earlier_release(data):
+        return None
+    if alias := firewall.parse_entry(firewall.options(data)["local_network"] or ""):
+        return None if alias.is_loopback else ip.written(alias)
+    lines = _list_lasting_lines(data)
+    listed = [line.split()[0] for line in lines if line.rstrip().endswith(f": {firewall.LOCAL_NETWORK}")]
+    if read_entries(data):
+        return next(iter(listed), None)
+    subnets = filter(None, [*listed, own])
+    return next((subnet for subnet in subnets if all(ip.is_in(at, subnet) for at in addresses)), None)
+
+
 def keep(data: bytes, move: NameMove) -> bytes:
     """Return the file with the entries for a failover. They stay until the last node has returned."""
     entries = read_entries(data)

@@ -95,21 +95,27 @@ OLD_SET = (
 )
 
 
-def test_the_set_management_of_an_earlier_release_is_replaced_by_rules():
-    data = firewall.cluster_fw(ON + OLD_SET, NETWORKS, ["203.0.113.7"])
-    assert b"[IPSET management]" not in data
-    assert is_accepted(data, "192.0.2.2", "10.66.0.1") and is_accepted(data, "203.0.113.7", "10.66.0.1")
+@pytest.mark.parametrize("before", [ON + OLD_SET, keep_for_both(ON + OLD_SET)], ids=["at home", "failover"])
+def test_the_set_management_of_an_earlier_release_stays_for_the_rules_of_other_files(before):
+    data = firewall.cluster_fw(before, NETWORKS, ["203.0.113.7"])
+    assert firewall_access.find_uncovered(data, ["10.66.0.2", "192.0.2.2", "203.0.113.7"]) == []
+    assert firewall.same(firewall.cluster_fw(data, NETWORKS, ["203.0.113.7"]), data)
 
 
-@pytest.mark.parametrize(
-    "before",
-    [keep_for_both(ON + OLD_SET), ON + OLD_SET + b"[RULES]\nIN ACCEPT -source +dc/management -p icmp\n"],
-    ids=["a failover", "a rule"],
-)
-def test_the_set_management_of_an_earlier_release_stays_while_something_relies_on_it(before):
-    data = firewall.cluster_fw(before, NETWORKS)
-    assert firewall_access.find_uncovered(data, [LAN, "192.0.2.2"]) == []
-    assert firewall.same(firewall.cluster_fw(data, NETWORKS), data)
+def test_the_state_does_not_take_over_the_set_management_of_a_failover():
+    data = release_both(firewall.cluster_fw(keep_for_both(ON), NETWORKS))
+    assert firewall.same(data, firewall.cluster_fw(ON, NETWORKS))
+
+
+def test_the_state_lists_the_subnet_of_the_names_only_in_a_set_of_an_earlier_release():
+    lan, wan = (NETWORKS[name].values() for name in ("lan", "wan"))
+    find = firewall_access.find_lasting_subnet
+    data = ON + OLD_SET
+    assert find(data, lan, "10.66.0.0/16") == LAN, "a node with another mask agrees"
+    assert find(keep_for_both(data), wan, "192.0.2.0/24") == LAN
+    assert find(data, wan, "192.0.2.0/24") == "192.0.2.0/24", "after a move for good"
+    assert find(data, NETWORKS["rented"].values(), "198.51.101.0/24") is None
+    assert find(data + b"203.0.113.7\n", lan, LAN) is None and find(ON, lan, LAN) is None
 
 
 def test_the_administrators_rules_come_before_the_access_of_the_pillars_management():
@@ -139,6 +145,8 @@ def test_what_a_failover_of_0_5_0_left_is_undone(has_second_failover):
 def test_the_rules_of_earlier_releases_are_replaced_and_removed():
     folder = "de1d39f4-node-after-failback"
     cluster_fw = read_stored("etc/pve/firewall/cluster.fw", folder)
-    assert firewall.cluster_fw(cluster_fw, NETWORKS) == firewall.cluster_fw(ON, NETWORKS)
+    assert firewall.same(
+        firewall.cluster_fw(cluster_fw, NETWORKS), firewall.cluster_fw(ON + OLD_SET, NETWORKS)
+    )
     assert firewall.remove(cluster_fw) == ON
     assert firewall.remove(read_stored("etc/pve/nodes/pve1/host.fw", folder)) == b""
