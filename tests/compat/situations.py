@@ -246,6 +246,7 @@ def _occasional_metrics(got):
         world.run("corosync.failover", until="3h")
         facts = world.nodes.report_facts("pve1")
     facts["quorum"]["qdevice_votes"] = 1
+    facts["orphaned_imports"] = 0
     link = f"knet.node{world.pillar['nodes']['pve2']['nodeid']}.link0"
     stats = ["srp.mcast_retx", "srp.mtt_rx_token", *(f"srp.{state}_token_lost" for state in TOTEM_STATES)]
     stats.append(f"{link}.latency_max")
@@ -257,7 +258,7 @@ def _occasional_metrics(got):
         "nominal",
         last=run,
         now=world.now,
-        watch={"armed": True, "looked": world.now},
+        watch={"armed": True, "blocked": False, "looked": world.now},
         rehearsed=run,
         counters=Counters({f"stats.{key}": 1 for key in stats}),
     )

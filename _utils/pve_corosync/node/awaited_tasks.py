@@ -96,5 +96,5 @@ def _ask_source(receiver: Process, guest: str) -> dict[str, str]:
     if not login or not source:
         return {}
     age = receiver.age
-    listed = transfer_peers.Peer(source, login["from"]).list_processes()
+    listed = transfer_peers.TransferPeer(source, login["from"]).list_processes()
     return {row["task"]: row["guest"] for row in list_migrations(listed, guest, age)}

@@ -17,7 +17,7 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster.stalls import STALL_S, Cause, Stall, has_sender, is_orphaned_import, is_unanswered
 from pve_corosync.node import files, replication_state, subprocesses, tasks, transfers
 from pve_corosync.node.processes import Process, ProcessTable
-from pve_corosync.node.transfer_peers import Peer, find_address, find_member, find_owner, read_etc_pve
+from pve_corosync.node.transfer_peers import TransferPeer, find_address, find_member, find_owner, read_etc_pve
 from pve_corosync.tools import connections, datacenter
 from pve_corosync.tools.connections import Connection
 from pve_corosync.tools.tasks import can_stop_migration
@@ -205,7 +205,7 @@ def _examine(sample: _Sample) -> Stall | None:
     if transfer["kind"] == "receive":
         cause = _examine_import(sample, name)
     else:
-        cause = _examine_connections(sample, Peer(name, sample.address) if name else None)
+        cause = _examine_connections(sample, TransferPeer(name, sample.address) if name else None)
     if not cause:
         return None
     stall = sample.describe_stall(name, cause)
@@ -215,7 +215,7 @@ def _examine(sample: _Sample) -> Stall | None:
     return stall
 
 
-def _examine_connections(sample: _Sample, peer: Peer | None) -> Cause | None:
+def _examine_connections(sample: _Sample, peer: TransferPeer | None) -> Cause | None:
     if any(map(is_unanswered, sample.connections)):
         return "unanswered"
     return peer.compare_connections(sample.connections) if peer else None
@@ -228,7 +228,7 @@ def _examine_import(sample: _Sample, source: str) -> Cause | None:
         return "orphaned"
     if not source:
         return _examine_connections(sample, None) if receive["job"] else None
-    peer = Peer(source, sample.address)
+    peer = TransferPeer(source, sample.address)
     snapshot = find_snapshot(sample.family[0].read_argv())
     age = sample.family[0].age
     of_source = peer.list_processes()

@@ -22,7 +22,7 @@ CONNECT_TIMEOUT = 4
 ASK_TIMEOUT = 8.0
 
 
-class Peer:
+class TransferPeer:
     """Another member. It is asked over ssh at its name's address, and then at that of the transfer."""
 
     def __init__(self, name: str, address: str = "") -> None:
@@ -86,7 +86,7 @@ def find_member(address: str) -> str:
                 return name
 
     def has_address(name: str) -> bool:
-        return Peer(name).has_address(address)
+        return TransferPeer(name).has_address(address)
 
     with ThreadPoolExecutor(len(members) or 1) as pool:
         answers = {name: pool.submit(copy_context().run, has_address, name) for name in members}
