@@ -72,6 +72,7 @@ class Layout:
     #: the pillar's layout, and the addresses of the networks to which it returns migration and replication
     home: str = field(default="", compare=False)
     home_addresses: list[str] = field(default_factory=list, compare=False, repr=False)
+    has_home_links: bool = field(default=False, compare=False, repr=False)  #: each on the same network
     leaves_lossy_links: bool = False  #: see ``pillar.lossy_links``
     #: the pillar's addresses that were replaced here; see ``cluster.layouts.corrected_layouts``.
     wrong_addresses: tuple[WrongAddress, ...] = field(default=(), compare=False)

@@ -107,7 +107,7 @@ def _is_outranked(cluster: Cluster, layout: Layout) -> bool:
     Only that tells it from the pillar's layout, if both have the same links.
     """
     record = cluster.find_newest_note(layout.cluster_name)
-    if layout.avoids or layout.name in (layout.home, record and record.layout):
+    if layout.avoids or not layout.has_home_links or layout.name in (layout.home, record and record.layout):
         return False
     preferred = rank_links({number: link.options for number, link in layout.links.items()})[:1]
     return all(
