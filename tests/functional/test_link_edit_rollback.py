@@ -100,6 +100,21 @@ def test_an_edit_during_a_failover_is_undone_without_a_failback(site):
     assert read_configuration(site) == before and site.has_quorum()
 
 
+@pytest.mark.parametrize("is_edited", [False, True], ids=["named layout", "edited layout"])
+def test_a_mistyped_address_on_the_network_that_was_left_stops_no_rollback(site, is_edited):
+    links = site.pillar["layouts"]["nominal"]["links"]
+    if is_edited:
+        links[1] = {"network": "public"}
+    assert site.world.run("corosync.apply", None if is_edited else "degraded")["result"] == "reached"
+    before = read_configuration(site)
+    links.pop(1, None)
+    site.pillar["nodes"]["pve2"]["addresses"]["public"] += "2"
+    assert site.world.run("corosync.apply", confirm=120)["result"] == "reached"
+    reports = let_confirmation_expire(site)
+    assert [row["retcode"] for row in reports] == [0, 0, 0], reports[0]["summary"]
+    assert read_configuration(site) == before
+
+
 def test_an_edit_that_costs_quorum_is_rolled_back_by_the_master(site):
     site.pillar["layouts"]["nominal"]["links"][0] = {"network": "public"}
     site.backend.cuts = {len(site.world.run("corosync.plan")["steps"]): "public"}

@@ -52,7 +52,7 @@ def find_rollback_target(
     :param origins: the layouts that were active before a run that stopped halfway. They count only if that
         run has left links that no layout can describe, such as a temporary one.
     """
-    config = rebase_config(config, cluster, anew=True)
+    config = _correct_pillar(rebase_config(config, cluster, anew=True), cluster)
     active = find_active_layouts(cluster, config.layouts)
     others = [name for name in active if name != cluster.layout.name]
     for name in others:
@@ -77,6 +77,19 @@ def is_running(config: ClusterConfig, cluster: Cluster) -> bool:
     layout = cluster.layout
     is_active = layout.name in find_active_layouts(cluster, config.layouts)
     return is_active and _has_running_settings(layout, cluster)
+
+
+def _correct_pillar(config: ClusterConfig, cluster: Cluster) -> ClusterConfig:
+    """Return the configuration of a pillar without wrong addresses, for which a rollback would be refused."""
+    if not (wrong := config.layouts.home.wrong_addresses):
+        return config
+    pillar = copy.deepcopy(reader.plain(config.raw_pillar))
+    nodes = {str(name): node for name, node in pillar["nodes"].items()}
+    for row in wrong:
+        addresses = {str(network): at for network, at in nodes[row.node]["addresses"].items()}
+        nodes[row.node]["addresses"] = addresses | {row.network: row.actual}
+    corrected = parse_pillar(pillar).config
+    return rebase_config(corrected, cluster) if corrected else config
 
 
 def _has_running_settings(layout: Layout, cluster: Cluster) -> bool:
