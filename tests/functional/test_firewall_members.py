@@ -183,3 +183,11 @@ def test_one_highstate_without_quorum_replaces_a_table_that_drops_the_members(wo
     assert not any(map(world.sim.has_quorum, THREE))
     apply_state(world)
     assert is_whole(world)
+
+
+def test_an_invalid_pillar_leaves_no_member_dropped_by_a_table_beside_the_firewall_of_proxmox_ve(world):
+    load_table_of_an_earlier_release(world, ["10.77.0.1", "10.77.0.2", "10.77.0.3"])
+    world.nodes.cluster_fw = ON
+    MISTAKES["invalid"](world.pillar)
+    apply_state(world)
+    assert is_whole(world)
