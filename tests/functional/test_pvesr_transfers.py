@@ -30,9 +30,9 @@ HOST, CONTAINER = 4026531836, 4026532999
 NOTHING = {"ended": [], "left": [], "retried": []}
 
 
-def describe_task(age=AGE + 5, guest=100, space=HOST):
-    """Return the peer's first process as a migration."""
-    return age, f"task UPID:pve2:{4711:08X}:0A:6B000000:qmigrate:{guest}:root@pam:", space
+def describe_task(age=AGE + 5, guest=100, space=HOST, kind="qmigrate"):
+    """Return the peer's first process as a task."""
+    return age, f"task UPID:pve2:{4711:08X}:0A:6B000000:{kind}:{guest}:root@pam:", space
 
 
 def format_row(port, peer_port, silent_s=60, retries=0, inode=1):
@@ -264,6 +264,8 @@ def test_only_a_job_that_met_a_restart_of_pve_cluster_is_tried_again_and_only_on
         pytest.param([describe_task(guest=101)], True, id="another guest migrates"),
         pytest.param([describe_task(space=CONTAINER)], True, id="a container has the title"),
         pytest.param([describe_task()], False, id="the task lives"),
+        pytest.param([describe_task(kind="imgcopy", guest="")], False, id="the API copies a volume"),
+        pytest.param([describe_task(60, kind="imgcopy", guest="")], True, id="a later copy runs"),
     ],
 )
 def test_a_migrations_import_is_ended_once_its_task_is_gone(node, source, of_source, is_ended):

@@ -12,6 +12,7 @@ from typing import Literal
 
 from pve_corosync.tools.connections import Connection
 from pve_corosync.tools.process_list import ListedProcess
+from pve_corosync.tools.tasks import COPY_VOLUME, identify_worker
 from pve_corosync.tools.transfers import Transfer, identify_transfer
 
 #: seconds without a packet from the peer, and repeats without an answer, before a transfer counts as stalled.
@@ -65,7 +66,9 @@ def has_sender(of_source: Sequence[ListedProcess], receive: Transfer, snapshot: 
     """
     if receive["job"]:
         return any(snapshot in process.command for process in of_source)
-    return bool(list_migrations(of_source, receive["guest"], age))
+    workers = (identify_worker(process.pid, process.command) for process in _select_older(of_source, age))
+    is_copying = any(task and task.type == COPY_VOLUME for task in workers)
+    return is_copying or bool(list_migrations(of_source, receive["guest"], age))
 
 
 def list_migrations(of_source: Sequence[ListedProcess], guest: str, age: float) -> list[Transfer]:
@@ -73,6 +76,10 @@ def list_migrations(of_source: Sequence[ListedProcess], guest: str, age: float) 
 
     :param guest: a VMID, or "" for any. :param age: of that process, in seconds.
     """
-    older = (process for process in of_source if process.age + AGE_MARGIN_S >= age)
+    older = _select_older(of_source, age)
     found = filter(None, (identify_transfer(process.pid, [process.command]) for process in older))
     return [row for row in found if row["kind"] == "migration" and guest in ("", row["guest"])]
+
+
+def _select_older(of_source: Sequence[ListedProcess], age: float) -> list[ListedProcess]:
+    return [process for process in of_source if process.age + AGE_MARGIN_S >= age]

@@ -12,6 +12,8 @@ FOLDER = "/var/log/pve/tasks"
 INDEX = f"{FOLDER}/index"
 #: starts the guests that have ``onboot``, as soon as a node that has booted gets quorum.
 START_ALL = "startall"
+#: copies a volume to another node with the import of a migration (``copy`` in PVE/API2/Storage/Content.pm).
+COPY_VOLUME = "imgcopy"
 
 _UPID = r"UPID:[^:\s/]+:([0-9A-F]{8}):\w+:([0-9A-F]+):(\w+):([^:\s/]*):[^:\s/]+:"
 _TITLE = re.compile(f"task ({_UPID})")
