@@ -166,6 +166,22 @@ def test_a_node_that_an_operator_has_skipped_is_left_to_the_operator():
         assert count_rejoins(line) == 0
 
 
+def test_a_node_whose_watchdog_runs_out_goes_before_the_rejoin_of_another():
+    with open_watched_cluster("recommended/5", protect=True) as line:
+        line.world.pillar["watch"]["boot_grace"] = 0
+        line.cut_power(ring1=NEVER, pve5=NEVER)
+        line.watch(119)
+        line.bring_up("pve5")
+        line.sim.daemons["pve4"].ha = {"armed": True, "configured": True}
+        line.sim.dead |= {("ring0", "pve4", peer) for peer in ("pve1", "pve2", "pve3", "pve5")}
+        line.settle()
+        line.begin()
+        line.watch(200, lambda: "pve4" not in line.outsiders)
+        assert "pve4" not in line.outsiders and count_rejoins(line) == 0
+        line.watch(300)
+        assert not line.outsiders
+
+
 def test_a_rejoin_that_fails_is_reported_and_tried_again_ever_more_rarely():
     with open_without_pve3() as line:
         boot_pve3(line, *RINGS)

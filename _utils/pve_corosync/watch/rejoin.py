@@ -80,6 +80,9 @@ def _list_rejoinable(seen: WatchedCluster) -> list[str]:
         return []
     behind = [cluster.answered[name] for name in seen.diagnosis.rejoining]
     behind = [node for node in behind if node.conf.version < cluster.highest and _wants_to_run(node)]
+    others = cluster.answered.keys() - {*cluster.with_quorum, *(node.name for node in behind)}
+    if any(cluster.answered[name].armed for name in others):  # HA resets it, unless a failover comes first
+        return []
     return [node.name for node in behind if not find_manual_work(cluster, node, commands.REJOIN)]
 
 
