@@ -160,6 +160,23 @@ def test_highstate_waits_for_a_migration_and_fails_at_its_limit(node, seconds):
     assert state["result"] == node.has_moved == (seconds < LIMIT_S)
 
 
+def test_highstate_moves_no_name_to_a_layout_that_was_left_while_it_waited(node, monkeypatch):
+    world, list_tasks = node.world, awaited_tasks.list_awaited_tasks
+    world.run("corosync.apply", "degraded")
+    node.start("migration")
+    failbacks = []
+
+    def fail_back_once(kinds):
+        if not failbacks:
+            failbacks.append(world.run("corosync.apply", "nominal")["retcode"])
+        return list_tasks(kinds)
+
+    monkeypatch.setattr(awaited_tasks, "list_awaited_tasks", fail_back_once)
+    state = world.highstate("pve2")["pve_node.primary"]
+    assert failbacks == [0] and not node.has_moved
+    assert state["result"] is False and "nominal" in state["comment"]
+
+
 @pytest.mark.parametrize("way", ["master", "console", "highstate"])
 @pytest.mark.parametrize(("kind", "waits"), [("migration", False), ("startall", True)])
 def test_a_failover_from_a_failed_network_waits_only_for_the_start_of_guests(node, way, kind, waits):

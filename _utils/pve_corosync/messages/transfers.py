@@ -28,6 +28,7 @@ awaited-tasks | waited for {what:and}
 awaited/migration | the migration of guest {guest} from {node}
 awaited/startall | the start of the guests on {node}
 names-to/busy | stopped, because a restart of pve-cluster would break a running task
+names-to/outdated | the names stay, because the cluster has changed to layout {layout} during the wait; apply the state again
 tasks-running | after {seconds} s, the names still wait for {what:and}: {tasks}
     -> when that has ended, repeat the command. To move the names anyway, add {add:force=tasks-running}
 tasks-running/state | apply the state again when that has ended, or give it force: tasks-running
