@@ -12,7 +12,7 @@ from pve_corosync.messages import format_finding, format_message
 from pve_corosync.node.upgrade import UNDER_WAY
 from pve_corosync.run import followup_phases
 from pve_corosync.run.planning import plan_request
-from pve_corosync.watch import check
+from pve_corosync.watch import action, check
 from pve_corosync.watch.store import WatchStore
 
 from tests.support.incidents.world import CALL_S, COMMAND_S, Master
@@ -468,20 +468,20 @@ def test_a_short_cut_that_ends_during_a_slow_measurement_moves_nothing(world, la
 def test_a_run_that_began_after_the_look_makes_it_ask_again(world, monkeypatch):
     """An operator was faster: what the look saw is of before that."""
     world.sim.dead.add("vrack")
-    orders, carry_out = [], check.run_failover
+    orders, carry_out = [], action.run_failover
 
     def carried_out(*words, observation, **more):
         orders.append(observation)
         return carry_out(*words, observation=observation, **more)
 
-    monkeypatch.setattr(check, "run_failover", carried_out)
+    monkeypatch.setattr(action, "run_failover", carried_out)
 
     def planned(request, *words):
         """The journal of another run comes between the look and the run that it starts."""
         (pathlib.Path(open_cluster(world).folder) / "0.jsonl").touch()
         return plan_request(request, *words)
 
-    monkeypatch.setattr(check, "plan_request", planned)
+    monkeypatch.setattr(action, "plan_request", planned)
     look(world)
     assert orders[0] is None
 

@@ -7,7 +7,7 @@ from pve_corosync.cluster import compat, ha
 from pve_corosync.diagnosis.failover_search import Failover, search_failover
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
-from pve_corosync.watch import auto_layout, check
+from pve_corosync.watch import action, auto_layout
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster
@@ -50,7 +50,7 @@ def test_the_watch_neither_takes_nor_names_a_failover_that_needs_a_restart():
 @pytest.mark.parametrize("is_armed", [True, False])
 def test_the_watch_carries_out_no_plan_that_would_outlast_the_watchdog(monkeypatch, is_armed):
     """Only a restart has an expected loss of quorum, so the watch is made to ask for one."""
-    monkeypatch.setattr(check, "build_request", functools.partial(build_request, strategy="restart"))
+    monkeypatch.setattr(action, "build_request", functools.partial(build_request, strategy="restart"))
     with build_site(DESIGNS["guide"]) as site:
         site.pillar["watch"] = {"failover": "degraded", "hold": 5}
         for daemon in site.sim.daemons.values():

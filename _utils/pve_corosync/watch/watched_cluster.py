@@ -17,8 +17,9 @@ from pve_corosync.cluster.networks.network_usage import Usage
 from pve_corosync.cluster.networks.reach import NetworkView
 from pve_corosync.cluster.responses import extract_error
 from pve_corosync.diagnosis.diagnosis import Diagnosis
-from pve_corosync.diagnosis.failover_search import search_failover
+from pve_corosync.diagnosis.failover_search import Failover, search_failover
 from pve_corosync.diagnosis.network_users import list_users
+from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 
@@ -149,6 +150,19 @@ class WatchedCluster:
         booted = stability.date_boots(self.diagnosis.nodes.values(), now)
         fresh = stability.StablePeriod(since=now, marks=marks, pings=pings, booted=booted)
         return stability.extend_period(kept, fresh)
+
+
+@dataclass(frozen=True)
+class Answers:
+    """What the nodes reported: for the decision, for the next check, and for the run that it starts."""
+
+    asked: float  #: when, in seconds of the epoch
+    change_mark: float  #: ``WatchStore.read_change_mark`` at that time
+    facts: WatchedCluster  #: what is decided on
+    observed: Cluster
+    findings: list[Finding]
+    runs: list[str] | None  #: the journals that were there; None if a run was changing things
+    failover: Failover  #: the one that status would name, if the watch may choose
 
 
 def parse_responses(answers: dict) -> tuple[dict, dict]:

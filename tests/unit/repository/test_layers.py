@@ -49,6 +49,7 @@ FILES_WITH_IO = {
     "highstate/noop_check.py",
     "masterless/backend.py",
     "masterless/rollback_timer.py",
+    "watch/action.py",
     "watch/check.py",
     "watch/store.py",
 }

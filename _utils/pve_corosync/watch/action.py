@@ -1,0 +1,280 @@
+"""What a check of the watch has decided on: a failover or failback, a change of the timers, or a rejoin."""
+
+from __future__ import annotations
+
+import dataclasses
+import os
+import time
+from collections.abc import Callable
+from typing import Any
+
+from pve_corosync import commands, render
+from pve_corosync.adapters import cluster_store, managed_cluster, salt_master
+from pve_corosync.api import exit_codes
+from pve_corosync.api.errors import RunError
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.ha import SAFE_LOSS
+from pve_corosync.cluster.layouts import effective_layout
+from pve_corosync.diagnosis import verdict
+from pve_corosync.diagnosis.diagnosis import summarize_findings
+from pve_corosync.diagnosis.failover_search import search_failover
+from pve_corosync.findings import Finding, errors, found
+from pve_corosync.pillar.config import WatchPolicy
+from pve_corosync.pillar.layout import Layout
+from pve_corosync.plan.request import Request, build_request
+from pve_corosync.render.progress_screen import ProgressScreen
+from pve_corosync.report import PhaseRow, Report
+from pve_corosync.run.failover import run_failover
+from pve_corosync.run.planning import plan_request
+from pve_corosync.run.rejoin_run import RejoinRun
+from pve_corosync.run.request_commands import format_master_command
+from pve_corosync.run.timer_run import TimerRun
+from pve_corosync.watch import (
+    auto_layout,
+    decisions,
+    rejoin,
+    suspicion,
+    timers,
+)
+from pve_corosync.watch.state import State
+from pve_corosync.watch.store import WatchStore
+from pve_corosync.watch.watched_cluster import Answers
+
+
+def _has_met_outage(run: Report) -> bool:
+    """Return whether a failed network has stopped a run, its steps or its rollback."""
+    has_begun = run.get("retcode") and (run.get("done") or run.get("back"))
+    is_dire = bool(has_begun) and "verdict" in run and run["verdict"]["kind"] in verdict.DIRE
+    return is_dire or any(item["code"] == "run-outage" for item in run.get("findings", ()))
+
+
+def _round_times(times: dict[str, Any]) -> dict[str, float]:
+    return {name: round(at, 2) for name, at in times.items() if at}
+
+
+class Action:
+    """The run that follows a decision. The watch's lock is held.
+
+    :param seen: what the decision was made from.
+    :param keep: saves the state, with the time at which the next check is due.
+    """
+
+    def __init__(
+        self,
+        managed: managed_cluster.ManagedCluster,
+        request: Request,
+        policy: WatchPolicy,
+        kept: WatchStore,
+        seen: Answers,
+        keep: Callable[[State, float, Answers], None],
+    ):
+        self.managed = managed
+        self.request = request
+        self.policy = policy
+        self.kept = kept
+        self.seen = seen
+        self.keep = keep
+        self.layouts = request.config.layouts
+        self.home = request.config.default_layout
+        self.may_choose = auto_layout.can_choose_layout(policy, self.layouts)
+
+    def carry_out(
+        self, decision: decisions.Decision, fields: dict[str, Any], state: State, times: dict[str, Any]
+    ) -> Report:
+        """Carry out a decision that acts, send the event on its end, and return its part of the report.
+
+        :param fields: the decision as its own event has it. :param times: the timeline so far.
+        """
+        if decision.node:
+            return self._rejoin(decision.node, state, times)
+        if decision.timers:
+            layout = self.seen.facts.layout or decision.timers.name
+            act = self._change_timers(decision, decision.timers, state, times)
+        else:
+            layout, act = self._act(decision, str(decision.layout), state, times)
+        fields = fields | {"layout": layout}  # with "ok", reactors take it for the layout that runs
+        self.kept.fire("ended", {"ok": act["retcode"] == exit_codes.OK, "decision": fields, **act})
+        return act | {"decision": fields}
+
+    def _act(
+        self, decision: decisions.Decision, layout: str, state: State, times: dict[str, Any]
+    ) -> tuple[str, Report]:
+        """Fail over or back, and keep how that ended; return the run's last layout, and its report."""
+        request = self._request(layout)
+        state = self._note_skipped(state, request)
+        if layout != self.home and state.goal and state.goal.unstable:
+            is_counted = (state.away or {}).get("layout") == layout
+            request = dataclasses.replace(request, relapses=state.count_relapses(not is_counted))
+        refused = self._ha_refuses(request, self.seen.observed, state)
+        begun = time.time()
+        moved: Report = {} if refused else self._move(request, state)
+        ended = time.time()
+        if state.goal and moved.get("choice"):  # the run has gone on to another layout
+            layout = moved["layout"]
+            decision = dataclasses.replace(decision, layout=layout)
+            state = dataclasses.replace(state, goal=dataclasses.replace(state.goal, layout=layout))
+        ok = moved.get("retcode") == exit_codes.OK
+        links = next(iter(moved.get("phases") or ()), None)
+        links_ok = links is not None and links["retcode"] == exit_codes.OK
+        if moved:
+            times["links"] = min(begun + (links["seconds"] or 0), ended) if links and links_ok else ended
+        if links_ok:
+            times["way"] = ended
+        times = _round_times(times)
+        state = dataclasses.replace(decisions.after(state, decision, ok, links_ok, ended), times=times)
+        if has_outage := _has_met_outage(moved):
+            state = dataclasses.replace(state, suspect=suspicion.adopt_outage(self.policy.hold, ended))
+        self.keep(state, state.goal.next if state.goal and not has_outage else ended, self.seen)
+        findings = refused
+        if not ok:
+            words = {"layout": layout, "why": moved.get("summary") or "see the journal"}
+            words["command"] = commands.to_layout(layout, self.home)
+            findings = [*refused, found("watch-refused", "" if state.goal else "by-hand", words=words)]
+        return layout, {
+            "summary": f"{decision.do} to {layout}: {'done' if ok else 'not done'}",
+            "findings": findings,
+            # in this report alone, the key has two named parts and no list
+            "steps": self._steps(moved, links),  # type: ignore[typeddict-item]
+            "times": times,
+            "retcode": exit_codes.OK if ok else exit_codes.FAILED,
+        }
+
+    def _change_timers(
+        self, decision: decisions.Decision, layout: Layout, state: State, times: dict[str, Any]
+    ) -> Report:
+        """Lift or restore the timers, and report that like :meth:`_act`. It counts as no failover."""
+        managed = self.managed
+        request = build_request(self.request.config, layout.name, skip=self.seen.facts.skipped)
+        request = request.with_effective_layout(self.seen.observed)
+        # a member that the pillar lacks keeps its addresses, and gets the file through /etc/pve
+        layout = dataclasses.replace(layout, nodes=request.layout.nodes)
+        layout = effective_layout.match_nodelist(self.seen.observed, layout, adds_unknown=True)
+        request = dataclasses.replace(request, layout=layout)
+        managed.skip = request.skip
+        state = self._note_skipped(state, request)
+
+        def run() -> Report:
+            with managed.lock(has_outage=lambda: self.seen.facts.may_displace):
+                if self.seen.runs not in (None, cluster_store.list_journals(managed.folder)):
+                    raise RunError(found("watch-run-under-way", "master"))  # the links may be others now
+                about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
+                return TimerRun(request, managed).execute((self.seen.observed, self.seen.findings), **about)
+
+        findings = self._ha_refuses(request, self.seen.observed, state)
+        ran: Report = {"retcode": exit_codes.FAILED} if findings else salt_master.reported("apply", run, {})
+        ended = time.time()
+        ok = ran["retcode"] == exit_codes.OK
+        times["links"] = ended
+        if state.timers.suspect:
+            times["dead_since"] = state.timers.suspect.since
+        if ok:
+            times["way"] = ended
+            state = dataclasses.replace(state, timers=timers.note_success(state.timers, decision, ended))
+        else:
+            why = summarize_findings(findings or ran["findings"])
+            findings.append(found("watch-refused", "timers", words={"why": why}))
+        self.keep(state, ended, self.seen)
+        return self._report_side_run("change of the timers", ran, findings, times)
+
+    def _note_skipped(self, state: State, request: Request) -> State:
+        """Keep the nodes that a run is about to skip, unless the pillar skips them; return the new state."""
+        if nodes := [name for name in request.skip if name not in self.request.config.skip]:
+            state = rejoin.note_skipped(state, nodes)
+            self.kept.save(state)
+        return state
+
+    def _rejoin(self, node: str, state: State, times: dict[str, Any]) -> Report:
+        """Bring back a skipped node, and report that like :meth:`_act`. The layout stays."""
+        managed, members = self.managed, self.seen.observed.with_quorum
+        outsiders = [name for name in self.request.nodes if name not in members]
+        request = self.request.with_layout(self.seen.facts.diagnosis.layout.name).with_skipped(outsiders)
+        managed.skip = [name for name in request.skip if name != node]
+
+        def run() -> Report:
+            with managed.lock():
+                about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
+                return RejoinRun(request, managed, node).execute(members, **about)
+
+        ran = salt_master.reported("apply", run, {})
+        ok = ran["retcode"] == exit_codes.OK
+        outcome = found("watch-rejoined", node=node) if ok else ran["findings"][0]
+        self.kept.fire(outcome["code"], decisions.Decision("nothing", outcome).to_dict())
+        times["links"] = times["way"] = time.time()
+        self.keep(state, time.time(), self.seen)
+        return self._report_side_run(f"rejoin of {node}", ran, ran["findings"], times)
+
+    def _report_side_run(
+        self, name: str, ran: Report, findings: list[Finding], times: dict[str, Any]
+    ) -> Report:
+        """Return the report of a run that has no phase after the links, with the keys of a failover's."""
+        ok = ran["retcode"] == exit_codes.OK
+        links = {"retcode": ran["retcode"], "report": ran.get("summary", ""), "jid": self.managed.master.jid}
+        return {
+            "summary": f"{name}: {'done' if ok else 'not done'}",
+            "findings": findings,
+            "steps": {"links": links, "way": links} if ok else {"links": links},  # type: ignore[typeddict-item]
+            "times": _round_times(times),
+            "retcode": exit_codes.OK if ok else exit_codes.FAILED,
+        }
+
+    def _request(self, layout: str) -> Request:
+        """Return what is asked for: without nodes with a fault of their own, if that helps the others."""
+        given: dict[str, Any] = {}
+        planned = self.seen.facts.planned
+        if planned and layout != self.home and time.time() < planned["until"]:
+            given = {"until": planned["until"], "why": planned["why"]}  # the work on the network goes on
+        advised = self.seen.failover.skip if self.seen.failover.layout == layout else ()
+        skip = [*dict.fromkeys([*self.seen.facts.skipped, *self.request.skip, *advised])]
+        way = search_failover({layout: self.layouts[layout]}, self.seen.observed, layout, skip=skip)
+        skipped = way.skip if way.skip_reasons else skip
+        return build_request(self.request.config, layout, skip=skipped, **given)
+
+    def _ha_refuses(self, request: Request, observed: Cluster, state: State) -> list[Finding]:
+        """Return why HA does not allow it, as findings."""
+        plan = plan_request(request, observed)
+        # writes stall before a block already, so waiting is worse than any block that HA can outlast
+        blocks = [step.block["until_s"] for step in plan.steps if step.block and step.block["loss_s"]]
+        loss_s = max([plan.expected_loss_s, *(seconds for seconds in blocks if seconds > SAFE_LOSS)])
+        refused = decisions.ha_refuses(loss_s, self.seen.facts, state, time.time())
+        # what else is in the way the run says itself, with all that it knows
+        if not refused or errors(plan.findings):
+            return []
+        return [refused]
+
+    def _move(self, request: Request, state: State) -> Report:
+        """Do what ``corosync.failover`` does, from what the last check saw: each second counts."""
+        managed = self.managed
+        managed.skip = request.skip  # no phase waits for them
+
+        def may_switch(other: Request, observed: Cluster) -> bool:
+            """A return to the pillar's layout has rules of its own, so the next check decides on that."""
+            if other.layout.name == self.home or time.time() < self.kept.load().paused_until:
+                return False
+            return not self._ha_refuses(other, observed, state)
+
+        def fail_over() -> Report:
+            with managed.lock(has_outage=lambda: self.seen.facts.may_displace or managed.has_outage()):
+                known = None  # after a run that began since, this one asks again
+                if cluster_store.list_journals(managed.folder) == self.seen.runs:
+                    known = (self.seen.observed, self.seen.findings)
+                nobody = ProgressScreen(lambda text: None, managed.elapsed)
+                about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
+                if self.may_choose and request.layout.name != self.home:
+                    about["may_switch"] = may_switch
+                command = format_master_command(request)
+                return run_failover(request, managed, nobody, command, observation=known, **about)
+
+        return salt_master.reported("failover", fail_over, {})
+
+    def _steps(self, moved: Report, links: PhaseRow | None) -> dict[str, dict[str, Any]]:
+        """Return what became of the links, and of all that follows them: ``{"links": …, "way": …}``.
+
+        :param moved: the report of the failover; {} without one. :param links: its first phase.
+        """
+        if not moved:
+            return {}
+        whole = {"retcode": moved["retcode"], "report": "\n".join(render.format_report(moved))}
+        jid = self.managed.master.jid
+        if not links or links["retcode"] != exit_codes.OK:
+            return {"links": whole | {"jid": jid}}
+        return {"links": {"retcode": exit_codes.OK, "report": links["summary"], "jid": jid}, "way": whole}
