@@ -30,7 +30,9 @@ class Machines(Protocol):
 
 def copy_source(folder: Path, checkout: Path = host.REPO) -> Path:
     """Copy what a build needs into a folder: a build leaves files beside its sources."""
-    ignored = shutil.ignore_patterns(".*", "__pycache__", "tests", "lab", "artifacts", "build", "*.egg-info")
+    ignored = shutil.ignore_patterns(
+        ".*", "__pycache__", "tests", "benchmarks", "lab", "artifacts", "build", "*.egg-info"
+    )
     return shutil.copytree(checkout, folder / "source", symlinks=True, ignore=ignored)
 
 

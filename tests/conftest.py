@@ -13,9 +13,10 @@ import signal
 import sys
 from pathlib import Path
 
-import kept_results
 import pytest
-from stalls import WINDOW_S, Watch
+
+from tests import kept_results
+from tests.stalls import WINDOW_S, Watch
 
 pytest.register_assert_rewrite("tests.support")
 

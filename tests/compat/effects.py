@@ -194,7 +194,7 @@ def describe_cluster(sim):
 
 def _call(world, line, got, program):
     """Type a line, on all nodes unless it names some; return how the last call ended."""
-    from tests.support.salt_ssh import type_over_ssh
+    from tests.support.simulator.salt_ssh import type_over_ssh
 
     nodes = list(world.sim.daemons)
     if not line.startswith("highstate"):
@@ -217,7 +217,7 @@ def _happen(world, event, *words):
     from tests.support.incidents.ha_container import add_container, describe_as_0_8_0
     from tests.support.incidents.pillar_edits import add_ring
     from tests.support.incidents.reinstallation import reinstall
-    from tests.support.node_pillars import override_pillar
+    from tests.support.simulator.node_pillars import override_pillar
 
     if event == "layout":
         world.pillar["layout"] = words[0]

@@ -17,7 +17,7 @@ def main(folder, tree, *nodes, force=None):
         from pve_corosync.adapters import master, salt_master
     else:  # before 0.4.0
         from pve_corosync.ports import master, salt_master
-    from situations import Cluster
+    from tests.compat.situations import Cluster
 
     cluster = Cluster(folder, dict(zip(("pve1", "pve2"), nodes)))
     cluster.lab.cut("vrack")
@@ -57,5 +57,5 @@ if __name__ == "__main__":
     *places, force = [*sys.argv[1:], None][:5]
     places = [pathlib.Path(place) for place in places]
     repo = pathlib.Path(__file__).resolve().parents[2]
-    sys.path[:0] = [str(places[1] / "_utils"), str(repo), str(repo / "tests/compat")]
+    sys.path[:0] = [str(places[1] / "_utils"), str(repo)]
     main(*places, force=force and force.partition("=")[2])

@@ -17,7 +17,6 @@ import sys
 import tempfile
 
 import jinja2
-import record
 import yaml
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -34,7 +33,7 @@ KINDS = {
     "_wrapper": "wrapper",
 }
 if __name__ == "__main__":
-    sys.path[:0] = [str(REPO / folder) for folder in ("_utils", ".", "tests/functional")]
+    sys.path[:0] = [str(REPO / folder) for folder in ("_utils", ".")]
 
 from pve_corosync import findings
 from pve_corosync.api.settings import SETTINGS
@@ -43,6 +42,8 @@ from pve_corosync.pillar import derived_layouts, link_options  # noqa: E402
 from pve_corosync.pillar import keys as pillar_keys
 from pve_corosync.pillar.config import load_config  # noqa: E402
 from pve_corosync.pillar.validation import MIN_MTU
+
+from tests.compat import record
 
 
 def today():
@@ -231,7 +232,7 @@ def got(played=False):
 
     :param played: also of simulated nodes, which takes half a minute.
     """
-    import situations
+    from tests.compat import situations
 
     found = {}
     for source in (situations.modelled, situations.played)[: 1 + played]:

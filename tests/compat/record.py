@@ -3,7 +3,7 @@
 import json
 import pathlib
 
-import releases
+from tests.compat import releases
 
 PATH = pathlib.Path(__file__).resolve().with_name("interface.json")
 #: parts whose rows are values: nothing may be added to a row.

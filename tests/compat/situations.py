@@ -15,9 +15,8 @@ import sys
 import traceback
 import types
 
-import effects
-
 from lab.patience import patient
+from tests.compat import effects
 
 HERE = pathlib.Path(__file__).resolve().parent
 REPO = HERE.parents[1]
@@ -162,7 +161,7 @@ def modelled(folder, _patch, _runners, names):
     :param names: see :meth:`Got.events`.
     """
     from tests.support.incidents.world import open_plain_world
-    from tests.support.simulated_minion import load_folder
+    from tests.support.simulator.simulated_minion import load_folder
 
     got = Got()
     for name, (links, dead, function, given) in MODELLED.items():
@@ -203,8 +202,8 @@ def _prepare(world, name, function):
 
 def _members(got):
     """Add the reports on a node that comes back, and on one that leaves for good."""
-    from tests.support import joining_cluster as rebuilt
-    from tests.support import leaving_cluster as removed
+    from tests.support.simulator import joining_cluster as rebuilt
+    from tests.support.simulator import leaving_cluster as removed
 
     joining = rebuilt.Joining("quorum")
     joining.sim.harm("pve1", "the key is missing")  # the checks fail after the join, as they did then
@@ -214,10 +213,10 @@ def _members(got):
 
 def _broken_rules(got):
     """Add the data of every finding that a case of the rules has."""
-    from tests.support import clusters, rules_cases, rules_world
+    from tests.support.builders import clusters, rules_cases, rules_world
 
     for subject in ("conf", "links", "nodes", "quorum"):
-        importlib.import_module(f"tests.support.rules_cases_{subject}")
+        importlib.import_module(f"tests.support.builders.rules_cases_{subject}")
     for breaker, _expected, arguments, name, nodes, *_ in rules_cases.CASES.values():
         goal, world = rules_world.layout(name, nodes), rules_world.observed(nodes)
         breaker(goal, world)

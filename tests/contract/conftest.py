@@ -3,7 +3,8 @@
 import os
 
 import pytest
-from contract_nodes import ANSWERS, Cluster, have_tools, pve_clusters
+
+from tests.contract.contract_nodes import ANSWERS, Cluster, have_tools, pve_clusters
 
 
 def pytest_configure(config):

@@ -8,7 +8,7 @@ import zlib
 import pytest
 from pve_corosync.history import outage_report
 
-from tests.support.journal_notes import notes
+from tests.support.builders.journal_notes import notes
 
 pytestmark = pytest.mark.nightly
 

@@ -5,11 +5,11 @@ An address is back if its frames reach the switch with the VLAN tag that they ha
 
 from pathlib import Path
 
-import debian_vm
 import pytest
 from pve_corosync.tools import bonds, corosync
 
-from tests.support.network_files import EDITS, LINUX, MANAGEMENT, OVS, RING, STORAGE
+from tests.contract import debian_vm
+from tests.support.builders.network_files import EDITS, LINUX, MANAGEMENT, OVS, RING, STORAGE
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(7200)]
 

@@ -9,7 +9,8 @@ import re
 import time
 
 import pytest
-from contract_nodes import STANDINS, program, wait_for
+
+from tests.contract.contract_nodes import STANDINS, program, wait_for
 
 pytestmark = pytest.mark.nightly
 

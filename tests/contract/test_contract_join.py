@@ -5,7 +5,8 @@ import json
 import re
 
 import pytest
-from contract_nodes import Cluster, pve_major, wait_for
+
+from tests.contract.contract_nodes import Cluster, pve_major, wait_for
 
 pytestmark = pytest.mark.nightly
 

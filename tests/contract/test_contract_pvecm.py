@@ -6,7 +6,8 @@ import threading
 import time
 
 import pytest
-from contract_nodes import wait_for
+
+from tests.contract.contract_nodes import wait_for
 
 pytestmark = pytest.mark.nightly
 

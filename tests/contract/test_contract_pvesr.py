@@ -8,7 +8,8 @@ import re
 import time
 
 import pytest
-from contract_nodes import pve_major, wait_for
+
+from tests.contract.contract_nodes import pve_major, wait_for
 
 pytestmark = pytest.mark.nightly
 

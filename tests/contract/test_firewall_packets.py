@@ -5,10 +5,10 @@ import subprocess
 import sys
 
 import pytest
-from _spaces import Spaces
 from pve_corosync.tools import firewall_table
 
 from lab.patience import patient
+from tests.contract._spaces import Spaces
 
 NODE = "198.18.1.1"
 HOSTS = {"node": f"{NODE}/24", "peer": "198.18.2.2/24", "stranger": "198.18.3.3/24", "admin": "198.18.4.4/24"}

@@ -11,11 +11,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from _spaces import run
 from pve_corosync.tools import interfaces
 
 from lab import seed
 from lab.pve import STANDINS
+from tests.contract._spaces import run
 
 pytestmark = pytest.mark.nightly
 

@@ -8,7 +8,8 @@ import time
 from pathlib import Path
 
 import pytest
-from contract_nodes import wait_for
+
+from tests.contract.contract_nodes import wait_for
 
 REPO = Path(__file__).resolve().parents[2]
 LOOKS = int(os.environ.get("LOOKS", "5000"))

@@ -2,8 +2,9 @@
 else."""
 
 import pytest
-from contract_nodes import Cluster, reload_fails, wait_for
 from pve_corosync.conf import startup_settings
+
+from tests.contract.contract_nodes import Cluster, reload_fails, wait_for
 
 DEVICE = "  device {\n    model: net\n    votes: 1\n    net {\n      host: 192.0.2.7\n    }\n  }\n"
 NO_VOTES = DEVICE.replace("    votes: 1\n", "")

@@ -2,9 +2,10 @@
 
 from types import SimpleNamespace
 
-import contract_nodes
 import pytest
-from contract_nodes import Node
+
+from tests.contract import contract_nodes
+from tests.contract.contract_nodes import Node
 
 
 class Astray(Node):

@@ -4,7 +4,8 @@ import re
 import time
 
 import pytest
-from contract_nodes import wait_for
+
+from tests.contract.contract_nodes import wait_for
 
 pytestmark = pytest.mark.nightly
 

@@ -4,7 +4,8 @@ import re
 import time
 
 import pytest
-from contract_nodes import reload_fails, wait_for
+
+from tests.contract.contract_nodes import reload_fails, wait_for
 
 pytestmark = pytest.mark.nightly
 

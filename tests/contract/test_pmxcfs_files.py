@@ -5,7 +5,8 @@ import re
 import threading
 
 import pytest
-from contract_nodes import wait_for
+
+from tests.contract.contract_nodes import wait_for
 
 pytestmark = pytest.mark.nightly
 

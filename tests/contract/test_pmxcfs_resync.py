@@ -12,9 +12,9 @@ import threading
 import time
 
 import pytest
-from contract_nodes import wait_for
 
 from lab.patience import patient
+from tests.contract.contract_nodes import wait_for
 
 pytestmark = pytest.mark.nightly
 

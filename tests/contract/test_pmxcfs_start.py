@@ -8,7 +8,8 @@ import subprocess
 import time
 
 import pytest
-from contract_nodes import program, pve_major, reload_fails, wait_for
+
+from tests.contract.contract_nodes import program, pve_major, reload_fails, wait_for
 
 pytestmark = pytest.mark.nightly
 

@@ -5,11 +5,11 @@ import pathlib
 import time
 
 import pytest
-from _spaces import Spaces
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.run import probe
 
 from lab.patience import patient
+from tests.contract._spaces import Spaces
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 HOSTS = {"pve1": "198.18.1.1/24", "pve2": "198.18.2.2/24"}

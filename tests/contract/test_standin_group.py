@@ -5,7 +5,8 @@ import sys
 import threading
 
 import pytest
-from contract_nodes import STANDINS
+
+from tests.contract.contract_nodes import STANDINS
 
 pytestmark = pytest.mark.nightly
 

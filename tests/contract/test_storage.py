@@ -8,12 +8,12 @@ import os
 import sys
 from pathlib import Path
 
-import debian_vm
 import pytest
 
 from lab import host, pve
 from lab.patience import patient
 from lab.shell import run
+from tests.contract import debian_vm
 
 PROGRAM = Path(__file__).with_name("_storage_node.py")
 BASE = "__replicate_100-0_1000__"

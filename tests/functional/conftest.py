@@ -2,11 +2,11 @@ import functools
 import importlib.metadata
 
 import pytest
-from _corosync_world import Node
-from _steps import local
-from _two_nodes import Pair
 from pve_corosync.adapters import base
 
+from tests.support.builders.plan_steps import local
+from tests.support.fakes._corosync_world import Node
+from tests.support.fakes._two_nodes import Pair
 from tests.support.salt_loaders import load_state_run
 
 

@@ -3,8 +3,8 @@
 import pytest
 from pve_corosync.messages import format_message
 
-from tests.support.failback_site import FAILOVER, list_codes, open_site, run
-from tests.support.network_designs import Design, build_site
+from tests.support.simulator.failback_site import FAILOVER, list_codes, open_site, run
+from tests.support.simulator.network_designs import Design, build_site
 
 pytestmark = pytest.mark.slow
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.failed_over_site import (
+from tests.support.simulator.failed_over_site import (
     OUTAGES,
     assert_stays,
     describe,
@@ -10,7 +10,7 @@ from tests.support.failed_over_site import (
     run_highstate,
     set_down,
 )
-from tests.support.simulated_minion import Minion
+from tests.support.simulator.simulated_minion import Minion
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,9 @@ pytest.importorskip("salt")
 
 from pve_corosync.run.run import Interrupted
 
-from tests.support.failback_site import (
+from tests.support.incidents.rules import find_routes
+from tests.support.incidents.world import Killed
+from tests.support.simulator.failback_site import (
     FAILBACK,
     FAILOVER,
     FAULTS,
@@ -18,9 +20,7 @@ from tests.support.failback_site import (
     open_site,
     run,
 )
-from tests.support.incidents.rules import find_routes
-from tests.support.incidents.world import Killed
-from tests.support.salt_ssh import type_over_ssh
+from tests.support.simulator.salt_ssh import type_over_ssh
 
 pytestmark = pytest.mark.slow
 

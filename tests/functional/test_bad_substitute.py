@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.support.failback_site import FAILOVER, list_codes, open_site, run
-from tests.support.orchestration_states import load_states, run_states
-from tests.support.second_fault import Fault, assert_served, list_name_networks, open_outage
+from tests.support.simulator.failback_site import FAILOVER, list_codes, open_site, run
+from tests.support.simulator.orchestration_states import load_states, run_states
+from tests.support.simulator.second_fault import Fault, assert_served, list_name_networks, open_outage
 
 pytestmark = pytest.mark.slow
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support import bench_fleet
+from benchmarks import bench_fleet
 
 
 @pytest.mark.slow

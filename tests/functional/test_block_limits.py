@@ -8,7 +8,7 @@ from pve_corosync.cluster.ha import SAFE_LOSS
 
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
-from tests.support.simulated_cluster import ARMED
+from tests.support.simulator.simulated_cluster import ARMED
 
 pytestmark = pytest.mark.slow
 

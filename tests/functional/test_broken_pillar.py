@@ -6,8 +6,8 @@ import pytest
 from pve_corosync import render
 from pve_corosync.pillar.digest import compute_digest
 
-from tests.support.network_designs import DESIGNS, build_site
-from tests.support.simulated_minion import Minion
+from tests.support.simulator.network_designs import DESIGNS, build_site
+from tests.support.simulator.simulated_minion import Minion
 
 pytestmark = pytest.mark.slow
 

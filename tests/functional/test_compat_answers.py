@@ -1,17 +1,10 @@
 """What programs get is what earlier releases gave them: keys of reports and answers, exit codes, events."""
 
 import copy
-import pathlib
-import sys
 
 import pytest
 
-TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(TESTS / "compat")]
-
-import interface  # noqa: E402
-import record  # noqa: E402
-import situations  # noqa: E402
+from tests.compat import interface, record, situations
 
 
 def gone(now, of_nodes=False):

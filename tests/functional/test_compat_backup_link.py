@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support.failback_site import FAILBACK, FAILOVER, list_links, open_site, run
 from tests.support.incidents.pillar_edits import add_ring
+from tests.support.simulator.failback_site import FAILBACK, FAILOVER, list_links, open_site, run
 
 pytestmark = pytest.mark.slow
 

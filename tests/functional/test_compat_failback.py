@@ -12,13 +12,13 @@ from pve_corosync.masterless import rollback_timer
 from pve_corosync.node import last_pillar, runs
 from pve_corosync.tools import datacenter
 
-from tests.support import simulation
 from tests.support.incidents import rules
 from tests.support.incidents.pillar_edits import add_ring
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world, open_world
-from tests.support.simulated_daemon import NODEIDS
-from tests.support.simulated_machine import HOSTS, Machine
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_daemon import NODEIDS
+from tests.support.simulator.simulated_machine import HOSTS, Machine
 
 pytestmark = pytest.mark.slow
 

@@ -10,8 +10,6 @@ import time
 import types
 
 import pytest
-from _pve_world import REPO, put
-from _two_nodes import members
 from pve_corosync import conf
 from pve_corosync.adapters import cluster_store, lookup
 from pve_corosync.adapters.managed_cluster import ManagedCluster
@@ -22,10 +20,12 @@ from pve_corosync.messages import format_message
 from pve_corosync.node import beacon_note, carrier_check, files, subprocesses, systemd_timer
 from pve_corosync.plan import planner
 
-from tests.support import rules_world
-from tests.support.clusters import as_cluster
-from tests.support.guest_cluster import GuestCluster
+from tests.support.builders import rules_world
+from tests.support.builders.clusters import as_cluster
+from tests.support.fakes._pve_world import REPO, put
+from tests.support.fakes._two_nodes import members
 from tests.support.incidents.world import COMMAND_S, Master
+from tests.support.simulator.guest_cluster import GuestCluster
 
 STORED = REPO / "tests/compat/stored"
 RUNS = {

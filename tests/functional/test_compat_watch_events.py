@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 
-from tests.support.network_designs import DESIGNS, Design, build_site
+from tests.support.simulator.network_designs import DESIGNS, Design, build_site
 
 pytestmark = pytest.mark.slow
 

@@ -6,8 +6,8 @@ from pve_corosync.node import subprocesses
 from tests.support.incidents import rules
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
-from tests.support.salt_ssh import type_over_ssh
-from tests.support.simulated_minion import PeerSsh
+from tests.support.simulator.salt_ssh import type_over_ssh
+from tests.support.simulator.simulated_minion import PeerSsh
 
 pytestmark = pytest.mark.slow
 

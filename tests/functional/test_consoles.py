@@ -5,8 +5,8 @@ import shlex
 import pytest
 from pve_corosync.messages import format_message
 
-from tests.support.network_designs import DESIGNS, build_site
-from tests.support.simulated_minion import DENIED, Minion, PeerSsh
+from tests.support.simulator.network_designs import DESIGNS, build_site
+from tests.support.simulator.simulated_minion import DENIED, Minion, PeerSsh
 
 pytestmark = pytest.mark.slow
 

@@ -8,9 +8,6 @@ import time
 from dataclasses import replace
 
 import pytest
-from _corosync_world import PUBLIC, VRACK, conf
-from _pve_world import put, until
-from _two_nodes import INTERFACES
 from pve_corosync import conf as corosync_conf
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
@@ -20,6 +17,10 @@ from pve_corosync.node import etc_pve_lock
 from pve_corosync.render import tables
 from pve_corosync.verification import checklist
 from salt.exceptions import CommandExecutionError, SaltInvocationError
+
+from tests.support.fakes._corosync_world import PUBLIC, VRACK, conf
+from tests.support.fakes._pve_world import put, until
+from tests.support.fakes._two_nodes import INTERFACES
 
 pytestmark = pytest.mark.slow
 

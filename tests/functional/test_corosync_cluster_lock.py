@@ -4,8 +4,9 @@ import os
 import time
 
 import pytest
-from _pve_world import until
 from pve_corosync.node import etc_pve_client, etc_pve_lock, files
+
+from tests.support.fakes._pve_world import until
 
 LOCK = etc_pve_lock.LOCK
 

@@ -6,8 +6,8 @@ import pathlib
 import pytest
 from pve_corosync.adapters import master
 
-from tests.support import simulation
-from tests.support.simulated_cluster import pillar
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import pillar
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 SPEC = importlib.util.spec_from_file_location("runner_corosync_confirm", REPO / "_runners" / "corosync.py")

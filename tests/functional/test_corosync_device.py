@@ -3,9 +3,9 @@
 import base64
 
 import pytest
-from _corosync_world import Node
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
+from tests.support.fakes._corosync_world import Node
 from tests.support.salt_loaders import build_minion_opts, load_state_run
 
 PEM = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----"

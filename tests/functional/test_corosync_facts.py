@@ -7,7 +7,6 @@ import time
 from unittest.mock import ANY
 
 import pytest
-from _corosync_world import PUBLIC, VRACK, conf, step
 from pve_corosync import conf as corosync_conf
 from pve_corosync.api.settings import FACTS_MARGIN_S, FACTS_S, compute_facts_timeout, parse_settings
 from pve_corosync.node import files, subprocesses, transfers
@@ -16,6 +15,7 @@ from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from lab.patience import patient
 from lab.pve import STANDINS
+from tests.support.fakes._corosync_world import PUBLIC, VRACK, conf, step
 
 pytestmark = pytest.mark.slow
 

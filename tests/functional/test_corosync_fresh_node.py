@@ -7,11 +7,11 @@ import threading
 import time
 
 import pytest
-from _corosync_world import conf
-from _pve_world import put
-from _two_nodes import INTERFACES
 
 from lab.patience import patient
+from tests.support.fakes._corosync_world import conf
+from tests.support.fakes._pve_world import put
+from tests.support.fakes._two_nodes import INTERFACES
 from tests.support.salt_loaders import load_minion, load_state_functions
 
 pytestmark = pytest.mark.slow

@@ -6,15 +6,16 @@ import threading
 import time
 
 import pytest
-from _corosync_world import PUBLIC, VRACK, conf
-from _steps import local
-from _two_nodes import PILLAR
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.write_guard import has_change_failed
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import carrier_check, files, runs, subprocesses, write_guard
 from pve_corosync.pillar.config import load_config
 from salt.exceptions import CommandExecutionError, SaltInvocationError
+
+from tests.support.builders.plan_steps import local
+from tests.support.fakes._corosync_world import PUBLIC, VRACK, conf
+from tests.support.fakes._two_nodes import PILLAR
 
 pytestmark = pytest.mark.slow
 

@@ -15,7 +15,6 @@ import pytest
 import salt.config
 import salt.loader
 import salt.template
-from _pve_world import REPO
 from pve_corosync.adapters import salt_master
 from pve_corosync.node import files
 from pve_corosync.pillar.validation import ODD_MINION_ID
@@ -24,6 +23,7 @@ from pve_corosync.watch import store
 from _runners import corosync_heard as heard
 from lab.patience import patient
 from lab.shell import wait_for
+from tests.support.fakes._pve_world import REPO
 
 pytestmark = pytest.mark.releases
 

@@ -5,13 +5,13 @@ import os
 import threading
 
 import pytest
-from _corosync_world import Node
-from _pve_world import REPO
 from pve_corosync.cluster import writes
 from pve_corosync.node import etc_pve, timed_write
 from salt.exceptions import CommandExecutionError
 
-from tests.support.fake_proc import add_process
+from tests.support.fakes._corosync_world import Node
+from tests.support.fakes._pve_world import REPO
+from tests.support.fakes.fake_proc import add_process
 from tests.support.salt_loaders import build_minion_opts, load_minion
 
 pytestmark = pytest.mark.releases

@@ -3,9 +3,10 @@
 import json
 
 import pytest
-from _corosync_world import VRACK
-from _pve_world import put
-from _two_nodes import Pair, members
+
+from tests.support.fakes._corosync_world import VRACK
+from tests.support.fakes._pve_world import put
+from tests.support.fakes._two_nodes import Pair, members
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 

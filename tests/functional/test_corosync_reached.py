@@ -4,12 +4,13 @@ import json
 import time
 
 import pytest
-from _corosync_world import PUBLIC, VRACK
-from _pve_world import put
-from _two_nodes import Pair, members
 from pve_corosync import conf as corosync_conf
 from pve_corosync import render
 from salt.exceptions import SaltInvocationError
+
+from tests.support.fakes._corosync_world import PUBLIC, VRACK
+from tests.support.fakes._pve_world import put
+from tests.support.fakes._two_nodes import Pair, members
 
 pytestmark = pytest.mark.slow
 

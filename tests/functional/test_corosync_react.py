@@ -8,9 +8,10 @@ import pytest
 import salt.config
 import salt.loader
 import salt.template
-from _pve_world import REPO
-from _two_nodes import PILLAR
 from pve_corosync.adapters import master
+
+from tests.support.fakes._pve_world import REPO
+from tests.support.fakes._two_nodes import PILLAR
 
 pytestmark = pytest.mark.releases
 

@@ -6,10 +6,10 @@ import sys
 import time
 
 import pytest
-from _pve_world import World
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
-from tests.support.fake_proc import add_process
+from tests.support.fakes._pve_world import World
+from tests.support.fakes.fake_proc import add_process
 
 #: as PVE/CLI/qm.pm and pct.pm print them.
 QM = """\

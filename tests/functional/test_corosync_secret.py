@@ -1,10 +1,10 @@
 """A step on a node whose corosync.conf has the cluster's key in it."""
 
 import pytest
-from _corosync_world import PUBLIC, VRACK, Node, conf, step
 from pve_corosync import conf as corosync_conf
 from salt.exceptions import CommandExecutionError
 
+from tests.support.fakes._corosync_world import PUBLIC, VRACK, Node, conf, step
 from tests.support.repeats import repeat_nightly
 
 KEY = "Marker/" + "k3y+" * 32

@@ -4,11 +4,11 @@ import threading
 import time
 
 import pytest
-from _corosync_world import conf, step
-from _steps import BOTH, local
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from lab.patience import patient
+from tests.support.builders.plan_steps import BOTH, local
+from tests.support.fakes._corosync_world import conf, step
 
 pytestmark = pytest.mark.slow
 

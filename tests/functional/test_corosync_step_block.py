@@ -1,9 +1,10 @@
 """``corosync.step`` on a link that loses packets: the block, and the test writes of a trial."""
 
 import pytest
-from _corosync_world import PUBLIC, VRACK, conf, step
-from _steps import BOTH, local
 from salt.exceptions import CommandExecutionError
+
+from tests.support.builders.plan_steps import BOTH, local
+from tests.support.fakes._corosync_world import PUBLIC, VRACK, conf, step
 
 pytestmark = pytest.mark.slow
 

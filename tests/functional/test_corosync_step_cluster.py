@@ -6,14 +6,14 @@ import threading
 import time
 
 import pytest
-from _corosync_world import VRACK, conf, step
-from _pve_world import put
-from _steps import BOTH, digest, local
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.node import cluster_file, files
 from pve_corosync.node.step import GRACE_S
 
 from lab.patience import patient
+from tests.support.builders.plan_steps import BOTH, digest, local
+from tests.support.fakes._corosync_world import VRACK, conf, step
+from tests.support.fakes._pve_world import put
 
 pytestmark = pytest.mark.slow
 

@@ -5,11 +5,11 @@ import threading
 import time
 
 import pytest
-from _corosync_world import conf
-from _steps import BOTH, local
 from salt.exceptions import CommandExecutionError
 
 from lab.patience import patient
+from tests.support.builders.plan_steps import BOTH, local
+from tests.support.fakes._corosync_world import conf
 
 pytestmark = pytest.mark.slow
 

@@ -1,9 +1,10 @@
 """``corosync.step``: restarting Corosync with a new file."""
 
 import pytest
-from _corosync_world import conf, step
-from _steps import BOTH, digest
 from salt.exceptions import SaltInvocationError
+
+from tests.support.builders.plan_steps import BOTH, digest
+from tests.support.fakes._corosync_world import conf, step
 
 pytestmark = pytest.mark.slow
 

@@ -7,9 +7,10 @@ import threading
 import time
 
 import pytest
-from _corosync_world import PUBLIC, VRACK, conf, step
 from pve_corosync.node import files, runs
 from salt.exceptions import CommandExecutionError, SaltInvocationError
+
+from tests.support.fakes._corosync_world import PUBLIC, VRACK, conf, step
 
 pytestmark = pytest.mark.slow
 

@@ -16,7 +16,7 @@ from pve_corosync.watch import action, check
 from pve_corosync.watch.store import WatchStore
 
 from tests.support.incidents.world import CALL_S, COMMAND_S, Master
-from tests.support.simulated_cluster import ARMED, member
+from tests.support.simulator.simulated_cluster import ARMED, member
 
 POLICY = {"failover": "degraded", "hold": 2, "home": "auto"}
 CHECK = "corosync.watch_facts"

@@ -4,7 +4,7 @@ import pytest
 
 pytest.importorskip("salt")
 
-from tests.support.failback_site import FAILBACK, FAILOVER, list_codes, list_links, open_site, run
+from tests.support.simulator.failback_site import FAILBACK, FAILOVER, list_codes, list_links, open_site, run
 
 pytestmark = pytest.mark.slow
 

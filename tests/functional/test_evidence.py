@@ -4,10 +4,10 @@ import pytest
 from pve_corosync.cluster.pauses import RECENT_S
 from pve_corosync.cluster.writes import HANGING_S
 
-from tests.support import simulated_stalls
-from tests.support.failback_site import is_stable, list_codes, list_links
-from tests.support.failed_over_site import set_down
 from tests.support.incidents import watch_duty
+from tests.support.simulator import simulated_stalls
+from tests.support.simulator.failback_site import is_stable, list_codes, list_links
+from tests.support.simulator.failed_over_site import set_down
 
 pytestmark = pytest.mark.slow
 

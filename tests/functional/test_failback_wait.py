@@ -17,7 +17,8 @@ from pve_corosync.plan.request import build_request
 from pve_corosync.run.run import Interrupted
 from pve_corosync.run.survey import complete_facts
 
-from tests.support.failed_over_site import (
+from tests.support.incidents.world import Master
+from tests.support.simulator.failed_over_site import (
     OUTAGES,
     ask,
     assert_stays,
@@ -27,8 +28,7 @@ from tests.support.failed_over_site import (
     run_highstate,
     set_down,
 )
-from tests.support.incidents.world import Master
-from tests.support.relapse import Relapse
+from tests.support.simulator.relapse import Relapse
 
 pytestmark = pytest.mark.slow
 

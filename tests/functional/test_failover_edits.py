@@ -3,8 +3,8 @@
 import pytest
 from pve_corosync.messages import format_message
 
-from tests.support.failed_over_site import describe, failed_over, run_highstate, set_down
 from tests.support.incidents import pillar_edits
+from tests.support.simulator.failed_over_site import describe, failed_over, run_highstate, set_down
 
 pytestmark = pytest.mark.slow
 

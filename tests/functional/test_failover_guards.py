@@ -9,9 +9,9 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.watch import action, auto_layout
 
-from tests.support import simulation
-from tests.support.clusters import as_cluster
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator import simulation
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 pytestmark = pytest.mark.slow
 

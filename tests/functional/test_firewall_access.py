@@ -13,10 +13,10 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.tools import firewall
 
 from lab.standins.firewall_lib import ruleset
-from tests.support import simulation
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
-from tests.support.simulated_machine import Machine
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_machine import Machine
 
 ON = "[OPTIONS]\nenable: 1\n"
 NFTABLES = "[OPTIONS]\nnftables: 1\n"

@@ -6,10 +6,15 @@ import json
 
 import pytest
 
-from tests.support import simulation
-from tests.support.firewall_scenes import THREE, apply_state, edit_by_hand, load_table_of_an_earlier_release
 from tests.support.incidents.world import open_plain_world
-from tests.support.simulated_minion import PeerSsh
+from tests.support.simulator import simulation
+from tests.support.simulator.firewall_scenes import (
+    THREE,
+    apply_state,
+    edit_by_hand,
+    load_table_of_an_earlier_release,
+)
+from tests.support.simulator.simulated_minion import PeerSsh
 
 ON = "[OPTIONS]\nenable: 1\n"
 BACKENDS = pytest.mark.parametrize("cluster_fw", [None, ON], ids=["nftables", "pve-firewall"])

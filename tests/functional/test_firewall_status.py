@@ -2,9 +2,14 @@
 
 import pytest
 
-from tests.support import simulation
-from tests.support.firewall_scenes import THREE, apply_state, edit_by_hand, load_table_of_an_earlier_release
 from tests.support.incidents.world import open_plain_world
+from tests.support.simulator import simulation
+from tests.support.simulator.firewall_scenes import (
+    THREE,
+    apply_state,
+    edit_by_hand,
+    load_table_of_an_earlier_release,
+)
 
 MINIONS = ",".join(map(simulation.minion, THREE))
 APPLY_RULES = f"salt -L {MINIONS} state.apply corosync.firewall"

@@ -5,7 +5,7 @@ import pytest
 import yaml
 from pve_corosync.adapters.salt_config import format_yaml
 
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 EXPRESSION = "{{4200+42}}"
 MARKERS = [EXPRESSION, "{%if 1%}a{%endif%}", "a{#b#}c", "{{{1}}}", r"\{{1}}", "it's {{'a'}}", "{plain}"]

@@ -5,10 +5,10 @@ import itertools
 
 import pytest
 
-from tests.support.failback_site import FAILBACK, fail_over_and_repair, list_codes, list_links, run
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
-from tests.support.relapse import WAYS
+from tests.support.simulator.failback_site import FAILBACK, fail_over_and_repair, list_codes, list_links, run
+from tests.support.simulator.relapse import WAYS
 
 pytestmark = pytest.mark.slow
 

@@ -14,7 +14,9 @@ from pve_corosync.cluster.networks.write_guard import LIFETIME_S, RUN_FIRST_S
 from pve_corosync.messages import format_message
 from pve_corosync.run.run import Interrupted
 
-from tests.support.failback_site import (
+from tests.support.incidents.rules import find_routes
+from tests.support.incidents.world import Killed
+from tests.support.simulator.failback_site import (
     FAILBACK,
     is_stable,
     leave_alone,
@@ -23,9 +25,7 @@ from tests.support.failback_site import (
     open_site,
     run,
 )
-from tests.support.incidents.rules import find_routes
-from tests.support.incidents.world import Killed
-from tests.support.relapse import FAULTS, WAYS, Relapse, prepare
+from tests.support.simulator.relapse import FAULTS, WAYS, Relapse, prepare
 
 pytestmark = pytest.mark.slow
 

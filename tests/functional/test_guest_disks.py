@@ -4,7 +4,6 @@ import json
 import time
 
 import pytest
-from _pve_world import World
 from pve_corosync.diagnosis import verdict
 from pve_corosync.messages import MESSAGES
 from pve_corosync.node import files
@@ -14,8 +13,9 @@ from pve_corosync.tools import storage
 from pve_corosync.verification.guest_disks import check_guest_disks
 from salt.exceptions import CommandExecutionError
 
-from tests.support.guest_cluster import GuestCluster
-from tests.support.joining_cluster import Joining, rebuild
+from tests.support.fakes._pve_world import World
+from tests.support.simulator.guest_cluster import GuestCluster
+from tests.support.simulator.joining_cluster import Joining, rebuild
 
 pytestmark = pytest.mark.slow
 

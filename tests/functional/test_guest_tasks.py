@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from tests.functional._pve_world import World
-from tests.support.fake_proc import add_process
+from tests.support.fakes._pve_world import World
+from tests.support.fakes.fake_proc import add_process
 
 pytestmark = pytest.mark.slow
 

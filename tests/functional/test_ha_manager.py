@@ -3,8 +3,9 @@ import pathlib
 import time
 
 import pytest
-from _pve_world import World
 from salt.exceptions import CommandExecutionError, SaltInvocationError
+
+from tests.support.fakes._pve_world import World
 
 pytestmark = pytest.mark.slow
 

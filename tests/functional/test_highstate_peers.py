@@ -3,8 +3,8 @@
 import pytest
 from pve_corosync.messages import format_message
 
-from tests.support.network_designs import DESIGNS, build_site
-from tests.support.simulated_minion import DENIED, Minion, PeerSsh
+from tests.support.simulator.network_designs import DESIGNS, build_site
+from tests.support.simulator.simulated_minion import DENIED, Minion, PeerSsh
 
 
 @pytest.mark.parametrize(("seconds", "is_moved"), [(5, True), (600, False)], ids=["a restart", "for good"])

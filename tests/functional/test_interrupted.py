@@ -6,7 +6,8 @@ import subprocess
 import sys
 
 import pytest
-from _pve_world import REPO
+
+from tests.support.fakes._pve_world import REPO
 
 pytestmark = [pytest.mark.slow, pytest.mark.nightly]
 

@@ -10,8 +10,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.node import last_pillar
 from pve_corosync.pillar.digest import compute_digest
 
-from tests.support.network_designs import DESIGNS, build_site
 from tests.support.package_layout import REPO
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,7 @@ from tests.support.incidents.world import Master
 
 pytest.importorskip("salt")
 
-from tests.support.failback_site import FAILBACK, FAILOVER, is_stable, open_site, run
+from tests.support.simulator.failback_site import FAILBACK, FAILOVER, is_stable, open_site, run
 
 pytestmark = pytest.mark.slow
 

@@ -6,8 +6,8 @@ import pytest
 
 from tests.support.incidents import key_comparison
 from tests.support.incidents.world import Killed
-from tests.support.network_designs import DESIGNS, build_site
-from tests.support.simulated_daemon import read_return_s
+from tests.support.simulator.network_designs import DESIGNS, build_site
+from tests.support.simulator.simulated_daemon import read_return_s
 
 pytestmark = pytest.mark.slow
 

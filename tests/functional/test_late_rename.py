@@ -4,8 +4,8 @@ import pytest
 from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.node import files, runs
 
-from tests.support.failback_site import FAILBACK, fail_over_and_repair, is_stable, open_site, run
-from tests.support.simulated_daemon import version_of
+from tests.support.simulator.failback_site import FAILBACK, fail_over_and_repair, is_stable, open_site, run
+from tests.support.simulator.simulated_daemon import version_of
 
 pytestmark = pytest.mark.slow
 

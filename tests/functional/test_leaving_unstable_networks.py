@@ -6,7 +6,7 @@ pytest.importorskip("salt")
 
 from pve_corosync import conf
 
-from tests.support.failback_site import (
+from tests.support.simulator.failback_site import (
     CONSOLE,
     FAILBACK,
     FAILOVER,

@@ -9,10 +9,10 @@ from pve_corosync.history.leftovers import LEFTOVER_S
 from pve_corosync.run import leftovers
 from pve_corosync.run.run import Interrupted
 
-from tests.support.command_scenes import let_watch_check, open_scene
-from tests.support.rebooting_cluster import RebootingCluster
-from tests.support.simulated_minion import load_folder
-from tests.support.simulated_waits import Job
+from tests.support.simulator.command_scenes import let_watch_check, open_scene
+from tests.support.simulator.rebooting_cluster import RebootingCluster
+from tests.support.simulator.simulated_minion import load_folder
+from tests.support.simulator.simulated_waits import Job
 
 pytestmark = pytest.mark.slow
 

@@ -3,8 +3,8 @@
 import pytest
 from pve_corosync import conf, render
 
-from tests.support.confirmations import let_confirmation_expire
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.simulator.confirmations import let_confirmation_expire
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 pytestmark = pytest.mark.slow
 

@@ -3,11 +3,11 @@
 import pytest
 from pve_corosync.findings import errors
 
-from tests.support.confirmations import let_confirmation_expire
 from tests.support.incidents.drawing import draw_sequence
 from tests.support.incidents.lossy_links import FIRST_SEED
 from tests.support.incidents.player import play
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.simulator.confirmations import let_confirmation_expire
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 pytestmark = pytest.mark.slow
 

@@ -13,11 +13,11 @@ import pytest
 from pve_corosync import render
 from pve_corosync.adapters import salt_master
 
-from tests.support import simulation
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import Interrupted, build_world
 from tests.support.manual_commands import read_commands
 from tests.support.package_layout import REPO
+from tests.support.simulator import simulation
 
 README, RUNBOOK, LINKS, PLANNED = PAGES = (
     "README.md",

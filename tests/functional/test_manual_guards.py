@@ -4,8 +4,8 @@ import pytest
 
 pytest.importorskip("salt")
 
-from tests.support.failback_site import list_links, open_site
-from tests.support.relapse import WAYS, Relapse, prepare
+from tests.support.simulator.failback_site import list_links, open_site
+from tests.support.simulator.relapse import WAYS, Relapse, prepare
 
 pytestmark = pytest.mark.slow
 

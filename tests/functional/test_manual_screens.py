@@ -12,7 +12,7 @@ from tests.support import golden
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
 from tests.support.package_layout import REPO
-from tests.support.simulated_machine import replaced
+from tests.support.simulator.simulated_machine import replaced
 
 PAGE = REPO / "docs/commands.md"
 EXAMPLE = re.compile(r"^```console\n\$ ([^\n]+)\n.*?^```$", re.M | re.S)

@@ -5,7 +5,7 @@ from pve_corosync.commands import REJOIN
 
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
-from tests.support.simulated_machine import Machine
+from tests.support.simulator.simulated_machine import Machine
 
 pytestmark = pytest.mark.slow
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.imitated_master import LoadedMaster, list_edits, observe_cluster, open_master
+from tests.support.fakes.imitated_master import LoadedMaster, list_edits, observe_cluster, open_master
 
 pytestmark = pytest.mark.slow
 

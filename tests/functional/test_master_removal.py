@@ -7,9 +7,8 @@ import pytest
 import yaml
 from pve_corosync.pillar import lossy_links
 
-from tests.support import simulation
-from tests.support.adoption import answers
-from tests.support.imitated_master import (
+from tests.support.builders.adoption import answers
+from tests.support.fakes.imitated_master import (
     MODULES,
     SERVED,
     ImitatedMaster,
@@ -18,6 +17,7 @@ from tests.support.imitated_master import (
     open_master,
 )
 from tests.support.package_layout import REPO
+from tests.support.simulator import simulation
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 

@@ -14,8 +14,7 @@ from pve_corosync.node import files, subprocesses
 from pve_corosync.pillar import lossy_links
 from pve_corosync.setup import master_change
 
-from tests.needs import need
-from tests.support.imitated_master import (
+from tests.support.fakes.imitated_master import (
     DROP_IN,
     MODULES,
     REACTORS,
@@ -26,6 +25,7 @@ from tests.support.imitated_master import (
     observe_cluster,
     open_master,
 )
+from tests.support.needs import need
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 

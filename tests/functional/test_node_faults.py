@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.incidents.instability import StabilityJudge
-from tests.support.simulated_stalls import CYCLE_S, PAUSE_S
+from tests.support.simulator.simulated_stalls import CYCLE_S, PAUSE_S
 
 pytestmark = pytest.mark.slow
 

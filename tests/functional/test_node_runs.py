@@ -7,9 +7,9 @@ from pve_corosync import render
 from pve_corosync.messages import format_message
 from pve_corosync.render import format_report
 
-from tests.support import failback_site
-from tests.support.failed_over_site import ask, failed_over, open_site, run_highstate, set_down
-from tests.support.relapse import WAYS, Relapse, prepare
+from tests.support.simulator import failback_site
+from tests.support.simulator.failed_over_site import ask, failed_over, open_site, run_highstate, set_down
+from tests.support.simulator.relapse import WAYS, Relapse, prepare
 
 pytestmark = pytest.mark.slow
 

@@ -3,7 +3,7 @@
 import pytest
 from pve_corosync import render
 
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 pytestmark = pytest.mark.slow
 

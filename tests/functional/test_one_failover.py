@@ -12,10 +12,10 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.render import state_comments, wrapping
 
-from tests.support import simulation
 from tests.support.incidents.world import open_plain_world
-from tests.support.orchestration_states import JID, load_states, run_states
-from tests.support.simulated_cluster import member
+from tests.support.simulator import simulation
+from tests.support.simulator.orchestration_states import JID, load_states, run_states
+from tests.support.simulator.simulated_cluster import member
 
 THREE = ("pve1", "pve2", "pve3")
 

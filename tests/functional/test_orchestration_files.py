@@ -7,9 +7,10 @@ import sys
 
 import pytest
 import salt.config
-from _pve_world import REPO
 from pve_corosync.adapters import salt_master, salt_pillar
 from pve_corosync.fleet import parallel_runs
+
+from tests.support.fakes._pve_world import REPO
 
 pytestmark = pytest.mark.slow
 

@@ -10,7 +10,7 @@ import pytest
 from tests.support.incidents.outages import Outage, majority, possible, seeds, wrong_answers
 from tests.support.incidents.world import open_world
 from tests.support.repeats import repeat_nightly
-from tests.support.simulated_cluster import TwoSides
+from tests.support.simulator.simulated_cluster import TwoSides
 
 PARTS = 4  # pytest items, for two processors
 #: commands in a row.

@@ -6,7 +6,7 @@ from unittest import mock
 import pytest
 from pve_corosync.cluster.ha import SAFE_LOSS
 
-from tests.support.command_scenes import (
+from tests.support.simulator.command_scenes import (
     COMMANDS,
     YIELDING,
     follow_status,
@@ -14,7 +14,7 @@ from tests.support.command_scenes import (
     list_moments,
     open_scene,
 )
-from tests.support.simulated_minion import REPO
+from tests.support.simulator.simulated_minion import REPO
 
 pytestmark = pytest.mark.slow
 

@@ -10,10 +10,10 @@ import random
 
 import pytest
 
-from tests.support import simulation
 from tests.support.incidents.outages import Outage, boot, majority, possible, seeds, wrong_answers
 from tests.support.incidents.world import open_world
-from tests.support.simulated_cluster import TwoSides, member, pillar
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import TwoSides, member, pillar
 
 PARTS = 2  # pytest items, for two processors
 #: commands in a row, until something else happens.

@@ -5,7 +5,7 @@ import itertools
 import pytest
 from pve_corosync.plan.phases import PHASES
 
-from tests.support.failback_site import (
+from tests.support.simulator.failback_site import (
     FAILBACK,
     FAILOVER,
     fail_over_and_repair,
@@ -15,10 +15,10 @@ from tests.support.failback_site import (
     open_site,
     run,
 )
-from tests.support.orchestration_states import load_states, run_states
-from tests.support.relapse import FAULTS
-from tests.support.second_fault import Fault, assert_served, list_name_networks, open_outage
-from tests.support.simulated_cluster import ARMED
+from tests.support.simulator.orchestration_states import load_states, run_states
+from tests.support.simulator.relapse import FAULTS
+from tests.support.simulator.second_fault import Fault, assert_served, list_name_networks, open_outage
+from tests.support.simulator.simulated_cluster import ARMED
 
 pytestmark = pytest.mark.slow
 

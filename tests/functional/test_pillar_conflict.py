@@ -5,7 +5,7 @@ from pve_corosync.run.run import Run
 
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
-from tests.support.node_pillars import override_pillar
+from tests.support.simulator.node_pillars import override_pillar
 
 pytestmark = pytest.mark.slow
 

@@ -3,10 +3,10 @@ import threading
 import time
 
 import pytest
-from _corosync_world import conf
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from lab.patience import patient
+from tests.support.fakes._corosync_world import conf
 
 pytestmark = pytest.mark.slow
 

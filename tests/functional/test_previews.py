@@ -7,9 +7,9 @@ import pytest
 from pve_corosync.adapters.managed_cluster import ManagedCluster
 from pve_corosync.cluster.ha import SAFE_LOSS
 
-from tests.support.command_scenes import COMMANDS, let_watch_check, open_scene
 from tests.support.incidents.world import Master
-from tests.support.simulated_minion import load_folder
+from tests.support.simulator.command_scenes import COMMANDS, let_watch_check, open_scene
+from tests.support.simulator.simulated_minion import load_folder
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,7 @@ import pytest
 import yaml
 from pve_corosync.messages import format_finding
 
-from tests.support.network_designs import DESIGNS, Design, build_site
+from tests.support.simulator.network_designs import DESIGNS, Design, build_site
 
 pytestmark = pytest.mark.slow
 

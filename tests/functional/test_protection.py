@@ -8,8 +8,8 @@ import pytest
 import yaml
 from pve_corosync import render
 
-from tests.support.network_designs import DESIGNS, build_site
 from tests.support.package_layout import REPO
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 pytestmark = pytest.mark.slow
 

@@ -2,9 +2,10 @@ import base64
 import pathlib
 
 import pytest
-from _certificates import KEY, certificate
-from _pve_world import World
 from salt.exceptions import CommandExecutionError
+
+from tests.support.builders.node_certificates import KEY, certificate
+from tests.support.fakes._pve_world import World
 
 pytestmark = pytest.mark.slow
 

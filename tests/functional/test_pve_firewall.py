@@ -7,13 +7,21 @@ import subprocess
 import sys
 
 import pytest
-from _firewall_node import CLUSTER_FW, MANAGEMENT, NETWORKS, PEERS, apply, build_node, turn_on
 from pve_corosync.node import etc_pve_client
 from pve_corosync.tools import firewall_table
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
-from tests.support import simulated_cluster, simulation
+from tests.support.fakes.firewall_node import (
+    CLUSTER_FW,
+    MANAGEMENT,
+    NETWORKS,
+    PEERS,
+    apply,
+    build_node,
+    turn_on,
+)
 from tests.support.salt_loaders import build_minion_opts, load_state_run
+from tests.support.simulator import simulated_cluster, simulation
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 

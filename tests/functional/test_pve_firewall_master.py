@@ -12,10 +12,10 @@ import salt.crypt
 import salt.exceptions
 import salt.utils.event
 import salt.utils.yaml
-from _firewall_node import MANAGEMENT, apply, build_node, turn_on
-from _pve_world import REPO
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
+from tests.support.fakes._pve_world import REPO
+from tests.support.fakes.firewall_node import MANAGEMENT, apply, build_node, turn_on
 from tests.support.salt_loaders import build_minion_opts, load_minion
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]

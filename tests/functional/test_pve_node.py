@@ -2,14 +2,14 @@ import json
 import os
 
 import pytest
-from _pve_world import World
-from _two_nodes import members
 from pve_corosync.adapters import salt_module
 from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.node import data_network
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
-from tests.support.fake_proc import add_process
+from tests.support.fakes._pve_world import World
+from tests.support.fakes._two_nodes import members
+from tests.support.fakes.fake_proc import add_process
 
 pytestmark = pytest.mark.slow
 

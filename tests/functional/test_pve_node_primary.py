@@ -3,12 +3,13 @@
 import json
 
 import pytest
-from _certificates import KEY, certificate
-from _pve_world import put
-from _two_nodes import Pair, members
 from pve_corosync.cluster.layouts.pinned_layout import build_record
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan import phases
+
+from tests.support.builders.node_certificates import KEY, certificate
+from tests.support.fakes._pve_world import put
+from tests.support.fakes._two_nodes import Pair, members
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 

@@ -2,9 +2,10 @@ import base64
 import pathlib
 
 import pytest
-from _corosync_world import Node
 from pve_corosync.tools import ssh
 from salt.exceptions import CommandExecutionError, SaltInvocationError
+
+from tests.support.fakes._corosync_world import Node
 
 CAPTURES = pathlib.Path(__file__).resolve().parents[1] / "captures"
 

@@ -5,10 +5,10 @@ import os
 import time
 
 import pytest
-from _corosync_world import Node, conf
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from lab.patience import patient
+from tests.support.fakes._corosync_world import Node, conf
 
 pytestmark = pytest.mark.slow
 

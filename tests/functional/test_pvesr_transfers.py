@@ -9,12 +9,12 @@ import subprocess
 from unittest import mock
 
 import pytest
-from _pve_world import World, until
 from pve_corosync.node import files, partial_volumes, processes, replication_state, stalled_transfers
 from pve_corosync.node.import_scan import ImportScan
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
-from tests.support.fake_proc import add_process
+from tests.support.fakes._pve_world import World, until
+from tests.support.fakes.fake_proc import add_process
 
 pytestmark = pytest.mark.slow
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 
 @pytest.mark.parametrize(

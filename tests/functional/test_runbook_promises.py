@@ -5,7 +5,7 @@ import copy
 import pytest
 
 from tests.support.incidents.world import Master
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 pytestmark = pytest.mark.slow
 

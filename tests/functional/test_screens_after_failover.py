@@ -4,7 +4,7 @@ import pytest
 from pve_corosync import render
 from pve_corosync.render.history_screens import align_times
 
-from tests.support.failback_site import FAILOVER, list_links, open_site, run
+from tests.support.simulator.failback_site import FAILOVER, list_links, open_site, run
 
 pytestmark = pytest.mark.slow
 

@@ -6,11 +6,12 @@ import ssl
 import threading
 
 import pytest
-from _certificates import KEY, certificate, encode_key, make_key
-from _pve_world import World
-from _two_nodes import members
 from pve_corosync.node import pveproxy
 from salt.exceptions import CommandExecutionError
+
+from tests.support.builders.node_certificates import KEY, certificate, encode_key, make_key
+from tests.support.fakes._pve_world import World
+from tests.support.fakes._two_nodes import members
 
 pytestmark = pytest.mark.slow
 

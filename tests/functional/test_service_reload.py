@@ -8,10 +8,11 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from _pve_world import REPO, World
 from pve_corosync.node import files, service_reload, services
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools import system
+
+from tests.support.fakes._pve_world import REPO, World
 
 pytestmark = pytest.mark.slow
 

@@ -5,8 +5,8 @@ import errno
 import pytest
 from pve_corosync.node import etc_pve_client, timed_write
 
-from tests.support.network_designs import DESIGNS, build_site
-from tests.support.simulated_machine import Machine
+from tests.support.simulator.network_designs import DESIGNS, build_site
+from tests.support.simulator.simulated_machine import Machine
 
 pytestmark = pytest.mark.slow
 

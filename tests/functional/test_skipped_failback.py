@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support import failback_site
-from tests.support.network_designs import PILLARS
+from tests.support.simulator import failback_site
+from tests.support.simulator.network_designs import PILLARS
 
 
 @pytest.mark.parametrize("kind", PILLARS)

@@ -5,8 +5,8 @@ import random
 import pytest
 from pve_corosync.cluster import response_schemas
 
-from tests.support import node_answers
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.builders import node_answers
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 FACTS = node_answers.list_declared_facts()
 #: drawn values for each key, besides a text and a valid example.

@@ -3,8 +3,8 @@
 import pytest
 from pve_corosync import render
 
-from tests.support.checklist_facts import JOB
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.builders.checklist_facts import JOB
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 pytestmark = pytest.mark.slow
 

@@ -3,8 +3,8 @@
 import pytest
 from salt.exceptions import CommandExecutionError
 
-from tests.support import simulated_cluster
 from tests.support.salt_loaders import build_minion_opts, load_state_run
+from tests.support.simulator import simulated_cluster
 
 pytestmark = pytest.mark.slow
 

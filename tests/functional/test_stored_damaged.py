@@ -6,11 +6,12 @@ import shutil
 import subprocess
 
 import pytest
-from _pve_world import REPO, put
 from pve_corosync.adapters import cluster_store
 from pve_corosync.cluster import response_schemas
 from pve_corosync.node import data_network, files, last_pillar, services, stored_records
 from salt.exceptions import CommandExecutionError
+
+from tests.support.fakes._pve_world import REPO, put
 
 pytestmark = pytest.mark.slow
 

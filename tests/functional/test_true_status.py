@@ -6,10 +6,10 @@ import pytest
 from pve_corosync import render
 from pve_corosync.messages import format_message
 
-from tests.support import simulation
 from tests.support.incidents.player import Player
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
+from tests.support.simulator import simulation
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,7 @@ from pve_corosync.tools import datacenter
 
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
-from tests.support.simulated_machine import Machine
+from tests.support.simulator.simulated_machine import Machine
 
 
 @pytest.mark.parametrize("name", ["datacenter.cfg", datacenter.RECORD])

@@ -8,8 +8,8 @@ import pytest
 from pve_corosync.cluster import ha_undo
 from pve_corosync.node import ceph, runs
 
-from tests.support.command_scenes import open_scene
-from tests.support.rebooting_cluster import RebootingCluster
+from tests.support.simulator.command_scenes import open_scene
+from tests.support.simulator.rebooting_cluster import RebootingCluster
 
 HOUR_S = 3600
 DISARMED = {"disarm": {"mode": "freeze", "state": "disarmed"}}

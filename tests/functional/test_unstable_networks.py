@@ -11,9 +11,9 @@ pytest.importorskip("salt")
 from pve_corosync import messages
 from pve_corosync.render.screen_blocks import format_findings
 
-from tests.support import simulation
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
+from tests.support.simulator import simulation
 
 pytestmark = pytest.mark.slow
 

@@ -11,9 +11,8 @@ from lab.patience import patient
 from tests.support.repeats import repeat_nightly, repeat_weekly
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(REPO / "tests/compat"))
 
-import releases  # noqa: E402
+from tests.compat import releases
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
@@ -22,7 +21,7 @@ def ended(folder, *trees):
     """What a process has that lived while these trees were synced."""
     command = [
         sys.executable,
-        str(REPO / "tests/functional/_minion_process.py"),
+        str(REPO / "tests/support/minion_process.py"),
         str(folder),
         *map(str, trees),
     ]

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support import simulation
-from tests.support.timeline import NEVER, begins_like, open_watched_cluster
+from tests.support.simulator import simulation
+from tests.support.simulator.timeline import NEVER, begins_like, open_watched_cluster
 
 pytestmark = pytest.mark.slow
 

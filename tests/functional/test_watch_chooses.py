@@ -5,7 +5,7 @@ from pve_corosync.messages import format_message
 
 from tests.support.incidents.rules import Judge, find_routes
 from tests.support.incidents.sequence import DESIGNS
-from tests.support.network_designs import Design
+from tests.support.simulator.network_designs import Design
 
 pytestmark = pytest.mark.slow
 

@@ -8,9 +8,9 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.watch import check, store, summary
 
-from tests.support.failback_site import list_links
-from tests.support.failed_over_site import set_down
 from tests.support.incidents.world import Master
+from tests.support.simulator.failback_site import list_links
+from tests.support.simulator.failed_over_site import set_down
 
 pytestmark = pytest.mark.slow
 

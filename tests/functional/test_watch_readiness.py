@@ -6,7 +6,7 @@ import pytest
 from pve_corosync.node import runs
 
 from tests.support.incidents.world import open_plain_world
-from tests.support.timeline import begins_like, open_watched_cluster
+from tests.support.simulator.timeline import begins_like, open_watched_cluster
 
 pytestmark = pytest.mark.slow
 

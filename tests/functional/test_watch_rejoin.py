@@ -5,7 +5,7 @@ import contextlib
 import pytest
 
 from tests.support.incidents.rules import Judge
-from tests.support.timeline import NEVER, open_watched_cluster
+from tests.support.simulator.timeline import NEVER, open_watched_cluster
 
 pytestmark = pytest.mark.slow
 

@@ -7,8 +7,9 @@ import pytest
 import salt.client.ssh
 import salt.config
 import salt.loader
-from _pve_world import REPO
 from pve_corosync.adapters import salt_module
+
+from tests.support.fakes._pve_world import REPO
 
 pytestmark = pytest.mark.releases
 

@@ -6,8 +6,8 @@ import pytest
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
 
-from tests.support import simulation
 from tests.support.incidents.rules import list_quorate
+from tests.support.simulator import simulation
 
 pytestmark = pytest.mark.slow
 

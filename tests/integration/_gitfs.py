@@ -4,7 +4,8 @@ import re
 import subprocess
 
 import salt.utils.yaml
-from conftest import REPO
+
+from tests.support.package_layout import REPO
 
 PAGE = REPO / "docs/master.md"
 ADDRESS = "https://git.example/pve-corosync.git"

@@ -8,9 +8,10 @@ import sys
 import threading
 
 import pytest
-from conftest import PILLAR, REPO, SIM, Site
 
 from lab.shell import wait_for
+from tests.support.package_layout import REPO
+from tests.support.salt_site import PILLAR, SIM, Site
 
 pytestmark = pytest.mark.nightly
 

@@ -5,10 +5,10 @@ import signal
 import subprocess
 
 import pytest
-from conftest import PUBLIC
 
 from lab.patience import patient
 from lab.shell import wait_for
+from tests.support.salt_site import PUBLIC
 
 
 @pytest.mark.nightly

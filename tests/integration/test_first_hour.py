@@ -11,12 +11,13 @@ import time
 
 import pytest
 import salt.utils.yaml
-from _gitfs import PAGE, git, gitfs_lines
-from conftest import REPO, SIM, Site
 
 from lab.patience import SYNC_S, patient
 from lab.runbook import commands
 from lab.shell import wait_for
+from tests.integration._gitfs import PAGE, git, gitfs_lines
+from tests.support.package_layout import REPO
+from tests.support.salt_site import SIM, Site
 
 pytestmark = pytest.mark.nightly
 

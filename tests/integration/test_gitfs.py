@@ -3,8 +3,9 @@
 import subprocess
 
 import pytest
-from _gitfs import git, gitfs_lines
-from conftest import REPO
+
+from tests.integration._gitfs import git, gitfs_lines
+from tests.support.package_layout import REPO
 
 
 def repository(folder):

@@ -11,10 +11,10 @@ import subprocess
 import sys
 
 import pytest
-from conftest import REPO
 
 from lab.patience import patient
 from lab.simulated import COMPILED
+from tests.support.package_layout import REPO
 
 MODULES = {
     "corosync": {"facts", "step", "observe", "plan", "apply", "status", "secure_authkey", "backups"},

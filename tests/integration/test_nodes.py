@@ -4,7 +4,8 @@ import json
 import pathlib
 
 import pytest
-from conftest import PUBLIC, TREE
+
+from tests.support.salt_site import PUBLIC, TREE
 
 STATE = "corosync_|-links of the cluster_|-links of the cluster_|-ring_layout"
 CODE = {f"_{kind}" for kind in ("modules", "states", "runners", "utils", "output", "beacons", "grains")}

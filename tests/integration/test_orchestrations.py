@@ -3,7 +3,8 @@
 import pathlib
 
 import pytest
-from conftest import PUBLIC
+
+from tests.support.salt_site import PUBLIC
 
 
 def states(ret):

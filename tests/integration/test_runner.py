@@ -5,11 +5,12 @@ import signal
 import subprocess
 
 import pytest
-from conftest import PUBLIC, REPO
 from pve_corosync.adapters import salt_master
 
 from lab.patience import patient
 from lab.shell import wait_for
+from tests.support.package_layout import REPO
+from tests.support.salt_site import PUBLIC
 
 
 @pytest.mark.nightly

@@ -13,12 +13,12 @@ import sys
 
 import pytest
 import salt.version
-from conftest import PUBLIC
 
 from lab.patience import patient
 from lab.runbook import read_section
 from lab.shell import wait_for
 from lab.simulated import free_ports
+from tests.support.salt_site import PUBLIC
 
 PAGE = read_section("salt-ssh", "master.md")
 #: salt-ssh, where a node told of something bad.

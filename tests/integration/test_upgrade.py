@@ -6,17 +6,15 @@ import sys
 import time
 
 import pytest
-from conftest import PILLAR, REPO, SIM
 from pve_corosync import __version__
 
 from lab.naming import ORDINARY
 from lab.patience import patient
 from lab.shell import wait_for
 from lab.simulated import Lab
-
-sys.path.insert(0, str(REPO / "tests/compat"))
-
-import releases  # noqa: E402
+from tests.compat import releases
+from tests.support.package_layout import REPO
+from tests.support.salt_site import PILLAR, SIM
 
 SETTINGS = {
     "reactor": [{"salt/beacon/*/corosync/*": ["salt://reactor/watch.sls"]}],

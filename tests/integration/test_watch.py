@@ -4,7 +4,7 @@ import contextlib
 import pathlib
 import subprocess
 
-from conftest import PUBLIC
+from tests.support.salt_site import PUBLIC
 
 STATE = "beacon_|-watch of corosync_|-corosync_|-present"
 

@@ -8,12 +8,11 @@ import base64
 import contextlib
 import json
 
-from phases import run
-
 from lab import base, host, shell
 from lab.cluster import wait_for
 from lab.network import MASTER_ADDRESS
 from lab.seed import MASTER, MORE_PILLAR
+from tests.lab.phases import run
 
 MINION = "arbiter"
 DEVICE = {"host": MASTER_ADDRESS, "minion": MINION}

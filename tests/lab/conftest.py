@@ -10,12 +10,12 @@ import re
 from pathlib import Path
 
 import pytest
-from kept_results import EARLIER
-from ordering import sort_into_units
-from pool import LabPool
 
 from lab import base
 from lab.cluster import Lab, LabError
+from tests.kept_results import EARLIER
+from tests.lab.ordering import sort_into_units
+from tests.lab.pool import LabPool
 
 SUITES = os.environ.get("LAB_SUITES", base.SUITES[0]).split()
 FOLDER = Path(__file__).resolve().parent

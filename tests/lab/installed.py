@@ -3,11 +3,10 @@
 import base64
 import subprocess
 
-from phases import flat
-from reinstalled import reinstall
-
 from lab.cluster import MASTER
 from lab.patience import patient
+from tests.lab.phases import flat
+from tests.lab.reinstalled import reinstall
 
 WIPE_MINION = """
 systemctl stop salt-minion

@@ -1,8 +1,7 @@
 """What the lab tests of the links share: to a layout, and what the files and daemons are then."""
 
-from phases import run
-
 from lab.cluster import wait_for
+from tests.lab.phases import run
 
 PUBLIC = {"pve1": "198.51.101.10", "pve2": "198.51.102.10", "pve3": "198.51.103.10"}
 VRACK = {"pve1": "10.66.0.1", "pve2": "10.66.0.2", "pve3": "10.66.0.3"}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests import faults
+from benchmarks import faults
 
 pytestmark = [pytest.mark.nightly, pytest.mark.weekly]
 

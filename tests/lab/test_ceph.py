@@ -4,12 +4,12 @@ import json
 import time
 
 import pytest
-from phases import run
 from pve_corosync.node import subprocesses
 
 from lab import ceph
 from lab.cluster import Lab, wait_for
-from tests.support.ceph_standin import check_contract
+from tests.lab.phases import run
+from tests.support.fakes.ceph_standin import check_contract
 
 pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.main_release, pytest.mark.timeout(1800)]
 #: writes objects of all placement groups, and prints the time after each.

@@ -1,9 +1,8 @@
 """The exit checklist finds what is broken on real nodes; that all of it can be true, the story shows."""
 
-from links import cut_off
-from phases import PUBLIC, VRACK, arm_ha, run
-
 from lab.cluster import wait_for
+from tests.lab.links import cut_off
+from tests.lab.phases import PUBLIC, VRACK, arm_ha, run
 
 HOSTS, CONF, PVE = "/etc/hosts", "/etc/corosync/corosync.conf", "/etc/pve/nodes"
 OTHER_KEY = "{} ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAAAgQC7\n"

@@ -1,13 +1,13 @@
 """A third vote: who keeps quorum when the vRack, a node or the arbiter dies; how it comes and goes."""
 
-import arbiter
 import pytest
-from links import healthy
-from phases import flat, heal, orchestrate, run
-from seen import QuorumMonitor
 
 from lab.cluster import wait_for
 from lab.seed import MASTER
+from tests.lab import arbiter
+from tests.lab.links import healthy
+from tests.lab.phases import flat, heal, orchestrate, run
+from tests.lab.seen import QuorumMonitor
 
 pytestmark = pytest.mark.nightly
 

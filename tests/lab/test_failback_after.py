@@ -4,12 +4,12 @@ import json
 import time
 
 import pytest
-from highstates import all_unmet, highstate, layout_state
-from links import DEGRADED, NOMINAL, VRACK, addresses
-from phases import heal, members, run
 
 from lab.cluster import wait_for
 from lab.stability import StabilityMonitor
+from tests.lab.highstates import all_unmet, highstate, layout_state
+from tests.lab.links import DEGRADED, NOMINAL, VRACK, addresses
+from tests.lab.phases import heal, members, run
 
 pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.waits]
 

@@ -3,9 +3,10 @@
 import json
 
 import pytest
-from highstates import all_unmet, highstate, ring_id
-from links import PUBLIC, VRACK, addresses
-from phases import members, orchestrate, reach_failover
+
+from tests.lab.highstates import all_unmet, highstate, ring_id
+from tests.lab.links import PUBLIC, VRACK, addresses
+from tests.lab.phases import members, orchestrate, reach_failover
 
 pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.main_release]
 

@@ -5,12 +5,12 @@ import threading
 import time
 
 import pytest
-from links import DEGRADED, addresses, cut_off, healthy, reach, version
-from phases import PUBLIC, codes, heal, logins, run, typed
 
 from lab.cluster import wait_for
 from lab.runbook import commands
 from lab.seed import MASTER, MORE_PILLAR
+from tests.lab.links import DEGRADED, addresses, cut_off, healthy, reach, version
+from tests.lab.phases import PUBLIC, codes, heal, logins, run, typed
 
 pytestmark = pytest.mark.nightly
 

@@ -3,10 +3,10 @@
 import json
 
 import pytest
-from phases import PUBLIC
 
 from lab.cluster import wait_for
 from lab.patience import patient
+from tests.lab.phases import PUBLIC
 
 
 @pytest.fixture

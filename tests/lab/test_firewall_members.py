@@ -5,15 +5,15 @@ import json
 import time
 
 import pytest
-from highstates import all_unmet, changes, highstate
-from links import addresses
-from phases import members, run
-from reinstalled import reinstall
 
 from lab.cluster import MASTER, Lab, wait_for
 from lab.network import CARD, VRACK, address
 from lab.seed import MORE_PILLAR
 from lab.stability import StabilityMonitor
+from tests.lab.highstates import all_unmet, changes, highstate
+from tests.lab.links import addresses
+from tests.lab.phases import members, run
+from tests.lab.reinstalled import reinstall
 
 CLUSTER_FW = "/etc/pve/firewall/cluster.fw"
 TABLE_FILE = "/etc/pve-corosync/firewall.nft"

@@ -3,9 +3,9 @@
 import time
 
 import pytest
-from phases import arm_ha, calls, codes, failing, flat, orchestrate, run, watchdog_open
 
 from lab.cluster import wait_for
+from tests.lab.phases import arm_ha, calls, codes, failing, flat, orchestrate, run, watchdog_open
 
 
 @pytest.fixture

@@ -3,10 +3,10 @@
 import shlex
 
 import pytest
-from phases import flat, heal, orchestrate, run
 
 from lab.cluster import wait_for
 from lab.seed import MASTER
+from tests.lab.phases import flat, heal, orchestrate, run
 
 NOTES = "/etc/pve/notes.cfg"
 

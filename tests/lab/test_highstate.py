@@ -6,11 +6,11 @@ import re
 import threading
 
 import pytest
-from highstates import all_unmet, changes, highstate, layout_state, ring_id, stays, unmet, wanted
-from links import DEGRADED, NOMINAL, PUBLIC, VRACK, addresses, files, version
-from phases import heal, members, run, typed
 
 from lab.cluster import wait_for
+from tests.lab.highstates import all_unmet, changes, highstate, layout_state, ring_id, stays, unmet, wanted
+from tests.lab.links import DEGRADED, NOMINAL, PUBLIC, VRACK, addresses, files, version
+from tests.lab.phases import heal, members, run, typed
 
 
 def local(lab, node, *words, timeout=400):

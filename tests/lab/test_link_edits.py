@@ -4,11 +4,11 @@ import json
 import shlex
 
 import pytest
-from links import addresses, files, healthy
-from phases import flat, run
 
 from lab.cluster import MASTER, Lab, wait_for
 from lab.seed import MORE_PILLAR
+from tests.lab.links import addresses, files, healthy
+from tests.lab.phases import flat, run
 from tests.support.manual_commands import read_commands
 
 pytestmark = [pytest.mark.nightly, pytest.mark.main_release]

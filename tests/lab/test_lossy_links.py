@@ -5,13 +5,13 @@ import re
 import time
 
 import pytest
-from links import version
-from phases import codes, heal, run
 
 from lab.cluster import MASTER, Lab, wait_for
 from lab.network import address
 from lab.seed import MORE_PILLAR
 from lab.stability import StabilityMonitor
+from tests.lab.links import version
+from tests.lab.phases import codes, heal, run
 
 pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
 

@@ -10,15 +10,15 @@ import re
 
 import pytest
 import yaml
-from conftest import SUITES
-from highstates import all_unmet, changes, layout_state
-from installed import reinstall_with_minion, type_line
-from phases import PUBLIC, VRACK, heal, members
-from reinstalled import DATA, DISK, GUESTS, add_replicated_guest
 
 from lab import package, seed
 from lab.cluster import MASTER, Lab, wait_for
 from lab.runbook import commands, read_section
+from tests.lab.conftest import SUITES
+from tests.lab.highstates import all_unmet, changes, layout_state
+from tests.lab.installed import reinstall_with_minion, type_line
+from tests.lab.phases import PUBLIC, VRACK, heal, members
+from tests.lab.reinstalled import DATA, DISK, GUESTS, add_replicated_guest
 
 pytestmark = pytest.mark.timeout(1500)
 

@@ -9,15 +9,15 @@ import os
 import time
 
 import pytest
-from links import version
-from phases import run, texts
-from watching import acted, await_first_check, brought, forgotten, policy, said, watch
 
 from lab import shell
 from lab.cluster import Lab, wait_for
 from lab.network import CARD, address
 from lab.seed import MASTER, MORE_PILLAR
 from lab.stability import StabilityMonitor
+from tests.lab.links import version
+from tests.lab.phases import run, texts
+from tests.lab.watching import acted, await_first_check, brought, forgotten, policy, said, watch
 
 pytestmark = [pytest.mark.nightly, pytest.mark.main_release, pytest.mark.timeout(1200)]
 

@@ -1,11 +1,11 @@
 """Migration has a network of its own, without a link: its failover does not change config_version."""
 
 import pytest
-import watching
-from highstates import all_unmet, changes, highstate
-from phases import run
 
 from lab.cluster import Lab, wait_for
+from tests.lab import watching
+from tests.lab.highstates import all_unmet, changes, highstate
+from tests.lab.phases import run
 
 pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
 

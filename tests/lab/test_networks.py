@@ -7,14 +7,14 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from highstates import all_unmet, changes, highstate
-from phases import flat, heal, members, run, texts
 from pve_corosync.cluster.ha import SAFE_LOSS
 
 from lab.cluster import MASTER, Lab, wait_for
 from lab.network import address
 from lab.seed import MORE_PILLAR
 from lab.stability import StabilityMonitor
+from tests.lab.highstates import all_unmet, changes, highstate
+from tests.lab.phases import flat, heal, members, run, texts
 
 pytestmark = pytest.mark.main_release
 

@@ -3,13 +3,13 @@
 import json
 
 import pytest
-from links import addresses, healthy
-from phases import typed
 
 from lab.cluster import MASTER, Lab, wait_for
 from lab.consoles import type_in_turn
 from lab.runbook import commands
 from lab.seed import MORE_PILLAR
+from tests.lab.links import addresses, healthy
+from tests.lab.phases import typed
 
 pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.main_release]
 

@@ -11,13 +11,13 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from highstates import all_unmet, changes, highstate
-from phases import flat, heal, members, run
 
 from lab import package, shell
 from lab.cluster import MASTER, Lab, wait_for
 from lab.network import VRACK, address
 from lab.patience import patient
+from tests.lab.highstates import all_unmet, changes, highstate
+from tests.lab.phases import flat, heal, members, run
 
 pytestmark = [pytest.mark.nightly, pytest.mark.main_release, pytest.mark.timeout(1800)]
 

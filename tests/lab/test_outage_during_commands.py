@@ -4,13 +4,13 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from phases import arm_ha, calls, codes, run
 from pve_corosync.cluster.ha import SAFE_LOSS
-from reinstalled import DATA, DISK, add_replicated_guest
-from watching import acted, await_first_check, brought, forgotten, policy
 
 from lab.cluster import wait_for
 from lab.stability import StabilityMonitor
+from tests.lab.phases import arm_ha, calls, codes, run
+from tests.lab.reinstalled import DATA, DISK, add_replicated_guest
+from tests.lab.watching import acted, await_first_check, brought, forgotten, policy
 
 pytestmark = pytest.mark.nightly
 

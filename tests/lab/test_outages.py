@@ -5,14 +5,14 @@ import shlex
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from links import VRACK, addresses, version
-from phases import codes, flat, heal, members, run, typed
 
 from lab import network, shell
 from lab.cluster import MASTER, Lab, wait_for
 from lab.consoles import type_in_turn
 from lab.runbook import commands
 from lab.seed import MORE_PILLAR
+from tests.lab.links import VRACK, addresses, version
+from tests.lab.phases import codes, flat, heal, members, run, typed
 from tests.support.routed_outage import silence_public
 
 pytestmark = pytest.mark.main_release

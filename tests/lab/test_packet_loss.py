@@ -4,9 +4,9 @@ import json
 from functools import partial
 
 import pytest
-from phases import codes, fail_back_while_connected, heal, run
 
 from lab.cluster import wait_for
+from tests.lab.phases import codes, fail_back_while_connected, heal, run
 from tests.support.repeats import repeat_weekly
 
 pytestmark = [pytest.mark.nightly, pytest.mark.main_release]

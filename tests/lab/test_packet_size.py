@@ -3,11 +3,11 @@
 import json
 
 import pytest
-from phases import codes, heal, run
 
 from lab.cluster import MASTER, Lab, wait_for
 from lab.network import address
 from lab.seed import MORE_PILLAR
+from tests.lab.phases import codes, heal, run
 
 pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
 

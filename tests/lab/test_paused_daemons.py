@@ -4,13 +4,13 @@ import contextlib
 import time
 
 import pytest
-from links import addresses, version
-from phases import PUBLIC, run
 from pve_corosync.cluster.ha import SAFE_LOSS
-from watching import acted, await_first_check, brought, forgotten, policy, watch
 
 from lab.cluster import wait_for
 from lab.stability import StabilityMonitor
+from tests.lab.links import addresses, version
+from tests.lab.phases import PUBLIC, run
+from tests.lab.watching import acted, await_first_check, brought, forgotten, policy, watch
 from tests.support.repeats import repeat_weekly
 
 pytestmark = pytest.mark.nightly

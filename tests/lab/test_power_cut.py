@@ -4,12 +4,12 @@ import json
 import time
 
 import pytest
-from links import files
-from phases import run
-from watching import acted, await_first_check, brought, said
 
 from lab.cluster import MASTER, Lab, wait_for
 from lab.seed import MORE_PILLAR
+from tests.lab.links import files
+from tests.lab.phases import run
+from tests.lab.watching import acted, await_first_check, brought, said
 
 pytestmark = [pytest.mark.nightly, pytest.mark.waits, pytest.mark.main_release, pytest.mark.timeout(1500)]
 

@@ -3,13 +3,13 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import arbiter
 import pytest
-from phases import flat, ready, run
-from seen import QuorumMonitor
 
 from lab.cluster import wait_for
 from lab.patience import patient
+from tests.lab import arbiter
+from tests.lab.phases import flat, ready, run
+from tests.lab.seen import QuorumMonitor
 
 #: the lab's guest runs on pve1, and its job has not run yet.
 BOTH = 'pillar={"nodes": ["pve2", "pve1"], "force": ["reboot-guests", "reboot-replication"]}'

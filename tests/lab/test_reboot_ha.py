@@ -3,10 +3,10 @@
 import time
 
 import pytest
-from phases import calls, codes, run, watchdog_open
 
 from lab.cluster import wait_for
 from lab.patience import patient
+from tests.lab.phases import calls, codes, run, watchdog_open
 
 pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.waits, pytest.mark.timeout(1800)]
 

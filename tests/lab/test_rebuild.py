@@ -4,12 +4,12 @@ import json
 import re
 
 import pytest
-from highstates import highstate, layout_state, unmet
-from links import files
-from phases import typed
-from reinstalled import GUESTS, reinstall, unlike
 
 from lab.cluster import wait_for
+from tests.lab.highstates import highstate, layout_state, unmet
+from tests.lab.links import files
+from tests.lab.phases import typed
+from tests.lab.reinstalled import GUESTS, reinstall, unlike
 
 pytestmark = pytest.mark.nightly
 

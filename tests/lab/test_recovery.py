@@ -6,10 +6,10 @@ They use two nodes, so the survivor has no quorum until the other one has joined
 import re
 
 import pytest
-from phases import codes, flat, run
-from reinstalled import DATA, DISK, add_replicated_guest, reinstall
 
 from lab.cluster import MASTER, wait_for
+from tests.lab.phases import codes, flat, run
+from tests.lab.reinstalled import DATA, DISK, add_replicated_guest, reinstall
 
 pytestmark = pytest.mark.nightly
 

@@ -6,16 +6,16 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from load import busy_machine
-from phases import members, run
 from pve_corosync.cluster.ha import SAFE_LOSS
-from watching import brought, forgotten
 
 from lab import saved_states
 from lab.cluster import MASTER, LabError, wait_for
 from lab.network import address
 from lab.seed import MORE_PILLAR
 from lab.stability import StabilityMonitor
+from tests.lab.load import busy_machine
+from tests.lab.phases import members, run
+from tests.lab.watching import brought, forgotten
 
 pytestmark = pytest.mark.main_release
 NIGHTLY = [pytest.mark.nightly]

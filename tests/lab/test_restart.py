@@ -3,8 +3,9 @@
 import re
 
 import pytest
-from links import version
-from phases import codes, failing, run, texts
+
+from tests.lab.links import version
+from tests.lab.phases import codes, failing, run, texts
 
 DROP_IN = "/run/systemd/system/corosync.service.d/stale.conf"
 

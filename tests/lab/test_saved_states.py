@@ -1,11 +1,11 @@
 """A restored state is the one that a real failover leaves."""
 
 import pytest
-from links import addresses, version
-from phases import codes, failing, members, run
 
 from lab import saved_states
 from lab.cluster import MASTER
+from tests.lab.links import addresses, version
+from tests.lab.phases import codes, failing, members, run
 
 pytestmark = [pytest.mark.nightly, pytest.mark.weekly]
 

@@ -4,11 +4,11 @@ import json
 import time
 
 import pytest
-from links import NOMINAL, addresses, healthy, version
-from phases import PUBLIC, VRACK, members, run
-from watching import acted, await_first_check, brought, forgotten, said, watch
 
 from lab.seed import MASTER, MORE_PILLAR
+from tests.lab.links import NOMINAL, addresses, healthy, version
+from tests.lab.phases import PUBLIC, VRACK, members, run
+from tests.lab.watching import acted, await_first_check, brought, forgotten, said, watch
 
 pytestmark = [pytest.mark.waits, pytest.mark.nightly]
 

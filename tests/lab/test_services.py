@@ -4,10 +4,10 @@ import json
 import shlex
 
 import pytest
-from highstates import all_unmet, highstate
-from phases import run
 
 from lab.cluster import MASTER, wait_for
+from tests.lab.highstates import all_unmet, highstate
+from tests.lab.phases import run
 
 pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
 

@@ -11,10 +11,6 @@ import time
 
 import pytest
 import yaml
-from conftest import SUITES
-from installed import reinstall_with_minion, type_line, upload
-from phases import PUBLIC, VRACK, codes, heal, members, run
-from watching import acted, said
 
 from lab import package, requirements
 from lab.cluster import MASTER, Lab, wait_for
@@ -22,6 +18,10 @@ from lab.patience import patient
 from lab.runbook import commands
 from lab.stability import StabilityMonitor
 from tests.compat import releases
+from tests.lab.conftest import SUITES
+from tests.lab.installed import reinstall_with_minion, type_line, upload
+from tests.lab.phases import PUBLIC, VRACK, codes, heal, members, run
+from tests.lab.watching import acted, said
 
 pytestmark = pytest.mark.timeout(3000)
 

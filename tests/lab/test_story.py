@@ -3,12 +3,11 @@
 import json
 import re
 
-from highstates import ring_id, stays
-from links import DEGRADED, NOMINAL, addresses, healthy
-from phases import PUBLIC, VRACK, arm_ha, flat, ha_touched, logins, members, starts, watchdog_open
-
 from lab.runbook import commands
 from lab.story import Story
+from tests.lab.highstates import ring_id, stays
+from tests.lab.links import DEGRADED, NOMINAL, addresses, healthy
+from tests.lab.phases import PUBLIC, VRACK, arm_ha, flat, ha_touched, logins, members, starts, watchdog_open
 
 PEM = "/etc/pve/local/pve-ssl.pem"
 

@@ -5,14 +5,14 @@ import shlex
 import time
 
 import pytest
-from highstates import changes, highstate, unmet
-from links import PUBLIC, VRACK, addresses, cut_off, files, healthy, reach, version
-from phases import arm_ha, codes, flat, heal, members, ready, run, starts, typed
-from reinstalled import GUESTS, reinstall, unlike
-from watching import acted, brought, forgotten, in_force, restart_master, said
 
 from lab.cluster import MASTER, wait_for
 from lab.runbook import commands
+from tests.lab.highstates import changes, highstate, unmet
+from tests.lab.links import PUBLIC, VRACK, addresses, cut_off, files, healthy, reach, version
+from tests.lab.phases import arm_ha, codes, flat, heal, members, ready, run, starts, typed
+from tests.lab.reinstalled import GUESTS, reinstall, unlike
+from tests.lab.watching import acted, brought, forgotten, in_force, restart_master, said
 from tests.support.repeats import repeat_weekly
 
 pytestmark = pytest.mark.nightly

@@ -5,12 +5,12 @@ import re
 import time
 
 import pytest
-from phases import PUBLIC, VRACK, arm_ha, codes, failing, logins, orchestrate, run
-from reinstalled import add_replicated_guest
 
 from lab import seed
 from lab.cluster import MASTER, wait_for
 from lab.consoles import type_in_turn
+from tests.lab.phases import PUBLIC, VRACK, arm_ha, codes, failing, logins, orchestrate, run
+from tests.lab.reinstalled import add_replicated_guest
 from tests.lab.sending import DISK, SCHEDULER, is_busy, list_receivers, pause_reader, start_send
 
 SESSION = "lab-session"

@@ -7,15 +7,15 @@ import sys
 from unittest import mock
 
 import pytest
-from conftest import SUITES
-from installed import type_line, upload
-from phases import codes, run
 
 from lab import package, requirements, seed
 from lab.cluster import MASTER, Lab
 from lab.patience import patient
 from lab.runbook import commands
 from lab.stability import StabilityMonitor
+from tests.lab.conftest import SUITES
+from tests.lab.installed import type_line, upload
+from tests.lab.phases import codes, run
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3000)]
 

@@ -8,15 +8,15 @@ import subprocess
 import time
 
 import pytest
-from highstates import all_unmet, highstate
-from links import addresses, files
-from phases import codes, fail_back_while_connected, reach_failover, run
 
 from lab.cluster import MASTER, wait_for
 from lab.consoles import type_in_turn
 from lab.network import address
 from lab.seed import MORE_PILLAR
 from lab.stability import StabilityMonitor
+from tests.lab.highstates import all_unmet, highstate
+from tests.lab.links import addresses, files
+from tests.lab.phases import codes, fail_back_while_connected, reach_failover, run
 from tests.support.repeats import repeat_weekly
 
 nightly = pytest.mark.nightly

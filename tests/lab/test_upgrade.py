@@ -1,22 +1,17 @@
 """An upgrade of real nodes whose watch is on, the way back, and up again."""
 
 import json
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from links import DEGRADED, NOMINAL, addresses
-from phases import PUBLIC, VRACK, failing, heal, members, run, starts
-from watching import acted, brought, forgotten, in_force, policy, restart_master, runs, said, watch
 
-from lab.host import REPO
 from lab.patience import SYNC_S, patient
 from lab.seed import MASTER, SOURCE
-
-sys.path.insert(0, str(REPO / "tests/compat"))
-
-import releases  # noqa: E402
+from tests.compat import releases
+from tests.lab.links import DEGRADED, NOMINAL, addresses
+from tests.lab.phases import PUBLIC, VRACK, failing, heal, members, run, starts
+from tests.lab.watching import acted, brought, forgotten, in_force, policy, restart_master, runs, said, watch
 
 pytestmark = [pytest.mark.nightly, pytest.mark.weekly]
 

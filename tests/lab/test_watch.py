@@ -4,10 +4,13 @@ import json
 import time
 
 import pytest
-from highstates import stays
-from links import DEGRADED, NOMINAL, addresses, healthy, version
-from phases import PUBLIC, VRACK, arm_ha, ha_touched, members, run, watchdog_open
-from watching import (
+
+from lab.cluster import wait_for
+from lab.seed import MASTER, MORE_PILLAR
+from tests.lab.highstates import stays
+from tests.lab.links import DEGRADED, NOMINAL, addresses, healthy, version
+from tests.lab.phases import PUBLIC, VRACK, arm_ha, ha_touched, members, run, watchdog_open
+from tests.lab.watching import (
     acted,
     await_first_check,
     brought,
@@ -19,9 +22,6 @@ from watching import (
     said,
     watch,
 )
-
-from lab.cluster import wait_for
-from lab.seed import MASTER, MORE_PILLAR
 
 pytestmark = pytest.mark.waits
 

@@ -10,14 +10,14 @@ import re
 import time
 
 import pytest
-from links import addresses, version
-from load import busy_machine
-from phases import PUBLIC, arm_ha, ha_touched, run, watchdog_open
 from pve_corosync.cluster.ha import SAFE_LOSS
-from watching import acted, await_first_check, brought, forgotten, policy
 
 from lab.seed import MASTER
 from lab.stability import StabilityMonitor
+from tests.lab.links import addresses, version
+from tests.lab.load import busy_machine
+from tests.lab.phases import PUBLIC, arm_ha, ha_touched, run, watchdog_open
+from tests.lab.watching import acted, await_first_check, brought, forgotten, policy
 
 pytestmark = pytest.mark.nightly
 

@@ -5,10 +5,10 @@ import json
 import threading
 
 import pytest
-from links import DEGRADED, NOMINAL, addresses, healthy, reach, version
-from phases import codes, heal, run
 
 from lab.cluster import wait_for
+from tests.lab.links import DEGRADED, NOMINAL, addresses, healthy, reach, version
+from tests.lab.phases import codes, heal, run
 
 NO_MASTER = (
     "table inet lost { chain out { type filter hook output priority 0; tcp dport { 4505, 4506 } drop; };"

@@ -3,12 +3,11 @@
 import contextlib
 import json
 
-from links import addresses
-from phases import run
-
 from lab.cluster import LabError, wait_for
 from lab.patience import patient
 from lab.seed import MASTER, MORE_PILLAR
+from tests.lab.links import addresses
+from tests.lab.phases import run
 
 KEPT = "/var/cache/salt/master/pve-corosync"
 

@@ -12,9 +12,9 @@ from saltfactories.daemons.minion import SaltMinion
 
 from lab.patience import patient
 from lab.state import MASTER
+from tests.support.fakes.webhook import Webhook
 from tests.support.package_layout import REPO
 from tests.support.salt_site import Site
-from tests.support.webhook import Webhook
 
 #: only these events start the watch, so that the beacon of one test starts nothing that outlasts it.
 WATCH_TAG = "salt/beacon/test/corosync"

@@ -18,7 +18,7 @@ from lab.simulated import Lab
 from lab.simulated_node import world
 from tests.support.package_layout import REPO
 
-SIM = REPO / "tests/support/sim"
+SIM = REPO / "tests/support/fakes/sim"
 PILLAR = {
     "cluster_name": "prod",
     "nodes": {

@@ -10,7 +10,7 @@ from tests.support.incidents.lossy_links import add_lossy_links
 from tests.support.incidents.node_faults import draw_node_fault
 from tests.support.incidents.power_cuts import POWER_SEEDS, draw_power_cut
 from tests.support.incidents.sequence import DESIGNS, Sequence
-from tests.support.network_designs import PILLARS
+from tests.support.simulator.network_designs import PILLARS
 
 #: the seeds that draw a fault in a node; of the later ones, every fifth does.
 NODE_SEEDS = range(550, 650)

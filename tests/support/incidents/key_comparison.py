@@ -14,7 +14,7 @@ import sys
 
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
-from tests.support.simulated_machine import replaced
+from tests.support.simulator.simulated_machine import replaced
 
 #: seconds without a write that the key may add.
 TOLERANCE_S = 5

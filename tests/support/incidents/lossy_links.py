@@ -9,7 +9,7 @@ import random
 
 from tests.support.incidents.rules import KEY, BrokenRule, list_quorate
 from tests.support.incidents.sequence import DESIGNS
-from tests.support.simulated_daemon import read_return_s
+from tests.support.simulator.simulated_daemon import read_return_s
 
 #: ``{pattern: method of LossyLinks}``
 EVENTS = {rf"{KEY} is (on|off)": "set_lossy_links"}

@@ -13,8 +13,8 @@ import os
 import random
 import re
 
-from tests.support import simulated_daemon, simulation
-from tests.support.simulated_cluster import member, pillar
+from tests.support.simulator import simulated_daemon, simulation
+from tests.support.simulator.simulated_cluster import member, pillar
 
 #: the commands that can change a cluster; the others only ask.
 CHANGING = re.compile(r"^salt.* (corosync\.(apply|failover|failback|restart)|service\.\w+)\b")

@@ -1,6 +1,6 @@
 """Edits of a world's pillar, as an administrator makes them. One that does not fit does nothing."""
 
-from tests.support import simulation
+from tests.support.simulator import simulation
 
 PREPARED = "10.77.0.{}"
 

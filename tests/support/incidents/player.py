@@ -24,7 +24,7 @@ from tests.support.incidents.rules import GRAVE_RULES, BrokenRule
 from tests.support.incidents.truth import check_truth
 from tests.support.incidents.watch_duty import WATCH
 from tests.support.incidents.world import LOCK_TTL_S, Killed, build_world
-from tests.support.simulated_cluster import TwoSides
+from tests.support.simulator.simulated_cluster import TwoSides
 
 #: how many commands the operator types after an event.
 MAX_COMMANDS = 3

@@ -13,7 +13,7 @@ from tests.support.incidents.lossy_links import add_lossy_links
 from tests.support.incidents.rules import BrokenRule
 from tests.support.incidents.sequence import DESIGNS
 from tests.support.incidents.watch_duty import GRACE_S, WATCH
-from tests.support.timeline import MASTER, NEVER, Timeline
+from tests.support.simulator.timeline import MASTER, NEVER, Timeline
 
 #: ``{pattern: method of PowerCuts}``. The times are ``NAME=SECONDS`` or ``NAME=never``.
 EVENTS = {r"the power returns( with highstates)?((?: \w+=\w+)*)": "cut_power"}

@@ -6,8 +6,8 @@ from pve_corosync import conf
 from pve_corosync.node import files
 from pve_corosync.plan.plan import Step
 
-from tests.support import pve_form
-from tests.support.simulated_machine import replaced
+from tests.support.builders import pve_form
+from tests.support.simulator.simulated_machine import replaced
 
 IDENTITY = {
     "public": "ssh-rsa A",

@@ -22,7 +22,7 @@ import itertools
 
 from pve_corosync.conf.links import PRECISION
 
-from tests.support import simulation
+from tests.support.simulator import simulation
 
 #: the rules that no incident may break, however rare it is.
 GRAVE_RULES = ("no harm", "truth")

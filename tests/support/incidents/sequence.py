@@ -6,8 +6,8 @@ name that it had at the start.
 
 import dataclasses
 
-from tests.support import network_designs
-from tests.support.network_designs import Design
+from tests.support.simulator import network_designs
+from tests.support.simulator.network_designs import Design
 
 DESIGNS = network_designs.DESIGNS | {
     "guide, migration network": Design(("private",), "private", "bulk", unused=("public",)),

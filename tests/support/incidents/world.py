@@ -34,16 +34,16 @@ from pve_corosync.run.rollback import decide_rollback
 from pve_corosync.run.run import Interrupted
 from salt.exceptions import CommandExecutionError
 
-from tests.support import simulated_cluster, simulation
 from tests.support.incidents import outages
 from tests.support.incidents.sequence import DESIGNS
-from tests.support.network_designs import build_site
-from tests.support.node_pillars import NodePillars
-from tests.support.simulated_cluster import SimulatedCluster
-from tests.support.simulated_machine import Clock, replace_everywhere, replaced
-from tests.support.simulated_minion import Minion, load_folder, set_dunders
-from tests.support.simulated_samples import SimulatedSampler
-from tests.support.simulated_steps import HangingSteps
+from tests.support.simulator import simulated_cluster, simulation
+from tests.support.simulator.network_designs import build_site
+from tests.support.simulator.node_pillars import NodePillars
+from tests.support.simulator.simulated_cluster import SimulatedCluster
+from tests.support.simulator.simulated_machine import Clock, replace_everywhere, replaced
+from tests.support.simulator.simulated_minion import Minion, load_folder, set_dunders
+from tests.support.simulator.simulated_samples import SimulatedSampler
+from tests.support.simulator.simulated_steps import HangingSteps
 
 #: the functions of nodes by which a run changes the cluster.
 CHANGING = {"corosync.step", "pve_node.names", "pve_node.restart_pve_cluster", "pve_node.data_network"}

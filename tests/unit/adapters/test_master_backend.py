@@ -13,7 +13,7 @@ import time
 
 import pytest
 
-from tests.support.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster
 
 pytest.importorskip("salt")
 
@@ -30,7 +30,7 @@ from pve_corosync.run.run import Displaced
 from salt.exceptions import SaltClientError, SaltReqTimeoutError
 
 from lab.patience import patient
-from tests.support import simulation
+from tests.support.simulator import simulation
 
 
 def site(path, jid="20261125"):

@@ -9,7 +9,7 @@ from pve_corosync.messages import MESSAGES
 from pve_corosync.rules import next_boot
 from pve_corosync.tools import interfaces
 
-from tests.support.network_files import EDITS, LINUX, MANAGEMENT, OVS, RING, STORAGE
+from tests.support.builders.network_files import EDITS, LINUX, MANAGEMENT, OVS, RING, STORAGE
 
 MAC = "02:00:00:00:00:01"
 PIN = f"[Match]\nMACAddress={MAC}\n[Link]\nName=nic0\n"

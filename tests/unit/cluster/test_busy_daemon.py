@@ -4,8 +4,8 @@ import pytest
 from pve_corosync.cluster.busy_daemon import presume_busy_daemons
 from pve_corosync.plan import planner
 
-from tests.support import simulation
-from tests.support.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator import simulation
 
 NODES = ["pve1", "pve2", "pve3"]
 

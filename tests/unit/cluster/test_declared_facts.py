@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from tests.support.node_answers import list_declared_facts
+from tests.support.builders.node_answers import list_declared_facts
 from tests.support.package_layout import CORE, REPO
 from tests.support.source_trees import nodes
 

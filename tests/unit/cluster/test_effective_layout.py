@@ -4,10 +4,10 @@ import pytest
 from pve_corosync.cluster.layouts import effective_layout
 from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 
-from tests.support import simulated_daemon, simulation
-from tests.support.clusters import as_cluster, layouts_of, plan_to
-from tests.support.simulated_cluster import pillar
-from tests.support.simulation import Sim
+from tests.support.builders.clusters import as_cluster, layouts_of, plan_to
+from tests.support.simulator import simulated_daemon, simulation
+from tests.support.simulator.simulated_cluster import pillar
+from tests.support.simulator.simulation import Sim
 
 THREE = ["pve1", "pve2", "pve3"]
 

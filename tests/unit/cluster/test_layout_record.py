@@ -7,7 +7,7 @@ from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.layouts.active_layout import is_active, rebase_config
 from pve_corosync.pillar.config import load_config
 
-from tests.support.network_designs import ADDRESSES, DESIGNS, build_site
+from tests.support.simulator.network_designs import ADDRESSES, DESIGNS, build_site
 
 
 def fail_over(site, network):

@@ -9,8 +9,8 @@ from pve_corosync.cluster.networks.network_usage import Usage, find_unlocated_st
 from pve_corosync.run.survey import complete_facts
 from pve_corosync.tools import corosync
 
-from tests.support import simulation
-from tests.support.simulated_cluster import cluster
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import cluster
 
 NODES = ("pve1", "pve2", "pve3")
 MIGRATION = "migration: secure,network=192.0.2.1/24\n"

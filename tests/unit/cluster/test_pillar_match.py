@@ -6,8 +6,8 @@ from pve_corosync.cluster.pillar_match import Kind, find_mismatches
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 
-from tests.support import simulated_cluster, simulation
-from tests.support.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator import simulated_cluster, simulation
 
 THREE = ("pve1", "pve2", "pve3")
 TWO = THREE[:2]

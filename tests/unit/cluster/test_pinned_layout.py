@@ -7,9 +7,9 @@ from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.pillar.config import load_config
 
-from tests.support import simulation
-from tests.support.clusters import as_cluster
-from tests.support.simulated_cluster import pillar
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import pillar
 
 NODES = ("pve1", "pve2", "pve3")
 NOMINAL, DEGRADED = {0: "vrack"}, {0: "public", 1: "vrack"}

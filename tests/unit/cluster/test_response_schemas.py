@@ -16,9 +16,9 @@ from pve_corosync.rules import all_rules
 from pve_corosync.verification import quorum_history
 from pve_corosync.verification.ha_release import check_ha_released, find_pending_undo
 
-from tests.support import simulation
-from tests.support.clusters import as_cluster
-from tests.support.node_answers import ENTRY, TWO, VALUES, changed, places, world
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.node_answers import ENTRY, TWO, VALUES, changed, places, world
+from tests.support.simulator import simulation
 
 MINIONS = {name: name for name in TWO}
 LAYOUTS = {

@@ -14,8 +14,8 @@ from pve_corosync.pillar.layout import choose_reference_layout
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.verification import checklist
 
-from tests.support import rules_world
-from tests.support.clusters import as_cluster, as_layout
+from tests.support.builders import rules_world
+from tests.support.builders.clusters import as_cluster, as_layout
 
 
 def answer(value, retcode=0, success=True):

@@ -10,8 +10,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.tools import corosync
 
-from tests.support import simulation
-from tests.support.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator import simulation
 
 NODES = ("pve1", "pve2", "pve3")
 #: the interfaces of each node, as ``ip -d -j addr`` lists them.

@@ -12,8 +12,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.node import files, upgrade
 from pve_corosync.pillar.digest import compute_digest
 
-from tests.support.clusters import as_cluster
-from tests.support.simulation import Sim
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator.simulation import Sim
 
 HERE = {"core": "aaa", "modules": "bbb"}
 

@@ -3,9 +3,9 @@
 import pytest
 from pve_corosync.cluster import cluster
 
-from tests.support import pve_form
-from tests.support.clusters import as_cluster
-from tests.support.rules_world import VRACK
+from tests.support.builders import pve_form
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.rules_world import VRACK
 
 ADDRESSES = VRACK | {"pve4": "10.66.0.4", "pve5": "10.66.0.5"}
 

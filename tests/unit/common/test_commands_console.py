@@ -7,7 +7,7 @@ from pve_corosync.masterless import node_request
 from pve_corosync.messages import format_finding
 from pve_corosync.run.request_commands import format_command
 
-from tests.support.simulated_cluster import pillar
+from tests.support.simulator.simulated_cluster import pillar
 
 SSH = Console("pve1", (("pve1", "one.example"), ("pve2", "pve2")))
 

@@ -14,11 +14,11 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.rules import all_rules
 from pve_corosync.verification import checklist
 
-from tests.support import node_answers as door
-from tests.support import reported
-from tests.support.adoption import adopted, answers
-from tests.support.clusters import as_cluster, plan_to
-from tests.support.rules_world import PUBLIC, VRACK, changed, conf, observed, problems, rewrite
+from tests.support.builders import node_answers as door
+from tests.support.builders import reported
+from tests.support.builders.adoption import adopted, answers
+from tests.support.builders.clusters import as_cluster, plan_to
+from tests.support.builders.rules_world import PUBLIC, VRACK, changed, conf, observed, problems, rewrite
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import pytest
 from pve_corosync import results
 from pve_corosync.history import journal, outage_report
 
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 
 def test_every_result_has_a_meaning():

@@ -11,8 +11,8 @@ from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.watch import summary
 from pve_corosync.watch.state import State
 
-from tests.support import rules_world
-from tests.support.clusters import as_cluster
+from tests.support.builders import rules_world
+from tests.support.builders.clusters import as_cluster
 
 RANDOM = random.Random(29)
 GOOD = rules_world.conf()

@@ -3,8 +3,8 @@
 import pytest
 from pve_corosync import conf
 
-from tests.support import pve_form
-from tests.support.conf_samples import ODD, PVE
+from tests.support.builders import pve_form
+from tests.support.builders.conf_samples import ODD, PVE
 
 VRACK = {"pve1": "10.66.0.1", "pve2": "10.66.0.2"}
 PUBLIC = {"pve1": "198.51.100.10", "pve2": "203.0.113.20"}

@@ -3,8 +3,8 @@
 import pytest
 from pve_corosync import conf
 
-from tests.support import pve_form
-from tests.support.conf_samples import ODD, PVE
+from tests.support.builders import pve_form
+from tests.support.builders.conf_samples import ODD, PVE
 
 TWO = pve_form.render(
     "prod",

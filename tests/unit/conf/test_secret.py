@@ -3,12 +3,12 @@
 import subprocess
 
 import pytest
-from needs import need
 from pve_corosync import conf
 from pve_corosync.conf import secret
 
 from lab.patience import patient
-from tests.support import rules_world
+from tests.support.builders import rules_world
+from tests.support.needs import need
 
 KEY = "Marker/" + "k3y+" * 32
 TEXT = "totem {\n  version: 2\n  config_version: 5\n  %s\n  cluster_name: prod\n}\n"

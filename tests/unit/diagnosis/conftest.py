@@ -7,7 +7,7 @@ import pytest
 from pve_corosync.diagnosis import verdict
 
 from tests.support import golden
-from tests.support.verdicts import GOLDEN_FILE, format_heading
+from tests.support.builders.verdicts import GOLDEN_FILE, format_heading
 
 
 def format_screen(row):

@@ -7,7 +7,7 @@ from pve_corosync import render
 from pve_corosync.messages import format_message
 
 from tests.support.incidents.outages import boot
-from tests.support.network_designs import DESIGNS, Design, build_site
+from tests.support.simulator.network_designs import DESIGNS, Design, build_site
 
 FAILBACK = "salt-run corosync.failback"
 USERS = ("names", "migration", "replication")

@@ -8,11 +8,11 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config, parse_pillar
 
-from tests.support import reported
-from tests.support.adoption import adopted
-from tests.support.clusters import as_cluster, plan_to
+from tests.support.builders import reported
+from tests.support.builders.adoption import adopted
+from tests.support.builders.clusters import as_cluster, plan_to
+from tests.support.builders.rules_world import conf, layout, observed, pillar, problems, rewrite
 from tests.support.incidents.outages import OF_FILES, edit_all
-from tests.support.rules_world import conf, layout, observed, pillar, problems, rewrite
 
 NEXT = conf(version=6)
 RING2 = "    ring0_addr: 10.66.0.2"

@@ -4,8 +4,8 @@ import pytest
 from pve_corosync.diagnosis import failover_search
 from pve_corosync.messages import format_message
 
-from tests.support.clusters import as_cluster, layouts_of
-from tests.support.simulation import OTHER_KEY, version_of
+from tests.support.builders.clusters import as_cluster, layouts_of
+from tests.support.simulator.simulation import OTHER_KEY, version_of
 
 pytestmark = pytest.mark.slow
 

@@ -6,9 +6,9 @@ from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.verification.ha_release import check_ha_released
 
-from tests.support import simulation
-from tests.support.clusters import as_cluster, layouts_of
-from tests.support.simulated_cluster import pillar
+from tests.support.builders.clusters import as_cluster, layouts_of
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import pillar
 
 NODES = ("pve1", "pve2")
 LAYOUTS = layouts_of(pillar(NODES))

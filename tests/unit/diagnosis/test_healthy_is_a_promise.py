@@ -14,10 +14,10 @@ from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.plan.request import build_request
 from pve_corosync.verification.acceptance import check_layout
 
-from tests.support.checklist_facts import exit_facts
-from tests.support.clusters import as_cluster
-from tests.support.node_answers import changed, places
-from tests.support.rules_world import VRACK, observed, pillar
+from tests.support.builders.checklist_facts import exit_facts
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.node_answers import changed, places
+from tests.support.builders.rules_world import VRACK, observed, pillar
 
 CASES = int(os.environ.get("PLAN_CASES", 1000))
 PARTS = 4

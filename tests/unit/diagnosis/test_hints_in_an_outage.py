@@ -5,8 +5,8 @@ import itertools
 import pytest
 from pve_corosync.messages import format_finding, format_message
 
-from tests.support.network_designs import DESIGNS, build_site
-from tests.support.simulation import address
+from tests.support.simulator.network_designs import DESIGNS, build_site
+from tests.support.simulator.simulation import address
 
 
 def list_hints(report):

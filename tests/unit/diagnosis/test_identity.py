@@ -5,8 +5,8 @@ from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
 from pve_corosync.pillar.config import parse_pillar
 
-from tests.support.clusters import as_cluster
-from tests.support.rules_world import conf, facts, observed, pillar
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.rules_world import conf, facts, observed, pillar
 
 
 def judged(given, seen, silent=()):

@@ -7,10 +7,10 @@ from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.rules import all_rules
 from pve_corosync.verification import checklist
 
-from tests.support import reported
-from tests.support.adoption import adopted
-from tests.support.clusters import as_cluster
-from tests.support.rules_world import PUBLIC, VRACK, layout, observed, pillar
+from tests.support.builders import reported
+from tests.support.builders.adoption import adopted
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.rules_world import PUBLIC, VRACK, layout, observed, pillar
 
 OLD = {"pve1": "192.0.2.119", "pve2": "192.0.2.120", "pve3": "192.0.2.121"}
 

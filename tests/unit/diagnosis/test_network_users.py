@@ -14,8 +14,8 @@ from pve_corosync.watch import decisions
 from pve_corosync.watch.state import State
 from pve_corosync.watch.watched_cluster import WatchedCluster
 
-from tests.support import simulation
-from tests.support.storage_site import NODES, judge, render, site
+from tests.support.simulator import simulation
+from tests.support.simulator.storage_site import NODES, judge, render, site
 
 #: the users of the subnet in ``site``: those that no failover can move, and all
 FIXED_USERS = [

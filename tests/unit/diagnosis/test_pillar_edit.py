@@ -8,8 +8,8 @@ from pve_corosync.plan.request import build_request
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run.link_change import change_links
 
-from tests.support.simulated_cluster import SimulatedCluster
-from tests.support.simulation import address
+from tests.support.simulator.simulated_cluster import SimulatedCluster
+from tests.support.simulator.simulation import address
 
 pytestmark = pytest.mark.slow
 

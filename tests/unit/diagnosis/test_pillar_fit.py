@@ -14,9 +14,9 @@ from pve_corosync.run import checks
 from pve_corosync.run.status import examine_cluster
 from pve_corosync.tools import bonds, corosync
 
-from tests.support import simulation
-from tests.support.network_designs import DESIGNS, Design, Site, build_site
-from tests.support.storage_site import render
+from tests.support.simulator import simulation
+from tests.support.simulator.network_designs import DESIGNS, Design, Site, build_site
+from tests.support.simulator.storage_site import render
 
 pytestmark = pytest.mark.slow
 

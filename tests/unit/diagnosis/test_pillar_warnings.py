@@ -7,9 +7,9 @@ from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.plan.request import build_request
 from pve_corosync.run import checks
 
-from tests.support.clusters import as_cluster
-from tests.support.rules_world import observed, pillar
-from tests.support.simulated_cluster import cluster
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.rules_world import observed, pillar
+from tests.support.simulator.simulated_cluster import cluster
 
 
 def list_warnings(report):

@@ -10,8 +10,8 @@ from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.tools import datacenter
 
 from tests.support import golden
-from tests.support.clusters import as_cluster
-from tests.support.rules_world import PUBLIC, VRACK, conf, facts, observed, pillar
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.rules_world import PUBLIC, VRACK, conf, facts, observed, pillar
 
 NOW = 1_800_000_000.0
 DAY = 86400

@@ -6,10 +6,11 @@ from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config, parse_pillar
 
-from tests.support import reported, rules_world, simulation
-from tests.support.adoption import adopted
-from tests.support.clusters import as_cluster, plan_to
+from tests.support.builders import reported, rules_world
+from tests.support.builders.adoption import adopted
+from tests.support.builders.clusters import as_cluster, plan_to
 from tests.support.incidents.outages import boot
+from tests.support.simulator import simulation
 
 THREE = ["pve1", "pve2", "pve3"]
 

@@ -2,8 +2,8 @@
 
 from pve_corosync.messages import format_message
 
-from tests.support import simulation
 from tests.support.incidents.outages import boot, majority
+from tests.support.simulator import simulation
 
 THREE = ["pve1", "pve2", "pve3"]
 TWO = THREE[:2]

@@ -11,7 +11,7 @@ from pve_corosync.run import checks, failover
 from pve_corosync.tools import storage
 from pve_corosync.tools.corosync import OutputError
 
-from tests.support.storage_site import judge, render, site
+from tests.support.simulator.storage_site import judge, render, site
 
 PLUGIN = "vendorplugin: flash\n\tvendor_portal 192.0.2.50:4420\n\tshared 1\n\n"
 DIRECTORY = "dir: archive\n\tpath /srv/nas/archive\n\tshared 1\n\n"

@@ -8,8 +8,8 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 
-from tests.support.clusters import as_cluster
-from tests.support.verdicts import AT, TWO, all_layouts, judge, run, sim
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.verdicts import AT, TWO, all_layouts, judge, run, sim
 
 pytestmark = pytest.mark.usefixtures("golden_verdicts")
 

@@ -18,10 +18,10 @@ from pve_corosync.run.apply import apply
 from pve_corosync.run.plan_report import describe_plan
 from pve_corosync.run.planning import plan_request
 
-from tests.support import simulated_cluster
-from tests.support.clusters import as_cluster, plan_to
-from tests.support.simulated_cluster import pillar
-from tests.support.verdicts import THREE, all_layouts, judge, sim
+from tests.support.builders.clusters import as_cluster, plan_to
+from tests.support.builders.verdicts import THREE, all_layouts, judge, sim
+from tests.support.simulator import simulated_cluster
+from tests.support.simulator.simulated_cluster import pillar
 
 pytestmark = pytest.mark.usefixtures("golden_verdicts")
 

@@ -5,7 +5,7 @@ from pve_corosync import commands
 from pve_corosync.commands import Console
 from pve_corosync.messages import format_message
 
-from tests.support.verdicts import THREE, TWO, judge, off, sim
+from tests.support.builders.verdicts import THREE, TWO, judge, off, sim
 
 pytestmark = pytest.mark.usefixtures("golden_verdicts")
 

@@ -5,7 +5,7 @@ from pve_corosync import timespec
 from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 
-from tests.support.verdicts import AT, TWO, judge, run, sim
+from tests.support.builders.verdicts import AT, TWO, judge, run, sim
 
 pytestmark = pytest.mark.usefixtures("golden_verdicts")
 

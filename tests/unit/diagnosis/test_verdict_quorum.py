@@ -9,10 +9,10 @@ from pve_corosync.findings import errors, finding
 from pve_corosync.messages import format_message
 from pve_corosync.rules import all_rules
 
-from tests.support import simulation
-from tests.support.clusters import as_cluster, layouts_of, plan_to
-from tests.support.simulated_cluster import pillar
-from tests.support.verdicts import AT, THREE, TWO, all_layouts, judge, off, run, sim
+from tests.support.builders.clusters import as_cluster, layouts_of, plan_to
+from tests.support.builders.verdicts import AT, THREE, TWO, all_layouts, judge, off, run, sim
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import pillar
 
 pytestmark = pytest.mark.usefixtures("golden_verdicts")
 

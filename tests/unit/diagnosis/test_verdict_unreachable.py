@@ -6,7 +6,7 @@ from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 from pve_corosync.node.upgrade import UNDER_WAY
 
-from tests.support.verdicts import THREE, TWO, judge, off, run, sim
+from tests.support.builders.verdicts import THREE, TWO, judge, off, run, sim
 
 pytestmark = pytest.mark.usefixtures("golden_verdicts")
 

@@ -11,8 +11,8 @@ from pve_corosync.node.upgrade import UNDER_WAY
 from pve_corosync.render import wrapping
 from pve_corosync.watch.state import State
 
-from tests.support import simulation
-from tests.support.simulated_cluster import pillar
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import pillar
 
 NOW = 1763900000.0
 NODES = ("pve1", "pve2")

@@ -9,8 +9,8 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.fleet import metrics
 from pve_corosync.tools.counters import Counters
 
-from tests.support import simulation
-from tests.support.clusters import with_link
+from tests.support.builders.clusters import with_link
+from tests.support.simulator import simulation
 
 DOCS = pathlib.Path(__file__).resolve().parents[3] / "docs"
 NODES = ("pve1", "pve2", "pve3")

@@ -6,7 +6,7 @@ import pytest
 from pve_corosync.fleet import fleet, metrics, node_view
 from pve_corosync.pillar.config import load_config
 
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 
 def report_facts(site, name, **options):

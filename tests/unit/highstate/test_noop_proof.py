@@ -18,8 +18,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
 
-from tests.support.clusters import as_cluster
-from tests.support.rules_world import PUBLIC, VRACK, observed
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.rules_world import PUBLIC, VRACK, observed
 
 NODES = 3
 

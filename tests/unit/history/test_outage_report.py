@@ -11,8 +11,8 @@ from pve_corosync.history import journal, outage_report
 from pve_corosync.messages import format_finding, format_message
 from pve_corosync.plan import planner
 
-from tests.support.clusters import as_cluster
-from tests.support.journal_notes import HEAD, notes
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.journal_notes import HEAD, notes
 
 
 def phase(title, begun, *deeds, result="done", **ended):

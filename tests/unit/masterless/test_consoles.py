@@ -4,11 +4,11 @@ import pytest
 from pve_corosync import render
 from pve_corosync.messages import format_message
 
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 pytestmark = pytest.mark.slow
 
-minions = pytest.importorskip("tests.support.simulated_minion")  # it needs Salt
+minions = pytest.importorskip("tests.support.simulator.simulated_minion")  # it needs Salt
 
 APPLY = "salt-call --local corosync.apply"
 DEGRADED = f"{APPLY} degraded degraded=True"

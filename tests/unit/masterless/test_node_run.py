@@ -10,12 +10,12 @@ from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
 
-from tests.support.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.masterless_request import NODES, request
 from tests.support.incidents.outages import boot
-from tests.support.masterless_request import NODES, request
-from tests.support.simulated_cluster import SimulatedCluster, pillar, run
-from tests.support.simulated_daemon import read
-from tests.support.simulation import Sim, address, conf
+from tests.support.simulator.simulated_cluster import SimulatedCluster, pillar, run
+from tests.support.simulator.simulated_daemon import read
+from tests.support.simulator.simulation import Sim, address, conf
 
 
 @pytest.fixture

@@ -8,8 +8,8 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.render.member_screens import format_readiness
 
-from tests.support.rebooting_cluster import Guest, RebootingCluster
-from tests.support.simulated_cluster import pillar
+from tests.support.simulator.rebooting_cluster import Guest, RebootingCluster
+from tests.support.simulator.simulated_cluster import pillar
 
 pytestmark = pytest.mark.slow
 

@@ -7,8 +7,8 @@ from pve_corosync.node import files, subprocesses
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 
-from tests.support.ceph_standin import add_ceph, check_contract
-from tests.support.simulated_cluster import cluster, pillar
+from tests.support.fakes.ceph_standin import add_ceph, check_contract
+from tests.support.simulator.simulated_cluster import cluster, pillar
 
 NODES = ("pve1", "pve2", "pve3")
 

@@ -5,8 +5,8 @@ from pve_corosync.run.guest_disks import add_diverged_copies
 from pve_corosync.texts import lasting
 from pve_corosync.verification.repairs import describe_failed_job
 
-from tests.support.guest_cluster import GuestCluster, disk
-from tests.support.guest_commands import list_commands, type_all
+from tests.support.simulator.guest_cluster import GuestCluster, disk
+from tests.support.simulator.guest_commands import list_commands, type_all
 
 NO_BASE = f"No common base snapshot on volume(s) {disk(200)}"
 

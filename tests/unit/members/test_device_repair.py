@@ -5,8 +5,8 @@ from pve_corosync.diagnosis.status import build_status
 from pve_corosync.members.join import check_join
 from pve_corosync.pillar.config import ParsedPillar, load_config
 
-from tests.support.device_cluster import DEVICE, HOST, NOTHING, carry_out, cluster
-from tests.support.simulation import address
+from tests.support.simulator.device_cluster import DEVICE, HOST, NOTHING, carry_out, cluster
+from tests.support.simulator.simulation import address
 
 PROXMOX = (
     f"apt install corosync-qdevice; then on pve2: ssh-copy-id -i /root/.ssh/id_rsa root@{HOST}"

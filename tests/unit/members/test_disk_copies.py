@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support.guest_cluster import STORAGES, GuestCluster, disk
-from tests.support.guest_commands import list_commands, type_all, type_command
+from tests.support.simulator.guest_cluster import STORAGES, GuestCluster, disk
+from tests.support.simulator.guest_commands import list_commands, type_all, type_command
 
 ORIGINAL = {"synced": None, "is_written": True}
 THREE_MONTHS = 90 * 86400

@@ -9,8 +9,8 @@ import random
 import pytest
 from pve_corosync.verification.receives import check_receives
 
-from tests.support.guest_cluster import GuestCluster, disk, format_sections, get_storage
-from tests.support.guest_commands import ATTACH, list_commands, type_command
+from tests.support.simulator.guest_cluster import GuestCluster, disk, format_sections, get_storage
+from tests.support.simulator.guest_commands import ATTACH, list_commands, type_command
 
 NODES = ["pve1", "pve2", "pve5"]
 REBUILT = "pve2"

@@ -3,9 +3,9 @@
 import pytest
 from pve_corosync.messages import format_message
 
-from tests.support.guest_cluster import STORAGES, GuestCluster
-from tests.support.guest_commands import list_commands, type_all, type_command
-from tests.support.simulation import address
+from tests.support.simulator.guest_cluster import STORAGES, GuestCluster
+from tests.support.simulator.guest_commands import list_commands, type_all, type_command
+from tests.support.simulator.simulation import address
 
 ON_NAS = "rootfs: nas:120/vm-120-disk-0.raw,size=8G\n"
 

@@ -6,7 +6,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 
-from tests.support.simulated_cluster import ARMED, cluster, pillar
+from tests.support.simulator.simulated_cluster import ARMED, cluster, pillar
 
 NODES = ("pve1", "pve2", "pve3")
 

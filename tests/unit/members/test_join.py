@@ -8,9 +8,9 @@ from pve_corosync.members import join, nodelist_entry
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import QuorumDevice
 
-from tests.support.clusters import as_cluster
-from tests.support.simulated_cluster import pillar
-from tests.support.simulation import Sim, file_facts, fresh
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator.simulated_cluster import pillar
+from tests.support.simulator.simulation import Sim, file_facts, fresh
 
 NODES = ["pve1", "pve2", "pve3"]
 LAYOUT = load_config(pillar(NODES)).get_layout()

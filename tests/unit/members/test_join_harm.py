@@ -3,8 +3,8 @@
 import pytest
 from pve_corosync.cluster.responses import extract_error
 
-from tests.support.guest_cluster import STORAGES, GuestCluster, disk
-from tests.support.simulation import address
+from tests.support.simulator.guest_cluster import STORAGES, GuestCluster, disk
+from tests.support.simulator.simulation import address
 
 RULE = "node-affinity: home\n\tresources ct:101,vm:101\n\tnodes {}\n"
 GROUP = "group: home\n\tnodes {}\n"

@@ -14,8 +14,8 @@ from pve_corosync.messages import format_finding, format_message
 from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.verification import checklist
 
-from tests.support.clusters import as_cluster
-from tests.support.rules_world import PUBLIC, VRACK, changed, conf, layout, observed, pillar
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.rules_world import PUBLIC, VRACK, changed, conf, layout, observed, pillar
 
 WEB, MAIL = (
     {"kind": "vm", "name": "web", "runs": True, "onboot": True},

@@ -6,8 +6,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import apply
 
-from tests.support import simulation
-from tests.support.device_cluster import (
+from tests.support.simulator import simulation
+from tests.support.simulator.device_cluster import (
     DEVICE,
     HOST,
     NOTHING,

@@ -9,8 +9,8 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.run import Displaced
 
-from tests.support.simulated_cluster import ARMED, cluster, pillar
-from tests.support.simulation import fresh
+from tests.support.simulator.simulated_cluster import ARMED, cluster, pillar
+from tests.support.simulator.simulation import fresh
 
 pytestmark = pytest.mark.slow
 

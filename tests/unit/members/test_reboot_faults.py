@@ -9,8 +9,8 @@ import pytest
 from pve_corosync import commands
 from pve_corosync.run.run import Interrupted
 
-from tests.support.ceph_standin import add_ceph
-from tests.support.rebooting_cluster import RebootingCluster
+from tests.support.fakes.ceph_standin import add_ceph
+from tests.support.simulator.rebooting_cluster import RebootingCluster
 
 THREE = ("pve1", "pve2", "pve3")
 FAULTS = (

@@ -4,7 +4,7 @@ import pytest
 from pve_corosync.members import reboot
 from pve_corosync.messages import format_message
 
-from tests.support.rebooting_cluster import Guest, RebootingCluster
+from tests.support.simulator.rebooting_cluster import Guest, RebootingCluster
 
 pytestmark = pytest.mark.slow
 

@@ -12,10 +12,10 @@ from pve_corosync.pillar.layout import Member
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.run import Displaced
 
-from tests.support.clusters import as_cluster
-from tests.support.joining_cluster import CLUSTERS, VOTES, Cut, Joining, rebuild
-from tests.support.simulated_cluster import pillar
-from tests.support.simulation import address, minion, nodeid
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator.joining_cluster import CLUSTERS, VOTES, Cut, Joining, rebuild
+from tests.support.simulator.simulated_cluster import pillar
+from tests.support.simulator.simulation import address, minion, nodeid
 
 
 def check(backend):

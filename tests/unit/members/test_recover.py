@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support.guest_cluster import GuestCluster, disk
-from tests.support.joining_cluster import Cut
+from tests.support.simulator.guest_cluster import GuestCluster, disk
+from tests.support.simulator.joining_cluster import Cut
 
 
 def lose_guest(is_joined=True, replicas=None, **options):

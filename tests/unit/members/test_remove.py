@@ -4,9 +4,9 @@ import pytest
 from pve_corosync.members.remove import in_use
 from pve_corosync.messages import format_message
 
-from tests.support import simulation
-from tests.support.leaving_cluster import THREE, leaving, remove
-from tests.support.simulated_cluster import cluster, step_calls
+from tests.support.simulator import simulation
+from tests.support.simulator.leaving_cluster import THREE, leaving, remove
+from tests.support.simulator.simulated_cluster import cluster, step_calls
 
 
 def codes(report, severity="error"):

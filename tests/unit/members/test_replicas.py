@@ -7,8 +7,8 @@ from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.members import replicas
 from pve_corosync.tools import pve
 
-from tests.support.clusters import as_cluster
-from tests.support.rules_world import layout, observed
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.rules_world import layout, observed
 
 NOW = 1_798_000_000
 MINUTE, HOUR, DAY = 60, 3600, 86400

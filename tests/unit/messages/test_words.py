@@ -16,17 +16,19 @@ from pve_corosync.plan.request import build_request
 from pve_corosync.run import probe, rehearsal
 from pve_corosync.run.layout_choice import choose_layout
 
-from tests.support import device_cluster as devices
-from tests.support import faulty_pillars as pillars
-from tests.support import golden, rules_world, simulation
-from tests.support.clusters import as_cluster, check
-from tests.support.dead_links import DEAD, explain
-from tests.support.network_designs import DESIGNS, build_site
-from tests.support.probe_results import NODES, fresh, told
-from tests.support.rules_cases import every_case
-from tests.support.rules_world import changed, layout, observed
-from tests.support.simulated_cluster import cluster, run
-from tests.support.verdicts import GOLDEN_FILE, format_heading
+from tests.support import golden
+from tests.support.builders import faulty_pillars as pillars
+from tests.support.builders import rules_world
+from tests.support.builders.clusters import as_cluster, check
+from tests.support.builders.dead_links import DEAD, explain
+from tests.support.builders.probe_results import NODES, fresh, told
+from tests.support.builders.rules_cases import every_case
+from tests.support.builders.rules_world import changed, layout, observed
+from tests.support.builders.verdicts import GOLDEN_FILE, format_heading
+from tests.support.simulator import device_cluster as devices
+from tests.support.simulator import simulation
+from tests.support.simulator.network_designs import DESIGNS, build_site
+from tests.support.simulator.simulated_cluster import cluster, run
 
 WORDS = pathlib.Path(__file__).parent / "words"
 

@@ -7,7 +7,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.node import ping
 from pve_corosync.pillar import reader
 
-from tests.support.simulated_cluster import cluster, pillar
+from tests.support.simulator.simulated_cluster import cluster, pillar
 
 UP = {"pve1": "192.0.2.1", "pve2": "192.0.2.2"}
 DOWN = {"pve1": "192.0.2.129", "pve2": "192.0.2.130"}

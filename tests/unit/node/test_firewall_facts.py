@@ -3,12 +3,12 @@
 import subprocess
 
 import pytest
-from needs import need
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import files, firewall_facts, firewall_files, subprocesses
 from pve_corosync.tools import firewall_effect
 
 from lab.patience import patient
+from tests.support.needs import need
 
 CHAIN = "table inet mine {{ chain in {{ type filter hook input priority 0; {}; }}; }}"
 

@@ -7,7 +7,7 @@ from unittest import mock
 import pytest
 from pve_corosync.node import etc_pve, files, migrations, processes, services, timed_write, transfers
 
-from tests.support.fake_proc import add_process
+from tests.support.fakes.fake_proc import add_process
 
 PID = 4711
 TASK = [f"task UPID:pve1:{PID:08X}:0000AAAA:6B000000:vzdump:100:root@pam:"]

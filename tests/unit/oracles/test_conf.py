@@ -7,11 +7,11 @@ import subprocess
 import pytest
 from hypothesis import HealthCheck, assume, example, given, settings
 from hypothesis import strategies as st
-from needs import need
 from pve_corosync import conf
 from pve_corosync.conf import grammar
 
 from lab.patience import patient
+from tests.support.needs import need
 
 CHECKS = settings(max_examples=200, suppress_health_check=list(HealthCheck))
 

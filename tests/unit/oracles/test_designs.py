@@ -8,7 +8,7 @@ import random
 
 import pytest
 
-from tests.support.network_designs import DESIGNS, PILLARS, build_site
+from tests.support.simulator.network_designs import DESIGNS, PILLARS, build_site
 
 OUTAGES = [
     (name, count, pillar, failed)

@@ -17,11 +17,11 @@ from pve_corosync.members import ready
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import choose_reference_layout
 
-from tests.support import simulated_daemon, simulation
-from tests.support.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster
 from tests.support.repeats import repeat_nightly
-from tests.support.simulated_cluster import pillar
-from tests.support.simulation import Sim
+from tests.support.simulator import simulated_daemon, simulation
+from tests.support.simulator.simulated_cluster import pillar
+from tests.support.simulator.simulation import Sim
 
 FIRST = int(os.environ.get("READY_FIRST", 0))
 CASES = int(os.environ.get("READY_CASES", 400))

@@ -4,7 +4,7 @@ import pytest
 from pve_corosync.fleet import metrics
 from pve_corosync.pillar.config import load_config
 
-from tests.support.network_designs import DESIGNS, Design, build_site
+from tests.support.simulator.network_designs import DESIGNS, Design, build_site
 
 
 @pytest.mark.parametrize(

@@ -9,8 +9,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import QuorumDevice
 
-from tests.support.clusters import as_cluster, plan_to
-from tests.support.rules_world import conf, observed, pillar, problems
+from tests.support.builders.clusters import as_cluster, plan_to
+from tests.support.builders.rules_world import conf, observed, pillar, problems
 
 HOST = "192.0.2.7"
 SECTION = {"quorum.device.model": "net", "quorum.device.votes": "1", "quorum.device.net.host": HOST}

@@ -10,8 +10,8 @@ from pve_corosync.api.settings import SETTINGS, parse_settings
 from pve_corosync.pillar import keys, reader
 from pve_corosync.pillar.config import load_config
 
-from tests.support.rules_world import problems
-from tests.support.simulated_cluster import pillar
+from tests.support.builders.rules_world import problems
+from tests.support.simulator.simulated_cluster import pillar
 
 TYPED = {
     "failback_after": "1d",

@@ -7,8 +7,8 @@ from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import FirewallPolicy, load_config
 from pve_corosync.pillar.layout import Link, Member
 
-from tests.support.clusters import as_layout
-from tests.support.rules_world import PUBLIC, VRACK, layout, pillar
+from tests.support.builders.clusters import as_layout
+from tests.support.builders.rules_world import PUBLIC, VRACK, layout, pillar
 
 
 class Masked(dict):

@@ -5,8 +5,8 @@ from pve_corosync.findings import errors
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
 
-from tests.support.faulty_pillars import CASES, GONE, put
-from tests.support.rules_world import codes, pillar, problems
+from tests.support.builders.faulty_pillars import CASES, GONE, put
+from tests.support.builders.rules_world import codes, pillar, problems
 
 
 @pytest.mark.parametrize("case", CASES)

@@ -8,7 +8,7 @@ from pve_corosync.findings import errors
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
 
-from tests.support.rules_world import pillar, problems
+from tests.support.builders.rules_world import pillar, problems
 
 PILLAR = {
     "cluster_name": "prod",

@@ -4,7 +4,7 @@ import pytest
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.last_good import build_stand_in
 
-from tests.support import simulated_cluster
+from tests.support.simulator import simulated_cluster
 
 PLAIN = simulated_cluster.pillar(simulated_cluster.NODES)
 ARMED = {"failover": "degraded", "home": "auto"}

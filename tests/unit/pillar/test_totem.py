@@ -13,11 +13,12 @@ from pve_corosync.plan.request import build_request
 from pve_corosync.rules import all_rules
 from pve_corosync.verification import checklist
 
-from tests.support import reported, simulation
-from tests.support.clusters import as_cluster, plan_to, with_link
-from tests.support.rules_world import facts, observed, pillar
-from tests.support.simulated_cluster import SimulatedCluster, cluster, run
-from tests.support.simulated_cluster import pillar as run_pillar
+from tests.support.builders import reported
+from tests.support.builders.clusters import as_cluster, plan_to, with_link
+from tests.support.builders.rules_world import facts, observed, pillar
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import SimulatedCluster, cluster, run
+from tests.support.simulator.simulated_cluster import pillar as run_pillar
 
 
 def wanted(name="nominal", nodes=2, layout=None, **cluster):

@@ -3,8 +3,8 @@
 import pytest
 from pve_corosync.pillar.config import WatchPolicy, load_config
 
-from tests.support.rules_world import problems
-from tests.support.simulated_cluster import pillar
+from tests.support.builders.rules_world import problems
+from tests.support.simulator.simulated_cluster import pillar
 
 DEFAULTS = {
     "failover": None,

@@ -10,8 +10,8 @@ from pve_corosync.corosync_timers import compute_return_s, is_answering, is_slow
 from pve_corosync.findings import errors
 from pve_corosync.pillar.config import load_config, parse_pillar
 
-from tests.support import simulated_cluster, simulation
-from tests.support.clusters import as_cluster, plan_to
+from tests.support.builders.clusters import as_cluster, plan_to
+from tests.support.simulator import simulated_cluster, simulation
 
 NODES = ("pve1", "pve2", "pve3")
 COUNT = "knet_pong_count"

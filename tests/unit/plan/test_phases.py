@@ -4,7 +4,7 @@ import pytest
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 
-from tests.support.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster
 
 LAYOUT = {
     "name": "degraded",

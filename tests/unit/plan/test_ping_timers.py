@@ -4,8 +4,8 @@ import pytest
 from pve_corosync import conf
 from pve_corosync.conf.links import PRECISION
 
-from tests.support import simulation
-from tests.support.clusters import plan_to
+from tests.support.builders.clusters import plan_to
+from tests.support.simulator import simulation
 
 TWO = ("pve1", "pve2")
 NOMINAL = {0: "vrack"}

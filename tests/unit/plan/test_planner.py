@@ -12,8 +12,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
 from pve_corosync.plan.plan import Step, Wait
 
-from tests.support import simulation
-from tests.support.clusters import as_cluster, plan_to
+from tests.support.builders.clusters import as_cluster, plan_to
+from tests.support.simulator import simulation
 
 TWO = ("pve1", "pve2")
 THREE = ("pve1", "pve2", "pve3")

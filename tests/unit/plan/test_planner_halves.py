@@ -4,8 +4,8 @@ import pytest
 from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
 
-from tests.support import simulation
-from tests.support.clusters import plan_to
+from tests.support.builders.clusters import plan_to
+from tests.support.simulator import simulation
 
 NODES = ["pve1", "pve2", "pve3", "pve4"]
 ACROSS = [(net, one, two) for net in ("vrack", "public") for one in NODES[:2] for two in NODES[2:]]

@@ -14,9 +14,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.support import simulation
-from tests.support.clusters import plan_to
-from tests.support.replay import NETS, NODES, carry, half_done, maps, planned, replay, talks
+from tests.support.builders.clusters import plan_to
+from tests.support.simulator import simulation
+from tests.support.simulator.replay import NETS, NODES, carry, half_done, maps, planned, replay, talks
 
 NOMINAL = {0: "vrack"}
 DEGRADED = {0: "public", 1: "vrack"}

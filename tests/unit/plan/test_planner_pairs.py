@@ -9,9 +9,9 @@ those of the pairs over three that leave one out.
 
 import pytest
 
-from tests.support import simulation
 from tests.support.repeats import repeat_nightly
-from tests.support.replay import NETS, NODES, maps, replay, talks
+from tests.support.simulator import simulation
+from tests.support.simulator.replay import NETS, NODES, maps, replay, talks
 
 THREE = ("vrack", "public", "third")
 STARTS = [

@@ -15,9 +15,9 @@ import pytest
 from pve_corosync.conf.links import has_options
 from pve_corosync.plan import planner
 
-from tests.support import simulated_daemon, simulation
-from tests.support.clusters import as_cluster, with_link
+from tests.support.builders.clusters import as_cluster, with_link
 from tests.support.repeats import repeat_nightly
+from tests.support.simulator import simulated_daemon, simulation
 
 FIRST = int(os.environ.get("PLAN_FIRST", 0))
 CASES = int(os.environ.get("PLAN_CASES", 1000))

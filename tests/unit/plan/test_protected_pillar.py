@@ -13,7 +13,7 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.tools import datacenter
 
-from tests.support import simulation
+from tests.support.simulator import simulation
 
 NETWORKS = {"nic0": "10.0.0.{}", "nic1": "10.1.0.{}", "nic0.7": "10.7.0.{}", "wan": "198.51.100.{}"}
 NETWORKS["wg0"] = "10.9.0.{}"

@@ -7,7 +7,7 @@ from pve_corosync.masterless.node_request import build_node_request
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 
-from tests.support.simulated_cluster import pillar
+from tests.support.simulator.simulated_cluster import pillar
 
 THREE = ("pve1", "pve2", "pve3")
 

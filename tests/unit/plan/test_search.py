@@ -6,7 +6,7 @@ import pytest
 from pve_corosync.conf.links import Addresses, Signature
 from pve_corosync.plan import search
 
-from tests.support import replay
+from tests.support.simulator import replay
 
 NETS = "vpw"
 

@@ -19,9 +19,9 @@ from pve_corosync.run.apply import apply
 from pve_corosync.run.plan_report import describe_plan, describe_request
 from pve_corosync.run.planning import plan_request
 
-from tests.support import simulation
-from tests.support.clusters import as_cluster
-from tests.support.simulated_cluster import SimulatedCluster, pillar
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import SimulatedCluster, pillar
 
 STATES = pathlib.Path(__file__).resolve().parents[3] / "_states"
 SIZES = (2, 3, 7, 24)

@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 
-from tests.support.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster
 
 pytest.importorskip("salt")
 

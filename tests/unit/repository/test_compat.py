@@ -1,28 +1,23 @@
 """A program that was written against an earlier release finds what it used; tests/compat has the list."""
 
-import pathlib
 import re
-import sys
 
 import pytest
 
-from tests.support.clusters import as_cluster
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "compat"))
+from tests.support.builders.clusters import as_cluster
 
 pytest.importorskip("salt")
 
-import interface  # noqa: E402
-import pve_corosync  # noqa: E402
-import record  # noqa: E402
+import pve_corosync
 from pve_corosync.api import arguments
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
-from pve_corosync.run import probe  # noqa: E402
+from pve_corosync.run import probe
 
-from tests.support import simulation  # noqa: E402
-from tests.support.simulated_cluster import pillar  # noqa: E402
+from tests.compat import interface, record
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import pillar
 
 PROMISED = record.load_binding()
 #: kinds of files that only commands load, which end.

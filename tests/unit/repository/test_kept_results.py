@@ -6,9 +6,10 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import kept_results
 import pytest
-from kept_results import Result, ResultStore
+
+from tests import kept_results
+from tests.kept_results import Result, ResultStore
 
 TESTS = """
 import os, pathlib, pytest

@@ -6,9 +6,9 @@ import subprocess
 import sys
 
 import pytest
-from kept_results import Result, ResultStore
 
 from lab.host import REPO
+from tests.kept_results import Result, ResultStore
 from tests.support.repeats import NIGHTS
 
 pytestmark = pytest.mark.nightly

@@ -12,7 +12,7 @@ from pve_corosync.pillar.config import load_config
 
 from lab.runbook import commands, read_section
 from tests.support.manual_commands import read_commands
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 REPO = Path(__file__).resolve().parents[3]
 DOCS = REPO / "docs"

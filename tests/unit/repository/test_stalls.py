@@ -6,9 +6,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from stalls import Watch
 
 from lab.patience import patient
+from tests.stalls import Watch
 
 TESTS = Path(__file__).resolve().parents[2]
 
@@ -64,7 +64,7 @@ def test_a_failure_shows_what_the_machine_lost(tmp_path, folder, good, told):
     done = subprocess.run(
         [sys.executable, "-m", "pytest", "-q", f"--rootdir={tmp_path}", str(tmp_path)],
         env=os.environ
-        | {"PYTHONPATH": str(TESTS), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""},
+        | {"PYTHONPATH": str(TESTS.parent), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""},
         capture_output=True,
         text=True,
         timeout=patient(120),

@@ -5,9 +5,9 @@ from pve_corosync.cluster.cluster import STRATEGIES
 from pve_corosync.findings import TABLE, errors
 from pve_corosync.rules import all_rules
 
-from tests.support.clusters import as_cluster, check
-from tests.support.rules_cases import every_case
-from tests.support.rules_world import codes, conf, layout, observed, rewrite
+from tests.support.builders.clusters import as_cluster, check
+from tests.support.builders.rules_cases import every_case
+from tests.support.builders.rules_world import codes, conf, layout, observed, rewrite
 
 CASES = every_case()
 

@@ -5,9 +5,9 @@ from pve_corosync import conf
 from pve_corosync.findings import errors
 from pve_corosync.rules import all_rules
 
-from tests.support import reported
-from tests.support.clusters import as_cluster, check, plan_to
-from tests.support.rules_world import layout, observed
+from tests.support.builders import reported
+from tests.support.builders.clusters import as_cluster, check, plan_to
+from tests.support.builders.rules_world import layout, observed
 
 VRACK = {"pve1": "10.66.0.1", "pve2": "10.66.0.2"}
 PUBLIC = {"pve1": "198.51.101.10", "pve2": "198.51.102.10"}

@@ -7,8 +7,8 @@ from pve_corosync.findings import errors
 from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.tools import datacenter
 
-from tests.support.clusters import as_cluster, plan_to
-from tests.support.rules_world import PUBLIC, VRACK, conf, layout, observed, pillar
+from tests.support.builders.clusters import as_cluster, plan_to
+from tests.support.builders.rules_world import PUBLIC, VRACK, conf, layout, observed, pillar
 
 
 def having(text, world=None):

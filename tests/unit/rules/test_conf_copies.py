@@ -8,10 +8,11 @@ from pve_corosync.masterless import safe_start
 from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.rules import all_rules
 
-from tests.support import masterless_request, reported, simulated_cluster, simulation
-from tests.support.clusters import as_cluster, layouts_of, plan_to
-from tests.support.rules_cases import every_case
-from tests.support.rules_world import PUBLIC, conf, layout, observed, rewrite
+from tests.support.builders import masterless_request, reported
+from tests.support.builders.clusters import as_cluster, layouts_of, plan_to
+from tests.support.builders.rules_cases import every_case
+from tests.support.builders.rules_world import PUBLIC, conf, layout, observed, rewrite
+from tests.support.simulator import simulated_cluster, simulation
 
 BLANK = {"empty": "", "blank lines": "\n\n", "NUL bytes": "\0" * 900, "a comment": "# nothing\n"}
 BROKEN = {"half of it": conf()[: len(conf()) // 2], "one section": "totem {\n  version: 2\n}\n"}

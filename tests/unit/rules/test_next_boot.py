@@ -7,9 +7,9 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.rules import all_rules
 
-from tests.support import reported
-from tests.support.clusters import as_cluster, plan_to
-from tests.support.rules_world import (
+from tests.support.builders import reported
+from tests.support.builders.clusters import as_cluster, plan_to
+from tests.support.builders.rules_world import (
     PUBLIC,
     VRACK,
     conf,

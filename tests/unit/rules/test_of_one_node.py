@@ -8,9 +8,9 @@ import copy
 import pytest
 from pve_corosync.diagnosis import failover_search
 
-from tests.support import rules_world
-from tests.support.clusters import as_cluster, layouts_of
-from tests.support.rules_cases import every_case
+from tests.support.builders import rules_world
+from tests.support.builders.clusters import as_cluster, layouts_of
+from tests.support.builders.rules_cases import every_case
 
 #: faults that the other two cannot leave behind, and why.
 STAYS = {

@@ -3,7 +3,7 @@
 import pytest
 from pve_corosync.rules.nodes import skipped
 
-from tests.support.joining_cluster import Joining
+from tests.support.simulator.joining_cluster import Joining
 
 
 @pytest.mark.parametrize(

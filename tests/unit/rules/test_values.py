@@ -4,10 +4,10 @@ import pytest
 from pve_corosync.findings import errors
 from pve_corosync.rules import all_rules
 
-from tests.support.clusters import as_cluster, check, plan_to
-from tests.support.reported import cut
-from tests.support.rules_cases import edit
-from tests.support.rules_world import conf, layout, observed, rewrite
+from tests.support.builders.clusters import as_cluster, check, plan_to
+from tests.support.builders.reported import cut
+from tests.support.builders.rules_cases import edit
+from tests.support.builders.rules_world import conf, layout, observed, rewrite
 
 
 def with_totem(line):

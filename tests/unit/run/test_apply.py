@@ -13,9 +13,9 @@ from pve_corosync.plan.request import build_request
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.request_commands import format_command
 
-from tests.support import simulation
-from tests.support.clusters import as_cluster
-from tests.support.simulated_cluster import (
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import (
     NODES,
     SETTINGS,
     SimulatedCluster,

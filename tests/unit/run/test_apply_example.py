@@ -1,6 +1,6 @@
 """The shortest test of a run on the simulated cluster."""
 
-from tests.support.simulated_cluster import cluster, run
+from tests.support.simulator.simulated_cluster import cluster, run
 
 
 def test_the_others_fail_over_without_a_node_that_is_offline():

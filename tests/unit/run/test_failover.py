@@ -13,8 +13,9 @@ from pve_corosync.run.apply import apply
 from pve_corosync.run.forecast import preview_failover
 from pve_corosync.run.progress_backend import ProgressBackend
 
-from tests.support import golden, simulation
-from tests.support.simulated_cluster import NODES, cluster
+from tests.support import golden
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import NODES, cluster
 
 AGAIN = "salt-run corosync.failover"
 THREE = ("pve1", "pve2", "pve3")

@@ -13,7 +13,7 @@ from pve_corosync.run.failover_phases import PHASES
 from pve_corosync.run.layout_choice import LayoutChoice
 from pve_corosync.run.run import Outage
 
-from tests.support.simulated_cluster import cluster
+from tests.support.simulator.simulated_cluster import cluster
 
 BY_TITLE = {phase.title or phase.row: phase for phase in PHASES}
 OUTAGE = Outage({"text": "vrack is down"}, (Cluster(), []))

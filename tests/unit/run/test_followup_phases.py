@@ -12,8 +12,8 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run import checks, followup_phases
 
-from tests.support import simulation
-from tests.support.simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run
 
 VRACK = {name: simulation.address("vrack", number) for number, name in enumerate(NODES, 1)}
 PUBLIC = {name: simulation.address("public", number) for number, name in enumerate(NODES, 1)}

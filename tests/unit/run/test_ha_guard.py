@@ -12,8 +12,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.run import ha_guard
 from pve_corosync.verification.ha_release import check_ha_released
 
-from tests.support.clusters import as_cluster
-from tests.support.simulated_cluster import ARMED, NO_HA, NODES, cluster, run, step_calls
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator.simulated_cluster import ARMED, NO_HA, NODES, cluster, run, step_calls
 
 
 def armed(**more):

@@ -12,7 +12,7 @@ from pve_corosync.run.forecast import preview_failover
 from pve_corosync.run.layout_choice import choose_layout, choose_next_layout
 from pve_corosync.run.survey import complete_facts
 
-from tests.support.network_designs import DESIGNS, Design, build_site
+from tests.support.simulator.network_designs import DESIGNS, Design, build_site
 
 pytestmark = pytest.mark.slow
 

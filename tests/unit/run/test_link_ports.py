@@ -1,6 +1,6 @@
 """A planned link change opens the ports of its new links, where the project manages the firewall."""
 
-from tests.support.simulated_cluster import NODES, cluster, run
+from tests.support.simulator.simulated_cluster import NODES, cluster, run
 
 
 def build_filtered_cluster():

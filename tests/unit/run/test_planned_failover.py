@@ -18,9 +18,9 @@ from pve_corosync.render import state_comments
 from pve_corosync.run import followup_phases
 from pve_corosync.run.request_commands import format_command, format_master_command
 
-from tests.support.clusters import as_cluster
-from tests.support.simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run
-from tests.support.watch_world import Watch, seen
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.watch_world import Watch, seen
+from tests.support.simulator.simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run
 
 WHY = "OVH ticket 4711"
 

@@ -5,8 +5,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.render import tables
 from pve_corosync.run import rehearsal
 
-from tests.support import simulation
-from tests.support.simulated_cluster import NODES, cluster
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import NODES, cluster
 
 VRACK = {name: simulation.address("vrack", number) for number, name in enumerate(NODES, 1)}
 WAY = {"peer": "pve2", "link": 0, "from": VRACK["pve1"], "to": VRACK["pve2"]}

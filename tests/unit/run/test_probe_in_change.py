@@ -6,8 +6,8 @@ from pve_corosync.run import probe
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.planning import plan_request
 
-from tests.support.dead_links import DEAD, explain
-from tests.support.simulated_cluster import cluster, run
+from tests.support.builders.dead_links import DEAD, explain
+from tests.support.simulator.simulated_cluster import cluster, run
 
 PUBLIC_SHUT = {("0 public", "pve1", "pve2")}
 

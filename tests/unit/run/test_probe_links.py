@@ -4,9 +4,9 @@ from pve_corosync.messages import format_message
 from pve_corosync.render import tables
 from pve_corosync.run import probe
 
-from tests.support import rules_world as world
-from tests.support.clusters import as_cluster, as_layout, plan_to
-from tests.support.probe_results import NODES, fresh, observed, told
+from tests.support.builders import rules_world as world
+from tests.support.builders.clusters import as_cluster, as_layout, plan_to
+from tests.support.builders.probe_results import NODES, fresh, observed, told
 
 
 def test_links_that_every_daemon_has_are_not_tested():

@@ -8,8 +8,8 @@ from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import apply
 from pve_corosync.run.planning import plan_request
 
-from tests.support.clusters import as_cluster
-from tests.support.simulated_cluster import SimulatedCluster, cluster, pillar, run
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator.simulated_cluster import SimulatedCluster, cluster, pillar, run
 
 PUBLIC_FIRST = {0: "public", 1: "vrack"}
 

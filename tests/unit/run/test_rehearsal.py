@@ -7,9 +7,9 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run import rehearsal
 
-from tests.support.network_designs import DESIGNS, build_site
-from tests.support.simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run
-from tests.support.simulation import Sim
+from tests.support.simulator.network_designs import DESIGNS, build_site
+from tests.support.simulator.simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run
+from tests.support.simulator.simulation import Sim
 
 
 def probe(backend):

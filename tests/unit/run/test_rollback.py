@@ -11,9 +11,9 @@ from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.run import rollback
 from pve_corosync.run.apply import apply
 
-from tests.support.clusters import as_cluster
-from tests.support.simulated_cluster import ARMED, NODES, SETTINGS, cluster, pillar, run, step_calls
-from tests.support.simulation import minion
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator.simulated_cluster import ARMED, NODES, SETTINGS, cluster, pillar, run, step_calls
+from tests.support.simulator.simulation import minion
 
 
 def failed_over(**how):

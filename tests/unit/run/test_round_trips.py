@@ -4,7 +4,7 @@ import pytest
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import failover, followup_phases
 
-from tests.support.simulated_cluster import cluster
+from tests.support.simulator.simulated_cluster import cluster
 
 THREE = ["pve1", "pve2", "pve3"]
 

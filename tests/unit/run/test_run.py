@@ -12,7 +12,7 @@ from pve_corosync.plan.request import build_request
 from pve_corosync.run.run import Run
 from pve_corosync.run.step_call import SILENCE_S
 
-from tests.support.simulated_cluster import NODES, cluster, pillar
+from tests.support.simulator.simulated_cluster import NODES, cluster, pillar
 
 
 def outcome(ok, error=""):

@@ -7,8 +7,8 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import BEST_FAILOVER, build_request
 from pve_corosync.run.forecast import preview_failover
 
-from tests.support.checklist_facts import JOB
-from tests.support.network_designs import DESIGNS, build_site
+from tests.support.builders.checklist_facts import JOB
+from tests.support.simulator.network_designs import DESIGNS, build_site
 
 PLAIN = "salt-run corosync.failover"
 BOTH = ["migration", "replication"]

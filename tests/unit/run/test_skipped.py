@@ -6,8 +6,8 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import apply
 
-from tests.support.simulated_cluster import SimulatedCluster, pillar
-from tests.support.simulation import Sim, version_of
+from tests.support.simulator.simulated_cluster import SimulatedCluster, pillar
+from tests.support.simulator.simulation import Sim, version_of
 
 THREE = ["pve1", "pve2", "pve3"]
 

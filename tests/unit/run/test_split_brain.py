@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from pve_corosync.rules import votes
 
-from tests.support.clusters import as_cluster
-from tests.support.simulated_cluster import cluster, run, step_calls
+from tests.support.builders.clusters import as_cluster
+from tests.support.simulator.simulated_cluster import cluster, run, step_calls
 
 INDEXES = {
     "pve1": {"version": 90, "mtime": 5, "files": {"qemu-server/1.conf": "a", "new": "x", "priv/lock/a": "1"}},

@@ -1,15 +1,11 @@
 """The outputter: what it prints has no control character but Salt's own colours."""
 
-import pathlib
-import sys
-
 import pytest
 
 pytest.importorskip("salt")
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3]))
 
-from _output import corosync_table  # noqa: E402
+from _output import corosync_table
 
 EVIL = "a\x1b[2J\x1b]0;title\x07\x00b\nc"
 

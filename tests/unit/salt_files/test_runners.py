@@ -12,10 +12,10 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run import checks
 
-from tests.support import simulation
-from tests.support.clusters import as_cluster
-from tests.support.journal_notes import notes
-from tests.support.simulated_cluster import pillar
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.journal_notes import notes
+from tests.support.simulator import simulation
+from tests.support.simulator.simulated_cluster import pillar
 
 errors = pytest.importorskip("salt.exceptions")
 

@@ -4,12 +4,12 @@ import json
 import subprocess
 
 import pytest
-from needs import need
 from pve_corosync import conf
 from pve_corosync.tools import corosync, pve
 
 from lab.patience import patient
-from tests.support.tool_outputs import CMAP, FILE, QUORUM, RUNS, STATS
+from tests.support.builders.tool_outputs import CMAP, FILE, QUORUM, RUNS, STATS
+from tests.support.needs import need
 
 
 @pytest.mark.parametrize(

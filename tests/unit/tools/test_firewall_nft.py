@@ -2,11 +2,11 @@ import json
 import subprocess
 
 import pytest
-from needs import need
 from pve_corosync.tools import firewall_table
 from pve_corosync.tools.firewall import FirewallError
 
 from lab.patience import patient
+from tests.support.needs import need
 
 PEERS = ["10.66.0.1", "10.66.0.2", "10.66.0.3", "198.51.100.10", "2001:db8::1"]
 MANAGEMENT = ["192.0.2.0/24", "192.0.2.7", "2001:db8:1::/48"]

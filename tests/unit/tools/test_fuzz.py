@@ -6,7 +6,7 @@ import random
 import pytest
 from pve_corosync.tools import corosync, pve
 
-from tests.support import tool_outputs
+from tests.support.builders import tool_outputs
 from tests.support.captures import FOLDER, read
 
 ROUNDS = 1500

@@ -3,7 +3,7 @@
 import pytest
 from pve_corosync.tools import system
 
-from tests.support.rules_world import facts
+from tests.support.builders.rules_world import facts
 
 
 def test_only_dead_links_are_asked():

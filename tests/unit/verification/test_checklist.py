@@ -3,8 +3,8 @@
 import pytest
 from pve_corosync.verification import checklist
 
-from tests.support.clusters import as_cluster
-from tests.support.rules_world import PUBLIC, changed, conf, file_facts, layout, observed
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.rules_world import PUBLIC, changed, conf, file_facts, layout, observed
 
 OF_COROSYNC = [*checklist.LINK_ITEMS, "primary", "next start"]
 

@@ -10,9 +10,9 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.verification import checklist
 
-from tests.support.checklist_facts import ADDRESSES, JOB, exit_facts
-from tests.support.clusters import as_cluster
-from tests.support.node_answers import VALUES, changed, places
+from tests.support.builders.checklist_facts import ADDRESSES, JOB, exit_facts
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.node_answers import VALUES, changed, places
 
 LAYOUT = {
     "name": "degraded",

@@ -12,7 +12,7 @@ from pve_corosync.run import checks, failover
 from pve_corosync.run.forecast import preview_failover
 from pve_corosync.verification import checklist, repairs
 
-from tests.support.simulated_cluster import cluster
+from tests.support.simulator.simulated_cluster import cluster
 
 COMMAND = "salt-run corosync.failover"
 #: the checks that prove what the phases of a run have done

@@ -10,7 +10,7 @@ from pve_corosync.plan.plan import Step, Wait
 from pve_corosync.plan.rounds import Round, describe_round, list_rounds
 from pve_corosync.verification import quorum_history, step_effects
 
-from tests.support.clusters import as_cluster
+from tests.support.builders.clusters import as_cluster
 
 
 def answer(value, retcode=0, success=True):

@@ -5,8 +5,8 @@ from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.watch import decisions, summary
 from pve_corosync.watch.state import State
 
-from tests.support.clusters import with_link
-from tests.support.watch_world import CUT, Watch, failed_over, failing_over, seen
+from tests.support.builders.clusters import with_link
+from tests.support.builders.watch_world import CUT, Watch, failed_over, failing_over, seen
 
 
 def test_only_so_many_failovers_in_a_day():

@@ -18,7 +18,7 @@ from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.watch import decisions
 from pve_corosync.watch.state import State
 
-from tests.support.watch_world import LINKS, POLICY, as_watched, layouts
+from tests.support.builders.watch_world import LINKS, POLICY, as_watched, layouts
 
 DAY = 86400
 LAG = {"pve1": 2.0, "pve2": 2.6, "pve3": 2.3}

@@ -7,7 +7,7 @@ from pve_corosync.findings import CODES
 from pve_corosync.watch import decisions
 from pve_corosync.watch.state import State
 
-from tests.support.watch_world import CUT, Watch, as_watched, failed_over, failing_over, seen
+from tests.support.builders.watch_world import CUT, Watch, as_watched, failed_over, failing_over, seen
 
 
 def test_dead_links_are_looked_at_twice_and_then_the_layout_is_changed():

@@ -3,7 +3,7 @@
 import pytest
 from pve_corosync.cluster.layouts.layout_record import WATCH, LayoutRecord
 
-from tests.support.watch_world import failed_over, failing_over, seen
+from tests.support.builders.watch_world import failed_over, failing_over, seen
 
 YEAR_S = 365 * 86400
 

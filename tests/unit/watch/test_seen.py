@@ -10,8 +10,8 @@ from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.watch import decisions, watched_cluster
 from pve_corosync.watch.state import State
 
-from tests.support.node_answers import VALUES, changed, places, world
-from tests.support.watch_world import POLICY, layouts
+from tests.support.builders.node_answers import VALUES, changed, places, world
+from tests.support.builders.watch_world import POLICY, layouts
 
 NODES = ("pve1", "pve2")
 MINIONS = {name: f"{name}.site.example" for name in NODES}

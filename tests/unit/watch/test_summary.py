@@ -11,8 +11,8 @@ from pve_corosync.render import wrapping
 from pve_corosync.watch import summary
 from pve_corosync.watch.state import State
 
-from tests.support.clusters import as_cluster
-from tests.support.rules_world import observed, pillar
+from tests.support.builders.clusters import as_cluster
+from tests.support.builders.rules_world import observed, pillar
 
 NOW = 1_800_000_000.0
 NODES = ("pve1", "pve2")

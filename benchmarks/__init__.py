@@ -1,0 +1,1 @@
+"""What ``tests/bench`` and ``tests/campaign`` measure."""

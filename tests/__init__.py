@@ -1,0 +1,1 @@
+"""The tests; docs/lab.md says what is real in each folder."""

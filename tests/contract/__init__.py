@@ -1,0 +1,1 @@
+"""The stand-ins and the parsers against the real programs."""

@@ -1,0 +1,1 @@
+"""A real master and real minions, on simulated nodes."""

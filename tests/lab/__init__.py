@@ -1,0 +1,1 @@
+"""Booted nodes with real daemons."""

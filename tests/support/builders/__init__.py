@@ -1,0 +1,1 @@
+"""Facts, pillars and files as plain data."""

@@ -1,0 +1,104 @@
+"""A process that lives on while its files are upgraded, as that of a minion does.
+
+    python minion_process.py FOLDER TREE [TREE …]
+
+For each tree in turn, its files take the place of those in FOLDER, as ``saltutil.sync_all`` has them, and new
+loaders load every function. What the last ones have is printed as JSON: where each function was defined, and
+with which text.
+"""
+
+import hashlib
+import json
+import os
+import pathlib
+import shutil
+import sys
+import time
+
+import salt.config
+import salt.loader
+
+NAMES = ("corosync", "pvecm.", "pve_", "pmxcfs.", "pvesr.", "ha_manager.")
+KINDS = ("modules", "states", "utils")
+#: seconds between two syncs. Python takes a file of the same size and the same second for the one that it has
+#: compiled, and releases do have such files; no real upgrade follows another one so soon.
+SYNC_INTERVAL_S = 86400
+
+
+def sync(tree, folder, age):
+    """Replace what is different, and remove what is gone, file by file (salt/utils/extmods.py).
+
+    :param age: seconds by which the new files are dated back.
+    """
+    for kind in KINDS:
+        source, target = tree / f"_{kind}", folder / kind
+        wanted = {path.relative_to(source) for path in source.rglob("*.py")}
+        for path in target.rglob("*.py"):
+            if path.relative_to(target) not in wanted:
+                path.unlink()
+        for name in wanted:
+            old, new = target / name, (source / name).read_bytes()
+            if not old.exists() or old.read_bytes() != new:
+                old.parent.mkdir(parents=True, exist_ok=True)
+                old.write_bytes(new)
+                written = time.time() - age
+                os.utime(old, (written, written))
+
+
+def loaders(folder):
+    """Return the loaders of functions and of states, as a refresh of the minion makes them."""
+    opts = salt.config.DEFAULT_MINION_OPTS.copy()
+    opts.update(
+        cachedir=str(folder),
+        extension_modules=str(folder),
+        file_client="local",
+        grains={},
+        id="pve1",
+        pillar={},
+        pve_corosync={"root": str(folder / "root")},
+        disable_modules=salts("modules", "saltutil"),
+        disable_states=salts("states"),
+    )
+    utils = salt.loader.utils(opts)
+    functions = salt.loader.minion_mods(opts, utils=utils)
+    return functions, salt.loader.states(opts, functions, utils, {})
+
+
+def salts(kind, *needed):
+    """Return the names of Salt's own files, which would take seconds to load."""
+    folder = pathlib.Path(salt.__file__).parent / kind
+    return sorted({path.stem for path in folder.iterdir()} - {*needed})
+
+
+def tools(folder):
+    """Put the programs on PATH that the modules ask for; none of them is run."""
+    folder.mkdir(parents=True)
+    for name in ("pmxcfs", "pvecm", "pvesr", "ha-manager", "corosync-cfgtool", "nft"):
+        (folder / name).write_text("#!/bin/sh\nexit 1\n")
+        (folder / name).chmod(0o755)
+    os.environ["PATH"] += f":{folder}"
+
+
+def told(loader):
+    """``{function: [file, digest of its help]}`` of this project's."""
+    return {
+        name: [function.__module__, hashlib.sha256((function.__doc__ or "").encode()).hexdigest()[:8]]
+        for name, function in loader.items()
+        if name.startswith(NAMES)
+    }
+
+
+def main(folder, *trees):
+    """Go through the trees."""
+    tools(folder / "bin")
+    for number, tree in enumerate(trees, 1):
+        sync(tree, folder, age=(len(trees) - number) * SYNC_INTERVAL_S)
+        functions, states = loaders(folder)
+        rows = {"modules": told(functions), "states": told(states)}
+    shutil.rmtree(folder / "bin")
+    rows["works"] = functions["corosync.check"]("totem {")["ok"], functions["corosync.backups"]()
+    print(f"TOLD{json.dumps(rows)}")
+
+
+if __name__ == "__main__":
+    main(*map(pathlib.Path, sys.argv[1:]))

@@ -1,0 +1,1 @@
+"""A cluster in memory: daemons, networks and the functions of its nodes."""

@@ -1,0 +1,54 @@
+"""A simulated cluster in an outage, and a second fault that strikes during its run."""
+
+import contextlib
+import itertools
+
+from tests.support.simulator.failback_site import is_stable, open_site
+from tests.support.simulator.simulated_waits import EXCLUSIVE
+
+
+class Fault:
+    """Strikes before a call of the master, given by its number or its function, and times the outage."""
+
+    def __init__(self, world, moment, strike):
+        self.has_struck = False
+        self.stalled_s = 0.0
+        self.calls_before = 0
+        await_job, sleep, numbers = world.nodes.await_job, world.nodes.sleep, itertools.count()
+
+        def strike_and_wait(names, function, *more):
+            if not self.has_struck and moment in (function, next(numbers)):
+                self.has_struck, self.calls_before = True, len(world.calls)
+                strike(world)
+                world.settle()
+            await_job(names, function, *more)
+
+        def sleep_and_measure(seconds):
+            for part in [1] * int(seconds) + [seconds % 1]:
+                self.stalled_s += part * (
+                    self.has_struck and not all(map(world.nodes.can_write, world.running))
+                )
+                sleep(part)
+
+        world.nodes.await_job, world.nodes.sleep = strike_and_wait, sleep_and_measure
+
+
+@contextlib.contextmanager
+def open_outage():
+    """Three nodes that have lost their only link, and have two more networks."""
+    with open_site("guide, migration network", "bare") as world:
+        world.sim.dead.add("private")
+        world.settle()
+        yield world
+
+
+def list_name_networks(world):
+    return {world.sim.nets[address] for address in world.nodes.published().values()}
+
+
+def assert_served(world):
+    assert is_stable(world)
+    (network,) = list_name_networks(world)
+    assert world.sim.is_sound(network, "pve1", "pve2")
+    assert world.nodes.certified == world.nodes.published() and not world.nodes.overlaps
+    assert not [job for job in world.nodes.abandoned_jobs if job.function in EXCLUSIVE]

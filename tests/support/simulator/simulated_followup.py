@@ -1,0 +1,199 @@
+"""The functions of simulated nodes that follow the links: names, certificates, services and replication."""
+
+import functools
+import json
+
+from pve_corosync import addresses as ip
+from pve_corosync.cluster import certificates
+from pve_corosync.cluster.facts import CLUSTER_FW
+from pve_corosync.node import data_network, files, firewall_access, primary_network
+from pve_corosync.node import services as node_services
+from pve_corosync.tools.firewall_access import find_open_subnet
+
+from tests.support.builders.checklist_facts import exit_facts
+from tests.support.simulator.simulated_machine import on_node
+from tests.support.simulator.simulated_waits import WaitFunctions
+
+NOT_MOUNTED = "/etc/pve is not mounted"
+_find_open_subnet = functools.cache(find_open_subnet)
+
+
+class FollowupFunctions(WaitFunctions):
+    """A part of ``SimulatedCluster``, which has the attributes."""
+
+    @functools.cached_property
+    def reloads(self):
+        """The node of each reload of the services."""
+        return []
+
+    def published(self):
+        """``{node: address}`` that /etc/pve/.members has."""
+        return {name: daemon.published for name, daemon in self.sim.daemons.items()}
+
+    @property
+    def datacenter_cfg(self):
+        """The newest copy of the file; to set it gives it to all nodes."""
+        return self._read_newest(data_network.CONFIG) or ""
+
+    @datacenter_cfg.setter
+    def datacenter_cfg(self, text):
+        self._write_everywhere(data_network.CONFIG, text)
+
+    @property
+    def replaced(self):
+        """The record of what a failover has replaced in that file."""
+        return json.loads(self._read_newest(data_network.RECORD) or "{}")
+
+    @replaced.setter
+    def replaced(self, record):
+        self._write_everywhere(data_network.RECORD, json.dumps(record) if record else None)
+
+    @property
+    def cluster_fw(self):
+        """The newest copy of the firewall's file; to set it gives it to all nodes."""
+        return self._read_newest(CLUSTER_FW)
+
+    @cluster_fw.setter
+    def cluster_fw(self, text):
+        self._write_everywhere(CLUSTER_FW, text)
+
+    def find_open_subnet(self, name):
+        """The fact ``open_subnet``; every simulated subnet is a /24."""
+        text = self.sim.read_etc_pve(name).get(CLUSTER_FW) or ""
+        return _find_open_subnet(text.encode("latin-1"), ip.network(f"{self.sim.daemons[name].published}/24"))
+
+    def _read_newest(self, file):
+        return max(self.sim.daemons.values(), key=lambda daemon: daemon.etc_pve_version).etc_pve.get(file)
+
+    def _write_everywhere(self, file, text):
+        for daemon in self.sim.daemons.values():
+            daemon.etc_pve = daemon.etc_pve | {file: text}
+
+    def run_on_node(self, name, function, *args, **kwargs):
+        """Return what a function of ``pve_corosync.node`` returns on a node, or the text of its error."""
+        try:
+            with on_node(self, name):
+                return function(*args, **kwargs)
+        except (files.Failed, files.BadArgument) as error:
+            return str(error)
+
+    def pve_node_names(self, name, addresses, test=False, force=()):
+        pillar = self.get_pillar()
+        return self.run_on_node(name, primary_network.update_hosts, addresses, test, force, pillar)
+
+    def pve_node_data_network(self, name, layout, home, left, test=False, primary=None, **more):
+        function = data_network.switch_networks
+        return self.run_on_node(name, function, layout, home, left, test, names=primary, **more)
+
+    def get_pillar(self):
+        """Return the pillar that the minions have now."""
+        return self.request.config.raw_pillar
+
+    def pve_node_services_due(self, name):
+        if name in self.due or node_services.DUE in self.sim.daemons[name].disk:
+            return "pve-cluster was restarted"
+        return (
+            "cluster.fw has old entries"
+            if self.run_on_node(name, firewall_access.list_expired_nodes, self.get_pillar())
+            else ""
+        )
+
+    def pve_node_migration_network(self, name):
+        return self.datacenter.get(name, {"set": {}, "networks": {}, "problems": []})
+
+    def pve_node_awaited_tasks(self, name, kinds):
+        """No task runs, unless a test replaces this."""
+        return []
+
+    def pve_node_restart_pve_cluster(self, name, address, timeout=60, force=(), after=None, spare=()):
+        if after and not (gate := self.corosync_primary_gate(name, after, timeout))["ok"]:
+            return {"changed": False, "waits_for": gate}
+        if busy := self.pve_node_awaited_tasks(name, spare):
+            return {"changed": False, "busy": busy}
+        assert self.sim.daemons[name].hosts[name] == address, "it publishes what the name leads to"
+        if refusal := self.run_on_node(name, lambda: primary_network.build_guard((), force).check_restart()):
+            return refusal
+        self.sim.daemons[name].published = address
+        self.due.add(name)
+        if after is None:
+            return {"changed": True}
+        return {"changed": True, "gate": self.corosync_primary_gate(name, {name: address}, timeout)}
+
+    def corosync_secure_authkey(self, name, path, test=False):
+        return {"changes": {}} if self.sim.daemons[name].key else f"{path}: No such file or directory"
+
+    def corosync_primary_gate(self, name, addresses, timeout):
+        published = {peer: None if name in self.stale else ip for peer, ip in self.published().items()}
+        missing = [f".members has another address of {p}" for p in addresses if published[p] != addresses[p]]
+        return {"ok": not missing, "seen": published, "missing": missing, "seconds": 0.1}
+
+    def corosync_refresh_services(self, name, always=False):
+        due = always or self.pve_node_services_due(name)
+        self.due.discard(name)
+        if due:
+            self.reloads.append(name)
+            self.run_on_node(name, lambda: files.remove(files.path(node_services.DUE)))
+            self.run_on_node(name, firewall_access.release_expired_entries, self.get_pillar())
+        return {"due": "yes" if due else "", "done": {"tasks": {"gone": []}, "services": {}} if due else None}
+
+    def pve_certs_update(self, name, force=None, services=False, reload=True):
+        if self.is_cluster_locked:
+            return "the lock of the cluster is held"
+        address = self.sim.daemons[name].published
+        before, self.certified[name] = self.certified.get(name, address), address
+        earlier = self.certified_earlier.setdefault(name, set())
+        restored = before != address and address in earlier
+        earlier.add(before)
+        changed = bool(force) or before != address
+        if changed and not reload:
+            self.run_on_node(name, node_services.mark_due)
+        can_reload = services and ("corosync.refresh_services", name) not in self.returns
+        reloaded = self.corosync_refresh_services(name, always=True)["done"] if can_reload else None
+        outcome = {"changed": changed, "restored": restored, "before": before, "after": address}
+        return outcome | {"facts": self.pve_certs_facts(name), "services": reloaded}
+
+    def pve_certs_facts(self, name, address=None):
+        keys = {peer: [f"key of {peer}"] for peer in self.sim.daemons}
+        known = {p: {"present": True, "ok": True, "why": "", "fingerprints": key} for p, key in keys.items()}
+        published = self.sim.daemons[name].published
+        sans = [name, self.certified.get(name, published)]
+        faults = [] if published in sans else [f"the address {published} is not among {', '.join(sans)}"]
+        found = {
+            "address": address or published,
+            "certificate": {"sans": sans, "covers_name": True, "days_left": 700},
+            "foreign": name in self.foreign,
+            "faults": faults,
+            "problems": [f"certificate: {text}" for text in faults],
+            "to_update": [f"certificate: {text}" for text in faults],
+            "host_key_problems": [],
+            "kept": None,
+            "reloads_services": True,
+            "defers_reload": True,
+            "restorable": sorted(self.certified_earlier.get(name, ())),
+        }
+        found = certificates.accept_kept(found, keep=False)
+        return found | {"host_key": {"fingerprint": f"key of {name}"}, "known_hosts": known}
+
+    def pvesr_run_all(self, name, targets, timeout, budget):
+        return {"ok": True, "jobs": {}, "failed": {}, "skipped": {}} | self.ran.get(name, {})
+
+    def pvesr_run(self, name, job, timeout):
+        self.jobs[name][job] |= {"fail_count": 0, "state": "OK"}
+        return {"ok": True}
+
+    def corosync_exit_facts(self, name, primary):
+        daemon, ssh = self.sim.daemons[name], {}
+        for peer, address in self.published().items():
+            network = self.sim.nets[address]
+            way = {"from": self.sim.address(network, name), "to": address}
+            alive = self.passes_ssh(network, name, peer) and not self.sim.daemons[peer].off
+            row = {"ok": True, "connection": way, "error": ""}
+            ssh[peer] = row if alive else {"ok": False, "connection": None, "error": "timed out"}
+        del ssh[name]
+        facts = exit_facts("pve1") | {"node": name, "ssh": ssh, "certificates": self.pve_certs_facts(name)}
+        facts |= {"resolved": {peer: [address] for peer, address in daemon.hosts.items()}}
+        facts |= {"jobs": self.jobs.get(name, {})} | self.corosync_time_write(name)
+        if daemon.mounted:
+            return facts
+        lacks = ("certificates", "jobs", "migration", "ssh")
+        return facts | dict.fromkeys(lacks) | {"problems": dict.fromkeys(lacks, NOT_MOUNTED)}
