@@ -78,7 +78,7 @@ def fail_over(backend):
 
 
 def test_each_check_proves_the_run_or_is_left_to_a_person():
-    """The phase that runs the jobs proves replication; ``functional/test_old_faults.py`` has the rest."""
+    """The phase that runs the jobs proves replication; ``test_old_faults.py`` has the rest."""
     always = set(repairs.ADVISERS) - {"replication"}
     assert {item for item, *_ in BY_HAND} == always == set(checklist.ITEMS) - PROOFS
 

@@ -10,7 +10,7 @@ import pytest
 from lab.patience import patient
 from tests.support.repeats import repeat_nightly, repeat_weekly
 
-REPO = pathlib.Path(__file__).resolve().parents[2]
+REPO = pathlib.Path(__file__).resolve().parents[3]
 
 from tests.compat import releases
 

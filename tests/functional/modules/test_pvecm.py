@@ -7,7 +7,7 @@ from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.fakes._corosync_world import Node
 
-CAPTURES = pathlib.Path(__file__).resolve().parents[1] / "captures"
+CAPTURES = pathlib.Path(__file__).resolve().parents[2] / "captures"
 
 
 @pytest.fixture

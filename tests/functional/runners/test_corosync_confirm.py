@@ -9,7 +9,7 @@ from pve_corosync.adapters import master
 from tests.support.simulator import simulation
 from tests.support.simulator.simulated_cluster import pillar
 
-REPO = pathlib.Path(__file__).resolve().parents[2]
+REPO = pathlib.Path(__file__).resolve().parents[3]
 SPEC = importlib.util.spec_from_file_location("runner_corosync_confirm", REPO / "_runners" / "corosync.py")
 RUNNER = importlib.util.module_from_spec(SPEC)
 SPEC.loader.exec_module(RUNNER)

@@ -22,7 +22,7 @@ from tests.support.simulator.simulated_machine import HOSTS, Machine
 
 pytestmark = pytest.mark.slow
 
-STORED = pathlib.Path(__file__).resolve().parents[1] / "compat/stored"
+STORED = pathlib.Path(__file__).resolve().parents[2] / "compat/stored"
 NETS = {"vrack": "10.66.0.{}", "public": "198.51.10{}.10"}
 LAYOUT = "avoid-vrack-via-public"
 #: the releases that have ``failback: auto``

@@ -1,0 +1,1 @@
+"""``pve_corosync.adapters`` against Salt's own code."""

@@ -1,0 +1,1 @@
+"""What earlier releases promised and stored, on nodes with fake programs."""

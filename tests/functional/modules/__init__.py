@@ -1,0 +1,1 @@
+"""The execution modules in Salt's loader, on nodes with fake programs."""

@@ -1,0 +1,1 @@
+"""The runners, and the reactors that call them."""

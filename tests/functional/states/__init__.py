@@ -1,0 +1,1 @@
+"""The states and the SLS files in Salt's loader."""

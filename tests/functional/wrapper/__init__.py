@@ -1,0 +1,1 @@
+"""The wrappers for salt-ssh."""

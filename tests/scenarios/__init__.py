@@ -1,0 +1,1 @@
+"""Commands typed on a simulated cluster, with the real runners, watch and states."""

@@ -1,0 +1,1 @@
+"""Clusters that an earlier release has left."""

@@ -1,0 +1,1 @@
+"""Failbacks, planned changes and their rollbacks."""

@@ -1,0 +1,1 @@
+"""Failovers from the master."""

@@ -1,0 +1,1 @@
+"""What highstate keeps and changes."""

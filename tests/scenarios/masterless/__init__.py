@@ -1,0 +1,1 @@
+"""Runs from a console or over salt-ssh."""

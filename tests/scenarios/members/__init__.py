@@ -1,0 +1,1 @@
+"""Nodes that join, leave or reboot, and their guests."""

@@ -1,0 +1,1 @@
+"""Pillars that are invalid, edited or in conflict."""

@@ -1,0 +1,1 @@
+"""Automatic failover and failback."""

@@ -1,0 +1,1 @@
+"""Tests of ``pve_corosync.cluster.networks``."""
