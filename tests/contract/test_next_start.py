@@ -78,12 +78,12 @@ def starts(cluster, edits):
 
 
 @pytest.mark.parametrize("name", [*REFUSED, *BY_KNET])
-def test_what_is_named_keeps_corosync_from_starting(nodes, name):
+def test_a_setting_that_is_reported_as_fatal_keeps_corosync_from_starting(nodes, name):
     runs, found = starts(nodes, (REFUSED | BY_KNET)[name])
     older = reload_fails(nodes.nodes[0])
     assert len(found) == 1 and runs == (name in BY_KNET and older), nodes.nodes[0].log("corosync")[-2000:]
 
 
 @pytest.mark.parametrize("name", TAKEN)
-def test_what_is_not_named_does_not(nodes, name):
+def test_corosync_starts_with_a_setting_that_is_not_reported(nodes, name):
     assert starts(nodes, TAKEN[name]) == (True, ()), nodes.nodes[0].log("corosync")[-2000:]

@@ -127,10 +127,10 @@ def seen_on_standin(request):
 @pytest.mark.nightly
 @pytest.mark.timeout(10_800)
 @pytest.mark.parametrize("name", CASES)
-def test_on_debian(name, seen_on_debian):
+def test_the_storage_contract_holds_on_debian(name, seen_on_debian):
     assert seen_on_debian[name] == CASES[name][1]
 
 
 @pytest.mark.parametrize("name", REPLICATION)
-def test_on_the_standin(name, seen_on_standin):
+def test_the_storage_contract_holds_on_the_stand_in(name, seen_on_standin):
     assert seen_on_standin[name] == CASES[name][1]

@@ -12,7 +12,7 @@ from tests.support.salt_site import PUBLIC
 
 
 @pytest.mark.nightly
-def test_there_and_back_by_two_commands(site):
+def test_failover_and_failback_take_one_command_each(site):
     site.cut("vrack")
     before = site.files()
     ret = site.text("corosync.failover", "test=True")
@@ -31,14 +31,14 @@ def test_there_and_back_by_two_commands(site):
     assert "QUORUM" not in ret.stderr, ret
 
 
-def test_what_is_typed_wrong_is_refused(site):
+def test_an_unknown_layout_is_refused(site):
     ret = site.run("corosync.failover", "nosuch")
     assert ret.returncode == 2 and "degraded" in ret.data["findings"][0]["text"], ret
 
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("words", [("corosync.failover",), ("state.orchestrate", "orch.failover")], ids=len)
-def test_ctrl_c_says_in_one_line_what_was_under_way_and_how_to_go_on(site, words):
+def test_ctrl_c_prints_the_step_that_was_under_way_and_how_to_resume(site, words):
     site.cut("vrack")
     site.fault("pve1", slow=4)
     command = site.signalled(*words)

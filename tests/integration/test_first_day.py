@@ -20,7 +20,7 @@ def master(salt_factories, tmp_path_factory):
         yield daemon
 
 
-def test_what_was_forgotten_is_named_and_what_is_there_stays(master):
+def test_a_missing_sync_or_pillar_is_named_and_the_masters_own_states_still_apply(master):
     run, salt = master.salt_run_cli(timeout=round(patient(60))), master.salt_cli(timeout=round(patient(60)))
     assert "'corosync.status' is not available" in run.run("corosync.status").stdout
     assert "modules.corosync" in salt.run("saltutil.sync_all", minion_tgt="node1").data["modules"]

@@ -77,7 +77,7 @@ def test_the_key_of_a_configuration_stays_on_its_nodes(site):
 
 
 @pytest.mark.nightly
-def test_a_node_with_another_key_is_found_out(site):
+def test_a_node_with_another_key_is_detected(site):
     with_key(site)
     path = site.folder / "pve2/root/etc/corosync/corosync.conf"
     path.write_bytes(path.read_bytes().replace(KEY, KEY[::-1]))

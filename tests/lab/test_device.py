@@ -49,7 +49,7 @@ def test_with_an_arbiter_one_node_keeps_quorum_when_the_vrack_dies(cluster):
 
 
 @pytest.mark.weekly
-def test_a_dead_arbiter_is_named_and_a_cut_takes_the_quorum_then(device):
+def test_an_offline_arbiter_is_named_and_a_cut_then_costs_quorum(device):
     device.exec(MASTER, ["systemctl", "stop", "corosync-qnetd"], check=True)
     wait_for(
         lambda: "arbiter" in run(device, "corosync.status")[1]["verdict"]["text"], 60, every=2, what="status"
@@ -73,7 +73,7 @@ def test_of_two_nodes_the_one_that_is_left_keeps_quorum(device):
 
 
 @pytest.mark.weekly
-def test_it_changes_comes_back_and_goes_without_a_loss(device):
+def test_a_qdevice_is_changed_restored_and_removed_without_a_loss_of_quorum(device):
     with QuorumMonitor(device) as seen:
         arbiter.wanted(device, arbiter.DEVICE | {"prefer": "pve1"})
         assert run(device, "corosync.device")[1]["result"] == "done"

@@ -75,7 +75,7 @@ def test_only_large_packets_are_dropped_also_after_a_boot(cables):
     assert [count_arrivals(cables, "pve1", size) for size in (900, 1100)] == [10, 0]
 
 
-def test_a_network_flaps(cables):
+def test_a_flapping_network_goes_down_and_up(cables):
     cables.flap("vrack", down_s=2, up_s=2)
     states = []
     end = time.monotonic() + 60

@@ -164,7 +164,7 @@ def test_a_node_reports_its_route_to_the_master(lab):
     assert facts["master_source"] == address("pve1", "public")
 
 
-def test_a_node_is_rebooted(lab):
+def test_a_node_with_the_timers_is_rebooted(lab):
     boot_id = lab.read("pve3", "/proc/sys/kernel/random/boot_id")
     succeed(lab, "corosync.reboot", "pve3")
     assert lab.read("pve3", "/proc/sys/kernel/random/boot_id") != boot_id

@@ -114,7 +114,7 @@ def test_a_second_ring_is_added_by_following_the_screen(site):
         ),
     ],
 )
-def test_there_and_back_with_a_highstate_in_between(site, links, primary, down):
+def test_failover_and_failback_with_a_highstate_in_between(site, links, primary, down):
     edit_nominal(site, links=links, primary=primary)
     assert run(site, "corosync.failback")[0] == 0
     assert all_unmet(highstate(site)) == {}

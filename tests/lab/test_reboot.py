@@ -51,7 +51,7 @@ def said(found, text):
 
 @pytest.mark.nightly
 @pytest.mark.weekly
-def test_what_a_reboot_would_break_is_said_before(lab):
+def test_ready_reports_what_a_reboot_would_break(lab):
     """Each of it was tried: the node stayed away, or the other one lost its quorum."""
     assert said(reasons(lab, "pve2"), "pve1 would lose quorum")
     lab.exec("pve1", ["systemctl", "stop", "salt-minion"], check=True)

@@ -147,7 +147,7 @@ def test_no_node_goes_without_a_write_for_long(three, way, moment, fault):
 
 
 @pytest.mark.nightly
-def test_the_nodes_roll_back_if_the_run_is_dead(three):
+def test_the_nodes_roll_back_if_the_run_is_killed(three):
     def kill_run_and_lose_packets(lab):
         lab.crash(MASTER)
         FAULTS["loss"](lab)

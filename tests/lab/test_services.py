@@ -47,7 +47,7 @@ def fail_back_by_highstate(lab):
     assert all_unmet(nodes) == {}
 
 
-def test_each_way_reloads_each_service_once_after_all_certificates(lab):
+def test_failover_and_failback_reload_each_service_once_after_all_certificates(lab):
     lab.wait_minions()
     pids = read_pids(lab)
     for move in (fail_over, fail_back_by_highstate):
@@ -64,7 +64,7 @@ def test_each_way_reloads_each_service_once_after_all_certificates(lab):
     assert run(lab, "corosync.verify")[0] == 0
 
 
-def test_a_reload_waits_for_that_of_somebody_else(lab):
+def test_a_reload_waits_for_that_of_another_caller(lab):
     lab.wait_minions()
     pids = read_pids(lab)
     script = f"systemctl reload --no-block {' '.join(SERVICES)}; salt-call --local pve_node.reload_services"

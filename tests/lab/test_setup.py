@@ -209,7 +209,7 @@ def test_from_git_as_the_user_salt_with_a_rebuild_and_the_removal(boot, tmp_path
 
 @pytest.mark.nightly
 @pytest.mark.weekly
-def test_a_master_in_use_keeps_what_is_its_own(boot):
+def test_setup_keeps_the_settings_and_files_of_a_master_in_use(boot):
     lab = boot("root", ["git"])
     for path, text in OWN_FILES.items():
         put(lab, path, text)

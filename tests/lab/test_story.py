@@ -40,7 +40,7 @@ def adopted(lab):
     assert [item for item in report["findings"] if item["severity"] != "info"] == []
 
 
-def test_the_vrack_fails_and_the_cluster_comes_home(lab):
+def test_the_vrack_fails_and_the_cluster_fails_over_and_back(lab):
     story = Story(lab)
     print()
     story.opens()

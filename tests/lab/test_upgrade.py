@@ -89,7 +89,7 @@ def asked(lab):
 
 
 @pytest.mark.parametrize("earlier", [OLD], indirect=True)
-def test_up_the_way_back_and_up_again(earlier):
+def test_upgrade_downgrade_and_upgrade_again(earlier):
     lab, old = earlier
     synced(lab, SOURCE)
     assert set(asked(lab).values()) == {"quorate"}, "no minion was restarted"

@@ -280,7 +280,7 @@ def fail_with_shortest(sequence, broken):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", MENDED)
-def test_a_mended_incident(name):
+def test_a_fixed_incident_keeps_every_rule(name):
     sequence = Sequence.parse(MENDED[name])
     if broken := play(sequence):
         fail_with_shortest(sequence, broken)
@@ -298,7 +298,7 @@ def test_a_known_failure_is_harmless_and_unchanged(name):
 @pytest.mark.parametrize(
     "seed", [pytest.param(seed, marks=choose_marks(seed)) for seed in sorted({*FIXED_SEEDS, *NEW_SEEDS})]
 )
-def test_a_drawn_incident(seed):
+def test_a_drawn_incident_keeps_every_rule(seed):
     sequence = draw_sequence(seed)
     broken = play(sequence)
     if seed in KNOWN_SEEDS:

@@ -36,7 +36,7 @@ def test_only_accepted_keys_are_minions(tmp_path):
     assert accepted(tmp_path, ["pve2", "pve3", "switch"], "list") == {"pve2"}
 
 
-def test_what_salt_ssh_reaches_is_no_minion(tmp_path):
+def test_a_salt_ssh_target_is_not_a_minion(tmp_path):
     """With ``enable_ssh_minions`` Salt counts the roster's targets among the minions."""
     roster = tmp_path / "roster"
     roster.write_text("router: {host: 198.51.100.1}\n")

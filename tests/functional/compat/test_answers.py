@@ -33,12 +33,12 @@ def lacking(part, old, now):
 
 
 @pytest.mark.slow
-def test_of_nodes_that_are_a_model():
+def test_answers_of_simulated_nodes_keep_the_recorded_keys():
     assert gone(interface.got()) == {}
 
 
 @pytest.mark.slow
-def test_of_simulated_nodes_on_the_way_of_a_failover():
+def test_answers_during_a_failover_keep_the_recorded_keys():
     assert gone(interface.got(played=True), of_nodes=True) == {}
 
 

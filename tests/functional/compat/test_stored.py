@@ -241,7 +241,7 @@ def test_backups_of_the_first_release_come_first(pair):
     assert [row["path"] for row in copies[:2]] == old and copies[2]["version"] == 5
 
 
-def test_a_look_that_an_earlier_release_remembered_is_not_made_again(pair):
+def test_a_check_that_an_earlier_release_stored_is_not_repeated(pair):
     lay(pair.one, "4a41133")
     shutil.rmtree(pair.one.root / "run/pve-corosync")  # the run is over
     (pair.one.root / "var/lib/pve-corosync/undo.json").unlink()
@@ -262,7 +262,7 @@ def test_a_lock_that_a_process_left_before_the_upgrade_is_taken_over(pair):
     assert not lock.exists()
 
 
-def test_a_way_back_that_waited_when_the_upgrade_came_is_told_and_confirmed(pair):
+def test_a_rollback_pending_from_before_the_upgrade_is_reported_and_can_be_confirmed(pair):
     lay(pair.one, "cbbb383")
     pair.one.tool("systemctl", "exit 0")
     told = pair.call("corosync.facts")["back"]
@@ -273,7 +273,7 @@ def test_a_way_back_that_waited_when_the_upgrade_came_is_told_and_confirmed(pair
     assert pair.call("corosync.facts")["back"] is None and pair.call("corosync.disarm_back") is None
 
 
-def test_a_way_back_that_waited_when_the_upgrade_came_is_gone(pair):
+def test_a_rollback_pending_from_before_the_upgrade_is_carried_out(pair):
     """The timer of before starts today's code."""
     lay(pair.one, "cbbb383")
     told = pair.call("corosync.go_back", "run1")
@@ -281,7 +281,7 @@ def test_a_way_back_that_waited_when_the_upgrade_came_is_gone(pair):
     assert pair.call("corosync.go_back", "run1") is None
 
 
-def test_a_run_that_died_with_its_way_back_is_gone_back_from_after_the_upgrade(pair):
+def test_a_killed_run_with_a_pending_rollback_is_rolled_back_after_the_upgrade(pair):
     """The record of the way back has the pillar in it."""
     run = "20261222073141763902"
     lay(pair.one, "d549978")
@@ -296,7 +296,7 @@ def test_a_run_that_died_with_its_way_back_is_gone_back_from_after_the_upgrade(p
     assert (told["result"], told["layout"]) == ("already", "nominal"), told
 
 
-def test_a_way_back_whose_timer_a_boot_has_ended_is_none(pair):
+def test_a_rollback_whose_timer_a_reboot_has_ended_is_not_pending(pair):
     lay(pair.one, "cbbb383")
     before = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) - 60
     os.utime(pair.one.root / "var/lib/pve-corosync/back.json", (before, before))

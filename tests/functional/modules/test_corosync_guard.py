@@ -49,7 +49,7 @@ def guarded(staged):
     return staged
 
 
-def test_it_outlasts_the_run_lock_until_it_is_released(guarded):
+def test_a_guard_outlasts_the_run_lock_until_it_is_released(guarded):
     assert "--unit=pve-corosync-guard" in guarded.calls("systemd-run")[0]
     guarded.salt["corosync.finish"]("run1")
     assert guarded.salt["corosync.facts"]()["guard"]["network"] == "vrack"
@@ -57,7 +57,7 @@ def test_it_outlasts_the_run_lock_until_it_is_released(guarded):
     assert guarded.salt["corosync.facts"]()["guard"] is None
 
 
-def test_an_operator_can_end_it(guarded):
+def test_an_operator_can_end_a_guard(guarded):
     guarded.salt["corosync.disarm_back"]()
     assert not locate(guarded, "guard").exists()
 
@@ -76,7 +76,7 @@ def guard(guarded, monkeypatch):
     return write_guard.Guard(json.loads(locate(guarded, "guard").read_text()))
 
 
-def test_a_run_releases_it_unless_it_has_fired(guarded, guard):
+def test_a_run_releases_a_guard_unless_it_has_fired(guarded, guard):
     guarded.daemon(dead_links=[0])
     guard.rule.state = "blocking"
     guard.check()
@@ -84,7 +84,7 @@ def test_a_run_releases_it_unless_it_has_fired(guarded, guard):
 
 
 @pytest.mark.parametrize("answers", [True, False], ids=["the daemon answers", "it does not"])
-def test_with_one_link_left_it_ends_and_lifts_its_block(guarded, guard, monkeypatch, answers):
+def test_with_one_link_left_a_guard_ends_and_lifts_its_block(guarded, guard, monkeypatch, answers):
     monkeypatch.setattr(write_guard, "CLEANUP_S", 0)
     guard.rule.state = "blocking"
     assert guard.check() and is_blocking(guarded)
@@ -116,7 +116,7 @@ def test_echoes_decide_while_a_write_fails(guard, monkeypatch, burst, state):
     assert guard.rule.state == state
 
 
-def test_it_blocks_while_another_link_is_up_and_rolls_back_only_with_a_peer(guarded, guard, monkeypatch):
+def test_a_guard_blocks_while_another_link_is_up_and_rolls_back_only_with_a_peer(guarded, guard, monkeypatch):
     monkeypatch.setattr("pve_corosync.cluster.networks.write_guard.STRANDED_S", 0)
 
     def check(*dead_links):
@@ -185,7 +185,7 @@ def test_the_facts_show_a_rollback_that_is_under_way(guarded, guard):
     assert "rolls_back" not in guarded.salt["corosync.facts"]()
 
 
-def test_a_confirmation_that_is_too_late_leaves_it(guarded, guard):
+def test_a_late_confirmation_does_not_stop_the_rollback(guarded, guard):
     with runs.locked(runs.GOING_BACK, 1.0), pytest.raises(CommandExecutionError):
         guarded.salt["corosync.disarm_back"]()
     assert locate(guarded, "guard").exists()

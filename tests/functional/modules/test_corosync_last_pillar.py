@@ -40,7 +40,7 @@ def old(pair, seconds):
     pair.one.file(PLACE, json.dumps(kept(pair) | {"since": time.time() - seconds}))
 
 
-def test_the_first_question_of_a_master_leaves_the_copy_for_root_alone(minion):
+def test_the_first_call_of_a_master_stores_a_copy_that_only_root_can_read(minion):
     begun = time.time()
     asked(minion)
     assert kept(minion)["pillar"] == json.loads(json.dumps(minion.pillar)) and kept(minion)["since"] >= begun
@@ -113,7 +113,7 @@ def test_a_pillar_that_lost_a_layout_with_the_file_that_failed_is_not_used(minio
     assert minion.call("corosync.plan", "degraded", force="pillar-render")["result"] == "test"
 
 
-def test_a_pillar_that_was_taken_away_is_gone(minion):
+def test_the_copy_is_removed_with_the_pillar(minion):
     """The master compiles it, and it has no key corosync: the copy would bring back what somebody removed."""
     asked(minion)
     minion.pillar = None
@@ -128,7 +128,7 @@ def test_a_local_pillar_goes_before_the_copy(minion):
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", '{"format": 2}', '{"format": 1, "pillar": 5, "since": 1}'])
-def test_a_copy_that_cannot_be_read_is_none(minion, text):
+def test_an_unreadable_copy_counts_as_missing(minion, text):
     minion.one.file(PLACE, text)
     minion.client, minion.pillar = "local", None
     assert "pillar-none" in [item["code"] for item in minion.call("corosync.plan")["findings"]]
@@ -137,7 +137,7 @@ def test_a_copy_that_cannot_be_read_is_none(minion, text):
 # ---- for a master whose own pillar does not compile
 
 
-def test_a_master_gets_the_last_good_pillar_and_who_that_is(minion):
+def test_a_master_gets_the_last_good_pillar_and_the_identity_of_the_node(minion):
     asked(minion)
     since = kept(minion)["since"]
     told = {"node": "pve1", "cluster": "prod", "pillar": kept(minion)["pillar"], "since": since}

@@ -55,7 +55,7 @@ def test_ports_are_tested_by_all_nodes_at_once_each_with_its_own_salt(pair):
 
 
 @pytest.mark.parametrize("says", ["exit 1", "echo 'pve_probe.answer is not available'; exit 1", "echo {}"])
-def test_a_node_that_cannot_test_says_so(pair, says):
+def test_a_node_that_cannot_test_ports_reports_that(pair, says):
     pair.two.tool("salt-call", says)
     request = node_request.build_node_request(pair.pillar, "pve1", "pve1", "degraded")
     backend = LocalBackend(request, look_with(pair), (), "run1")
@@ -129,6 +129,6 @@ def test_the_run_goes_on_when_its_terminal_is_closed(pair, monkeypatch):
 
 
 @pytest.mark.parametrize("request_", ["7b7d", "zz", b"[]".hex(), "00"])
-def test_a_request_for_a_test_of_ports_that_is_none_is_refused(pair, request_):
+def test_an_invalid_request_for_a_port_test_is_refused(pair, request_):
     with pytest.raises(SaltInvocationError, match="no arguments of pve_probe.links"):
         pair.call("pve_probe.answer", request_)

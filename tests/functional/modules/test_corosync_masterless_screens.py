@@ -19,7 +19,7 @@ def screen(pair, function, *args, **kwargs):
 @pytest.mark.parametrize(
     "deaf", [True, pytest.param(False, marks=pytest.mark.nightly)], ids=["ssh fails", "ssh works"]
 )
-def test_a_node_that_has_done_its_part_names_the_next_one_first(pair, deaf):
+def test_a_finished_console_names_the_next_node_first(pair, deaf):
     pair.quorum(False, dead=[0, 2])
     if deaf:
         pair.deaf.touch()
@@ -37,7 +37,7 @@ def test_a_node_that_has_done_its_part_names_the_next_one_first(pair, deaf):
     assert ret["result"] is False and ret["comment"].startswith("on pve2: salt-call --local")
 
 
-def test_where_all_have_done_their_part_none_is_sent_round_again(pair):
+def test_no_console_is_named_again_once_all_have_finished(pair):
     pair.quorum(False, dead=[0, 2])
     screen(pair, "apply", "degraded", degraded=True, patience=0.2)
     pair.follow()
@@ -58,7 +58,7 @@ def test_a_minion_id_that_the_pillar_does_not_know_stops_no_work_on_the_node(pai
     assert item["severity"] == "warning" and "set corosync:nodes:pve1:minion to pve1" in item["remedy"]
 
 
-def test_what_is_refused_does_not_begin_with_the_command_that_was_typed(pair):
+def test_a_refusal_does_not_begin_with_the_command_that_was_typed(pair):
     pair.quorum(False, dead=[0, 2])
     pair.deaf.touch()
     pair.one.tool(

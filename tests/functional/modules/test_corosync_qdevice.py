@@ -74,7 +74,7 @@ def test_a_node_gets_a_certificate_and_a_new_one_in_its_place(node):
     assert (after["authority"], after["cluster"], after["store"]) == (PEM, "prod", True)
 
 
-def test_what_the_service_works_with_is_read_from_itself(node):
+def test_the_arbiter_and_the_tie_breaker_are_read_from_the_running_service(node):
     node.tool("corosync-qdevice-tool", WORKS)
     told = node.salt["corosync.device"]()
     assert (told["arbiter"], told["tie_breaker"]) == ("192.0.2.7", "2")
@@ -95,7 +95,7 @@ def test_a_certificate_for_another_cluster_is_no_success(node):
         ("device_certificate", ("eA==", "prod"), "doesn't exists"),
     ],
 )
-def test_what_is_no_certificate_changes_nothing(node, function, given, said):
+def test_an_invalid_certificate_changes_nothing(node, function, given, said):
     with pytest.raises((CommandExecutionError, SaltInvocationError), match=said):
         node.salt[f"corosync.{function}"](*given)
     assert not (node.root / STORE / "own").exists()

@@ -75,7 +75,7 @@ def test_the_guests_of_this_node_and_whether_they_run_and_start_with_it(node):
     }
 
 
-def test_a_node_without_guests_asks_nobody(node):
+def test_a_node_without_guests_runs_no_program_to_list_them(node):
     node.file("etc/pve/.vmlist", '{"version": 1}')
     assert node.salt["pve_guests.list"]() == {} and node.calls("qm") == node.calls("pct") == []
 
@@ -87,7 +87,7 @@ def test_a_list_that_is_not_understood_is_an_error(node, text):
         node.salt["pve_guests.list"]()
 
 
-def test_all_that_a_reboot_means_for_this_node(node):
+def test_ready_facts_report_all_that_a_reboot_would_affect(node):
     now = time.strftime("%Y-%m-%d_%H:%M:%S", time.localtime(time.time() - 240))
     row = f"100-0      Yes        local/pve2            {now}  pending   3.118999          0 OK"
     node.tool("pvesr", f"echo '{row}'")
@@ -98,7 +98,7 @@ def test_all_that_a_reboot_means_for_this_node(node):
     assert (own["ha"]["policy"], own["ha"]["services"], own["ha"]["unsettled"]) == ("conditional", {}, {})
 
 
-def test_the_units_that_do_not_start_at_boot(node):
+def test_units_that_do_not_start_at_boot_are_reported(node):
     assert node.salt["corosync.ready_facts"]()["disabled"] == ["pve-cluster"]
 
 

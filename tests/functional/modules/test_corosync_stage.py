@@ -37,7 +37,7 @@ def test_finish_releases_the_lock_although_the_facts_fail(staged):
     assert staged.salt["corosync.busy"]() is None
 
 
-def test_stage_looks_at_the_daemon_where_that_is_asked_for(node):
+def test_stage_checks_the_daemon_on_request(node):
     told = node.salt["corosync.stage"]("run1", [local()], look=True)
     assert told["ok"] and told["look"] == node.salt["corosync_look.look"](counts=True)
     assert told["look"]["state"] == "stopped", "this machine's own: there is none"
@@ -78,7 +78,7 @@ def test_another_run_is_refused_until_its_lock_is_void(staged):
     assert staged.salt["corosync.stage"]("run2", [local()])["ok"]
 
 
-def test_the_lock_of_a_dead_run_is_taken_over(staged):
+def test_the_lock_of_a_killed_run_is_taken_over(staged):
     again = local(2)
     assert staged.salt["corosync.stage"]("run2", [again], takes_over=["run1", "run0"])["ok"]
     assert staged.salt["corosync.busy"]()["txn"] == "run2"
@@ -89,7 +89,7 @@ def test_the_lock_of_a_dead_run_is_taken_over(staged):
     assert staged.salt["corosync.step"]("run2", again)["ok"]
 
 
-def test_a_dead_run_is_put_an_end_to_without_a_step(staged):
+def test_a_killed_run_is_ended_without_a_step(staged):
     """Its lock is taken and given back before anything is planned; its calls that come late are refused."""
     assert staged.salt["corosync.stage"]("run2", [], takes_over=["run1"])["checks"] == []
     assert staged.salt["corosync.finish"]("run2") is True and staged.salt["corosync.busy"]() is None
@@ -98,7 +98,7 @@ def test_a_dead_run_is_put_an_end_to_without_a_step(staged):
     assert staged.local.read_text() == conf(5)
 
 
-def test_a_step_of_a_dead_run_is_waited_for_before_its_lock_is_taken(staged):
+def test_a_step_of_a_killed_run_is_waited_for_before_its_lock_is_taken(staged):
     staged.daemon(dead_links=[2])
     told = []
     thread = threading.Thread(target=lambda: told.append(staged.salt["corosync.step"]("run1", local())))

@@ -99,7 +99,7 @@ def test_a_fault_in_the_nodes_fails_no_trial(staged, read_rules, monkeypatch, fa
     [(2, 2, None), (2, 0, "writes-stalled"), (0, 0, None)],
     ids=["it is used", "it is connected but unused", "a better link reaches this peer"],
 )
-def test_a_link_on_trial_must_carry_the_writes(staged, read_rules, monkeypatch, prefers, sends_on, code):
+def test_a_link_on_trial_must_pass_the_test_writes(staged, read_rules, monkeypatch, prefers, sends_on, code):
     monkeypatch.setattr("pve_corosync.node.trial.TRIAL_S", 3)
     staged.daemon(prefers=prefers, sends_on=sends_on)
     outcome = run_trial(staged)

@@ -31,7 +31,7 @@ def write_later(node):
     return lambda: (timer.join(patient(10)), times[0])[1]
 
 
-def test_cluster_the_writer_replaces_the_cluster_file(staged):
+def test_the_writer_of_a_cluster_step_replaces_the_cluster_file(staged):
     done = staged.distribute(reload=True)
     told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve1")
     done()
@@ -47,14 +47,14 @@ def test_cluster_the_writer_replaces_the_cluster_file(staged):
     )
 
 
-def test_cluster_the_file_that_pmxcfs_was_faster_to_replace_is_kept(staged):
+def test_a_cluster_step_keeps_a_file_that_pmxcfs_replaced_first(staged):
     staged.local.write_text(BOTH)
     staged.cluster.write_text(BOTH)
     assert staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")["ok"]
     assert [backup.read_text() for backup in staged.backups] == [conf(5)]
 
 
-def test_what_is_late_is_told_before_the_runner_gives_up(staged):
+def test_a_late_cluster_step_is_reported_before_the_runner_gives_up(staged):
     times = parse_settings(None)
     assert GRACE_S + 14 < times["step_margin"] + times["outcome_patience"]
 
@@ -86,7 +86,7 @@ def test_a_hanging_write_leaves_time_for_a_failover_while_ha_is_armed(staged, mo
     assert limit_s - 10 < timeouts[0] <= limit_s
 
 
-def test_cluster_the_others_wait_for_it(staged):
+def test_the_other_nodes_wait_for_the_file_of_a_cluster_step(staged):
     done = staged.distribute(reload=True)
     written = write_later(staged)
     told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")
@@ -94,7 +94,7 @@ def test_cluster_the_others_wait_for_it(staged):
     assert told["ok"] and told["started"] + told["seconds"]["version"] >= written(), told
 
 
-def test_cluster_the_daemon_is_hardly_asked_before_the_reload_is_due(staged):
+def test_a_cluster_step_hardly_polls_the_daemon_before_the_reload_is_due(staged):
     """pmxcfs reloads a second after it has written the local file."""
     put(staged.cluster, BOTH)
     put(staged.local, BOTH)
@@ -107,7 +107,7 @@ def test_cluster_the_daemon_is_hardly_asked_before_the_reload_is_due(staged):
     assert 1 <= [*before_reload].count("corosync-cmapctl totem.config_version") <= 8
 
 
-def test_cluster_an_edit_in_place_is_waited_for_while_the_file_is_empty(staged):
+def test_a_cluster_step_waits_while_an_edit_in_place_leaves_the_file_empty(staged):
     done = staged.distribute(reload=True)
     staged.cluster.write_text("")
     written = write_later(staged)
@@ -117,7 +117,7 @@ def test_cluster_an_edit_in_place_is_waited_for_while_the_file_is_empty(staged):
     assert told["ok"] and staged.local.read_text() == BOTH, told
 
 
-def test_cluster_a_reload_that_did_not_come_is_made_up_for(staged):
+def test_a_cluster_step_repeats_a_missed_reload(staged):
     done = staged.distribute(reload=False)
     told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=8), "pve1")
     done()
@@ -126,21 +126,21 @@ def test_cluster_a_reload_that_did_not_come_is_made_up_for(staged):
     assert told["seconds"]["reload"] >= 2.5 and len(staged.calls("corosync-cfgtool")) == 1
 
 
-def test_cluster_that_never_arrives_is_told(staged):
+def test_a_cluster_file_that_never_arrives_is_reported(staged):
     told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=1), "pve2")
     assert told["ok"] is False
     assert told["missing"][0] == "runtime at version 5, version 6 wanted"
     assert staged.local.read_text() == conf(5)
 
 
-def test_cluster_without_quorum_writes_nothing(staged):
+def test_a_cluster_step_without_quorum_writes_nothing(staged):
     staged.mount(writable=False)
     told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=1), "pve1")
     assert told["ok"] is False and "not quorate" in told["error"]
     assert staged.cluster.read_text() == conf(5)
 
 
-def test_publish_gives_the_cluster_file_the_bytes_of_the_local_ones(staged):
+def test_publish_gives_the_cluster_file_the_content_of_the_local_files(staged):
     assert staged.salt["corosync.step"]("run1", local())["ok"]
     reloads = len(staged.calls("corosync-cfgtool"))
     told = staged.salt["corosync.step"]("run1", step(2, "publish", BOTH, 6, [0, 2]), "pve1")
@@ -149,7 +149,7 @@ def test_publish_gives_the_cluster_file_the_bytes_of_the_local_ones(staged):
     assert len(staged.calls("corosync-cfgtool")) == reloads, "nothing reloads"
 
 
-def test_publish_the_others_wait_until_they_see_the_bytes(staged):
+def test_in_a_publish_step_the_other_nodes_wait_for_the_new_content(staged):
     assert staged.salt["corosync.step"]("run1", local())["ok"]
     written = write_later(staged)
     told = staged.salt["corosync.step"]("run1", step(2, "publish", BOTH, 6), "pve2")

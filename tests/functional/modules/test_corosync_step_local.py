@@ -80,7 +80,7 @@ def test_a_call_that_comes_twice_at_once_acts_once(staged):
     assert told[0] == told[1] and len(staged.calls("corosync-cfgtool")) == 1
 
 
-def test_whoever_asks_for_an_outcome_learns_whether_the_step_is_under_way(staged):
+def test_the_outcome_shows_whether_a_step_is_under_way(staged):
     outcome = staged.salt["corosync.outcome"]
     assert outcome("run1", 1, wait=5) is None, "nobody works on it: it is not waited for"
     entry = local(connected=(0, 3), deadline_s=3)
@@ -113,7 +113,7 @@ def test_a_step_ends_when_the_master_gives_up_this_one_and_its_file_stays(staged
     assert staged.local.read_text() == BOTH
 
 
-def test_a_reload_that_passed_by_is_repeated(staged):
+def test_a_missed_reload_is_repeated(staged):
     staged.daemon(lost_reloads=1)
     told = staged.salt["corosync.step"]("run1", local(deadline_s=6))
     assert told["ok"], told
@@ -139,28 +139,28 @@ def test_one_refusal_is_not_final(staged):
     assert staged.salt["corosync.step"]("run1", local())["ok"]
 
 
-def test_a_reload_that_is_put_off_is_no_refusal(staged):
+def test_a_deferred_reload_is_no_refusal(staged):
     """After a cut Corosync waits for the vote of a quorum device, and says "try again" (exec/ipc_glue.c)."""
     staged.daemon(syncs_until=time.time() + 1.5)
     told = staged.salt["corosync.step"]("run1", local())
     assert told["ok"] and staged.local.read_text() == BOTH, told["error"]
 
 
-def test_a_reload_that_is_put_off_to_the_end_takes_nothing_back(staged):
+def test_a_reload_deferred_until_the_deadline_restores_no_file(staged):
     staged.daemon(syncs_until=time.time() + 60)
     told = staged.salt["corosync.step"]("run1", local(deadline_s=1))
     assert not told["ok"] and "CS_ERR_TRY_AGAIN" in told["error"] and "refused" not in told["error"]
     assert staged.local.read_text() == BOTH
 
 
-def test_a_stopped_daemon_gets_the_file_and_is_told(staged):
+def test_a_stopped_daemon_gets_the_file_and_is_reported(staged):
     staged.daemon(running=False)
     told = staged.salt["corosync.step"]("run1", local())
     assert told["ok"] is False and "systemctl start corosync" in told["error"]
     assert staged.local.read_text() == BOTH, "it must not start with the older file"
 
 
-def test_what_does_not_come_is_named_at_the_deadline(staged):
+def test_a_missing_effect_is_named_at_the_deadline(staged):
     staged.daemon(dead_links=[2], quorate=False)
     staged.mount(writable=False)
     told = staged.salt["corosync.step"]("run1", local(deadline_s=1, remove=[0]))

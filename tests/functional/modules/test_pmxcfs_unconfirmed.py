@@ -72,7 +72,9 @@ def left_over(node):
         ("rmdir", "file-corosync_conf"),
     ],
 )
-def test_the_cluster_file_is_replaced_all_the_same(node, monkeypatch, operation, path, applied, number):
+def test_the_cluster_file_is_replaced_although_pmxcfs_did_not_confirm_it(
+    node, monkeypatch, operation, path, applied, number
+):
     fault = answer(node, monkeypatch, operation, path, applied, number)
     begun = time.monotonic()
     done = node.salt["pmxcfs.write_conf"](conf(6), timeout=20)
@@ -83,7 +85,7 @@ def test_the_cluster_file_is_replaced_all_the_same(node, monkeypatch, operation,
 
 
 @pytest.mark.parametrize("applied", [True, False], ids=["applied", "lost"])
-def test_a_file_is_removed_all_the_same(node, monkeypatch, applied):
+def test_a_file_is_removed_although_pmxcfs_did_not_confirm_it(node, monkeypatch, applied):
     monkeypatch.setattr(files, "root", lambda: str(node.root))
     path = node.file("etc/pve/firewall/cluster.fw", "old")
     fault = answer(node, monkeypatch, "unlink", "cluster.fw", applied)
@@ -101,7 +103,7 @@ def test_a_pmxcfs_that_takes_no_further_write_is_named_with_its_journal(node, mo
 
 
 @pytest.mark.parametrize("number", [errno.EIO, errno.EPERM])
-def test_what_was_sent_before_quorum_was_lost_is_not_called_unchanged(node, monkeypatch, number):
+def test_a_write_sent_before_quorum_was_lost_is_not_reported_as_unchanged(node, monkeypatch, number):
     """Others may have the new file, and this node cannot tell."""
     fault = answer(node, monkeypatch, "rename", TEMPORARY, applied=False, number=number)
     fault.with_name("lost").write_text(str(int(errno.EACCES)))
@@ -133,7 +135,9 @@ def lock(run="r"):
         ("rename", "pve-corosync.json.new"),
     ],
 )
-def test_the_lock_of_the_cluster_is_ours_and_has_its_holder(here, monkeypatch, operation, path, applied):
+def test_an_unconfirmed_cluster_lock_is_held_and_names_its_holder(
+    here, monkeypatch, operation, path, applied
+):
     fault = answer(here, monkeypatch, operation, path, applied)
     begun = time.monotonic()
     with lock() as held:
@@ -145,7 +149,9 @@ def test_the_lock_of_the_cluster_is_ours_and_has_its_holder(here, monkeypatch, o
 
 @pytest.mark.parametrize("operation", ["unlink", "rmdir"])
 @pytest.mark.parametrize("applied", [True, False], ids=["applied", "lost"])
-def test_the_lock_of_the_cluster_is_given_back_all_the_same(here, monkeypatch, operation, applied):
+def test_the_cluster_lock_is_released_although_pmxcfs_did_not_confirm_it(
+    here, monkeypatch, operation, applied
+):
     with lock():
         path = {"unlink": "pve-corosync.json", "rmdir": CLUSTER_LOCK}[operation]
         answer(here, monkeypatch, operation, path, applied)

@@ -137,7 +137,7 @@ def test_the_masters_own_answer_counts_and_not_that_of_the_minion_here(mastered,
     assert armed(mastered)
 
 
-def test_a_table_that_keeps_the_master_out_goes_back(mastered):
+def test_a_table_that_blocks_the_master_is_rolled_back(mastered):
     apply(mastered)
     before = kept_text(mastered)
     (mastered.bin.parent / "deaf").touch()
@@ -151,7 +151,7 @@ def test_a_table_that_keeps_the_master_out_goes_back(mastered):
     assert mastered.salt["pve_firewall.undo_change"]() is False, "only once"
 
 
-def test_the_first_table_of_all_goes_back_to_none(mastered):
+def test_the_rollback_of_the_first_table_removes_it(mastered):
     (mastered.bin.parent / "deaf").touch()
     with pytest.raises(CommandExecutionError):
         apply(mastered)
@@ -178,7 +178,7 @@ def test_a_removal_that_failed_is_tried_again_by_the_next_undo(mastered):
     assert mastered.salt["pve_firewall.state"]()["nft"] is None
 
 
-def test_with_confirm_somebody_has_to_say_so(mastered):
+def test_a_table_loaded_with_confirm_needs_a_confirmation(mastered):
     done = apply(mastered, confirm=120)
     assert "undoes itself in 120 s unless" in done["notes"][0] and armed(mastered)
     assert "--on-active=120" in mastered.calls("systemd-run")[0] and mastered.sent == []
@@ -197,7 +197,7 @@ def test_with_confirm_somebody_has_to_say_so(mastered):
     assert told["persistent"] and apply(mastered)["changed"] is False
 
 
-def test_a_table_that_waited_when_the_upgrade_came_goes_back_for_good(mastered):
+def test_a_table_pending_from_before_the_upgrade_is_rolled_back_permanently(mastered):
     """An earlier release kept the new table at once, and noted no time for the confirmation."""
     apply(mastered, management=["203.0.113.0/24"])
     shutil.copytree(REPO / "tests/compat/stored/cbbb383-node", mastered.root, dirs_exist_ok=True)
@@ -209,7 +209,7 @@ def test_a_table_that_waited_when_the_upgrade_came_goes_back_for_good(mastered):
     assert kept_text(mastered) == before, "the next boot loads it"
 
 
-def test_what_is_taken_out_while_it_waits_does_not_come_back(mastered):
+def test_a_table_removed_while_its_rollback_is_pending_is_not_restored(mastered):
     apply(mastered)
     apply(mastered, confirm=120, management=["203.0.113.0/24"])
     mastered.salt["pve_firewall.remove"]()
@@ -227,7 +227,7 @@ def test_a_second_run_asks_the_master_that_did_not_answer_the_first(mastered):
     assert apply(mastered)["changed"] is False and not armed(mastered) and kept_text(mastered)
 
 
-def test_what_is_loaded_at_the_console_stays(mastered, monkeypatch):
+def test_a_table_loaded_at_the_console_stays(mastered, monkeypatch):
     """The undo of the run before, whose master did not answer, would take it back a minute later."""
     (mastered.bin.parent / "deaf").touch()
     with pytest.raises(CommandExecutionError):
@@ -246,6 +246,6 @@ def test_without_a_timer_nothing_is_changed(mastered):
 
 
 @pytest.mark.parametrize("confirm", [0, "soon", True, 10**6])
-def test_odd_seconds_are_refused(node, confirm):
+def test_invalid_seconds_are_refused(node, confirm):
     with pytest.raises(SaltInvocationError, match="allowed: seconds"):
         apply(node, confirm=confirm)

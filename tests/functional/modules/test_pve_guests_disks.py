@@ -241,14 +241,14 @@ def test_pools_that_could_be_imported_are_only_listed(node):
         ("[old]\nmp0: /mnt/app,mp=/app", []),
     ],
 )
-def test_what_a_guest_needs_of_its_node(node, line, paths):
+def test_the_needs_of_a_guest_are_read_from_its_configuration(node, line, paths):
     config = f"rootfs: nas:120/vm-120-disk-0.raw\nnet0: name=eth0,bridge=vmbr1,tag=5\n{line}\n"
     node.file(f"etc/pve/nodes/{files.host()}/lxc/202.conf", config)
     guest = node.salt["pve_guests.describe"](guest="202")["guests"]["202"]
     assert (guest["host_paths"], guest["bridges"], guest["disks"]) == (paths, ["vmbr1"], [])
 
 
-def test_a_node_says_which_needs_it_provides(node):
+def test_a_node_reports_which_needs_it_provides(node):
     node.file("srv/app/data", "x")
     (node.root / "srv/bare").mkdir()
     (node.root / "srv/device").symlink_to("/dev/null")

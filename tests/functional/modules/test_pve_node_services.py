@@ -112,21 +112,21 @@ def test_two_jobs_take_turns(service):
     assert [outcome.result() for outcome in outcomes] == ["reloaded"] * 2 and service.is_back(2)
 
 
-def test_it_waits_while_the_daemon_loads_for_somebody_else(service):
+def test_a_reload_waits_while_the_daemon_loads_for_another_caller(service):
     service.send_signal()
     service.wait_for_line(system.EXECUTING)
     poll_until(lambda: "" if service_reload._is_loading(service.process.pid) else "not loading", 20, 0.01)
     assert reload() == "reloaded" and service.is_back(2)
 
 
-def test_it_waits_for_the_reload_command_of_somebody_else(service):
+def test_a_reload_waits_for_the_reload_command_of_another_caller(service):
     marker = service.folder / "reloading"
     marker.touch()
     threading.Timer(0.5, lambda: (service.send_signal(), marker.unlink())).start()
     assert reload() == "reloaded" and service.process.returncode is None
 
 
-def test_it_adds_no_signal_to_one_that_the_daemon_has_yet_to_act_on(service):
+def test_a_reload_adds_no_signal_to_one_that_is_still_pending(service):
     service.start_work()
     service.send_signal()
     threading.Timer(1.0, (service.folder / "working").unlink).start()

@@ -148,7 +148,7 @@ def test_a_receive_ends_without_the_rollback_that_any_other_end_causes(node):
         end("100-0")
 
 
-def test_a_silent_receive_is_judged_by_its_other_end(node):
+def test_an_idle_receive_is_judged_by_its_other_end(node):
     node.receive()
     for of_peer, causes in [
         (format_row(40000, 22), []),  # it waits for its disk
@@ -210,7 +210,7 @@ def test_a_stalled_send_ends_once_replication_has_left_its_network(node, name, s
     assert (job.wait(10) == 7) if is_ended else (job.poll() is None)
 
 
-def test_a_process_that_has_inherited_the_id_of_a_job_is_none(node):
+def test_a_process_with_the_reused_id_of_a_job_is_not_taken_for_it(node):
     node.record_job(pid=node.send(retries=6).pid, ptime="1")
     assert node.salt["pvesr.end_stalled"]() == NOTHING
 
@@ -225,7 +225,7 @@ def test_a_task_that_hangs_is_named_and_left_alone(node, task, kind):
     assert (stall["kind"], stall["guest"], worker.poll()) == (kind, "100", None) and task in stall["task"]
 
 
-def test_what_cannot_be_read_ends_nothing(node):
+def test_no_transfer_is_ended_if_its_state_cannot_be_read(node):
     job = node.send(retries=6)
     node.tool("ss", "echo 'Cannot open netlink socket' >&2; exit 1")
     with pytest.raises(CommandExecutionError, match="netlink"):

@@ -29,7 +29,7 @@ def failover(layout: Name | None = None, brief: Flag = False) -> dict:
 
 @pytest.mark.parametrize("number", ["SIGINT", "SIGTERM", "SIGHUP"])
 @pytest.mark.parametrize("typed", ["corosync.failover degraded", "state.orchestrate orch.failover"])
-def test_one_sentence_says_how_to_go_on(tmp_path, typed, number):
+def test_ctrl_c_prints_one_sentence_on_how_to_resume(tmp_path, typed, number):
     for name in ("runners", "cache/proc", "pillar"):
         (tmp_path / name).mkdir(parents=True)
     (tmp_path / "runners/corosync.py").write_text(RUNNER)

@@ -61,7 +61,7 @@ def orchestrate(master, name, *words):
     return {row["__id__"]: (row["result"], row["comment"]) for row in rows.values()}
 
 
-def test_an_operators_own_sls_includes_and_requires_what_it_did(master):
+def test_an_operators_sls_can_still_include_and_require_the_orchestration(master):
     (master / "own.sls").write_text(OWN)
     rows = orchestrate(master, "own")
     assert rows["a look of mine"][0] is True
@@ -69,7 +69,7 @@ def test_an_operators_own_sls_includes_and_requires_what_it_did(master):
 
 
 @pytest.mark.nightly
-def test_an_operators_own_sls_imports_what_it_did(master):
+def test_an_operators_sls_can_still_import_the_macros(master):
     """The first release had no second argument."""
     (master / "own.sls").write_text(
         "{% from 'orch/phases.jinja' import phases with context %}\n{{ phases('spare') }}\n"
@@ -82,7 +82,7 @@ def test_an_operators_own_sls_imports_what_it_did(master):
 
 
 @pytest.mark.nightly
-def test_what_somebody_else_serves_as_orch_failover_is_not_what_the_program_calls(master):
+def test_a_foreign_orch_failover_does_not_replace_ours(master):
     (master / "orch/failover.sls").write_text("the database: test.nop\n")
     assert list(orchestrate(master, "orch.failover")) == ["the database"]
     rows = orchestrate(master, "corosync.orch.failover")
@@ -94,7 +94,7 @@ def codes(opts):
     return [item["code"] for item in salt_master.Served(opts).findings()]
 
 
-def test_the_status_says_that_somebody_else_serves_an_orchestration(master):
+def test_status_reports_a_foreign_orchestration(master):
     opts = salt.config.master_config(str(master.parent / "master"))
     assert codes(opts) == []
     (master / "orch/nominal.sls").write_text("the database: test.nop\n")
@@ -103,7 +103,7 @@ def test_the_status_says_that_somebody_else_serves_an_orchestration(master):
     assert found["remedy"].endswith("salt-run state.orchestrate corosync.orch.nominal")
 
 
-def test_a_master_of_the_first_release_is_told_that_highstate_holds_nothing(master):
+def test_status_warns_a_master_of_the_first_release_that_highstate_enforces_nothing(master):
     """Its manual had both folders in file_roots, and the top.sls of this project was its own."""
     opts = salt.config.master_config(str(master.parent / "master"))
     assert codes(opts) == [], "whoever has no top.sls today may not want one"

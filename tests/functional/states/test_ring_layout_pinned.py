@@ -129,7 +129,7 @@ def test_highstate_leaves_the_cluster_where_a_failover_took_it(moved):
         assert "To fail back to nominal: salt-run corosync.failback" in said
 
 
-def test_a_node_without_a_note_goes_by_that_of_another_and_keeps_it(moved):
+def test_a_node_without_a_layout_record_adopts_that_of_a_peer(moved):
     """It was reinstalled, or did its part before the others finished the failover."""
     told = noted(moved.one)
     moved.two.file(PLACE, json.dumps(told))
@@ -166,7 +166,7 @@ def test_highstate_repairs_drift_towards_the_active_layout(moved):
 
 
 @pytest.mark.nightly
-def test_a_changed_layout_in_the_pillar_is_gone_to(moved):
+def test_highstate_applies_a_changed_layout_of_the_pillar(moved):
     moved.pillar["layouts"]["spare"] = {"links": {0: {"network": "vrack"}, 1: {"network": "public"}}} | {
         "primary": "vrack"
     }
@@ -189,7 +189,7 @@ def test_a_layout_that_the_configuration_names_is_no_failover(moved, by):
 
 
 @pytest.mark.nightly
-def test_home_takes_the_cluster_back(moved):
+def test_the_layout_home_fails_the_cluster_back(moved):
     tested = highstate(moved, test=True, home=True)
     assert tested["result"] is None and tested["changes"]
     ret = highstate(moved, home=True)
@@ -242,7 +242,7 @@ def known(moved):
 
 
 @pytest.mark.nightly
-def test_a_pillar_that_names_the_failover_layout_for_a_time_is_heard(known):
+def test_a_node_records_that_the_pillar_names_the_failover_layout(known):
     """Also where there is nothing to do: without a note of it, the return would be no change."""
     known.pillar["layout"] = "degraded"
     ret = highstate(known)
@@ -253,7 +253,7 @@ def test_a_pillar_that_names_the_failover_layout_for_a_time_is_heard(known):
     assert highstate(known)["changes"] and links(known) == {0: VRACK}
 
 
-def test_after_one_look_at_all_nodes_a_node_knows_by_itself_that_the_cluster_stays(known):
+def test_after_one_check_of_all_nodes_highstate_keeps_the_failover_without_asking_peers(known):
     moved = known
     told = [highstate(moved)["comment"]]
     asked = len(moved.one.calls("ssh "))

@@ -18,7 +18,7 @@ def age_records(world, release):
 
 
 @pytest.mark.parametrize("release", UNKNOWN_KEYS)
-def test_a_failback_from_such_a_link_has_its_backup_link(release):
+def test_a_failback_from_a_link_with_priority_0_has_its_backup_link(release):
     with open_site() as world:
         world.pillar["layouts"]["degraded"]["links"][1]["priority"] = 0
         assert run(world, FAILOVER)["retcode"] == 0
@@ -29,7 +29,7 @@ def test_a_failback_from_such_a_link_has_its_backup_link(release):
 
 
 @pytest.mark.parametrize("release", ["0.6.0", "today"])
-def test_its_removal_from_the_pillar_is_an_edit(release):
+def test_removing_a_link_with_priority_0_from_the_pillar_is_an_edit(release):
     with open_site() as world:
         add_ring(world, "public")
         links = world.pillar["layouts"]["nominal"]["links"]
@@ -43,7 +43,7 @@ def test_its_removal_from_the_pillar_is_an_edit(release):
 
 
 @pytest.mark.parametrize("release", ["0.7.0", "today"])
-def test_a_backup_link_that_was_left_is_still_one(release):
+def test_a_backup_link_of_an_earlier_release_is_still_recognized(release):
     with open_site() as world:
         run(world, FAILOVER)
         world.pillar["failback"] = "auto"

@@ -171,7 +171,7 @@ def test_the_wait_that_an_earlier_release_has_begun_counts(world, release, secon
 @pytest.mark.parametrize("release", WITH_RETURN)
 @pytest.mark.parametrize("node", ["node-midway"], indirect=True)
 @pytest.mark.parametrize("line", ["salt-run corosync.failback", "salt-call state.apply"])
-def test_the_return_that_an_earlier_release_has_begun_is_finished(world, line):
+def test_a_failback_that_an_earlier_release_began_is_finished(world, line):
     assert all(report["result"] == "reached" for report in world.type(line, ["pve1", "pve2"]))
     assert list_networks(world) == {"vrack"}
     assert [[*daemon.links] for daemon in world.sim.daemons.values()] == [[0], [0]]
@@ -179,7 +179,7 @@ def test_the_return_that_an_earlier_release_has_begun_is_finished(world, line):
 
 @pytest.mark.parametrize("release", WITH_RETURN)
 @pytest.mark.parametrize("node", ["node-midway"], indirect=True)
-def test_the_return_that_an_earlier_release_has_begun_is_rolled_back_by_the_record_of_its_guard(world, node):
+def test_a_failback_that_an_earlier_release_began_is_rolled_back_by_the_record_of_its_guard(world, node):
     guard = json.loads((node / "run/pve-corosync/guard.json").read_text())
     world.sim.dead = {guard["network"]}
     for name in world.running:
@@ -210,7 +210,7 @@ def test_highstate_waits_ten_minutes_for_a_stored_record(release, folder, design
 
 
 @pytest.mark.parametrize("release", ["e3d8b12a", *SINCE_0_7_0])
-def test_the_failover_of_the_consoles_stays_until_the_return(release):
+def test_the_failover_of_the_consoles_stays_until_the_failback(release):
     record = json.loads((STORED / f"{release}-console/reached.json").read_text())
     with build_world(Sequence.parse("guide/2/generated")) as world:
         world.run("corosync.failover")

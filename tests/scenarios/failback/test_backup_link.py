@@ -87,7 +87,7 @@ def test_a_failback_keeps_the_substitute_until_the_names_have_moved(way, pillar)
 
 
 @with_each_way
-def test_a_move_of_the_ring_keeps_the_old_network_as_long(way):
+def test_a_move_of_the_ring_keeps_the_old_network_until_the_names_have_moved(way):
     with open_site(pillar="bare") as world:
         move_ring(world)
         states = record_changes(world)
@@ -96,7 +96,7 @@ def test_a_move_of_the_ring_keeps_the_old_network_as_long(way):
         assert list_links(world) == ["public"]
 
 
-def test_the_master_removes_it_after_replication_and_reports_six_phases():
+def test_the_master_removes_the_backup_link_after_replication_and_reports_six_phases():
     with open_site() as world:
         fail_over_and_repair(world, "private")
         report = run(world, FAILBACK)
@@ -116,7 +116,7 @@ def test_a_change_of_only_the_links_moves_the_traffic_once_and_ends_at_the_layou
         assert list_links(world) == ["private"]
 
 
-def test_highstate_leaves_it_to_the_node_that_moves_its_name_last():
+def test_highstate_leaves_the_backup_link_to_the_node_that_moves_its_name_last():
     with open_site() as world:
         fail_over_and_repair(world, "private")
         assert apply_highstate(world, ["pve1", "pve2", "pve1"])
@@ -139,7 +139,7 @@ def test_an_interrupted_failback_is_named_by_status_and_resumed_in_one_step(way,
 
 
 @pytest.mark.parametrize("console", [None, "pve1"])
-def test_the_phases_run_alone_beside_it_and_the_names_remove_it(console):
+def test_single_phases_run_beside_the_backup_link_and_the_names_phase_removes_it(console):
     with open_site() as world:
         stop_failback_at_the_names(world)
         for phase in ("move_primary", "update_certs", "reload_services", "replicate"):
@@ -150,7 +150,7 @@ def test_the_phases_run_alone_beside_it_and_the_names_remove_it(console):
 
 @with_each_pillar
 @pytest.mark.parametrize("fault", FAULTS)
-def test_if_the_network_fails_again_it_stays_until_a_rollback_or_failover(fault, pillar):
+def test_the_backup_link_stays_until_a_rollback_or_failover_if_the_network_fails_again(fault, pillar):
     with open_site(pillar=pillar) as world:
         stop_failback_at_the_names(world)
         FAULTS[fault](world.sim, "private")

@@ -168,7 +168,7 @@ def begin_failback_by_highstate(world):
 
 
 @pytest.mark.parametrize("count", [2, 3])
-def test_a_corosync_that_keeps_pausing_sets_no_guard_off(count):
+def test_a_corosync_that_keeps_pausing_triggers_no_guard(count):
     with open_repaired_site(count) as world:
         begin_failback_by_highstate(world)
         world.sim.keep_pausing("pve2", lambda: world.nodes.clock)

@@ -179,7 +179,7 @@ def test_each_relapse_doubles_the_wait(keys, waits):
 
 
 @pytest.mark.parametrize("case", ["drill", "typed failback", "next day"])
-def test_what_is_no_relapse(case):
+def test_other_failures_do_not_count_as_a_relapse(case):
     with failed_over() as (world, _before):
         set_down(world)
         if case == "typed failback":

@@ -155,7 +155,7 @@ def played(fault, caller, given):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", FAULTS)
-def test_every_caller_does_sees_and_notes_the_same(fault):
+def test_every_caller_runs_and_records_the_same_failover(fault):
     first = played(fault, the_watch, {})
     begun = [row for row in first["journal"] if row["event"] == "begun"]
     given = {"skip": begun[0]["skip"]} if begun and begun[0]["skip"] else {}  # it finds out by itself
@@ -180,7 +180,7 @@ def test_a_test_run_shows_the_first_phase_that_has_work():
             assert [(row["result"], row["changes"]) for row in states_of(world, {}, test)] == [(True, {})] * 6
 
 
-def test_a_state_carries_out_its_own_phase_only():
+def test_a_state_runs_only_its_own_phase():
     with cut() as world:
         module = load_states(world, {})
         assert module.phase("1 links", "failover", "failover", carries_out="links")["changes"]["steps"]
@@ -218,7 +218,7 @@ def test_the_backup_link_waits_for_the_last_phase_only_if_the_orchestration_has_
         assert links == ([1, 1] if count == 2 else [2, 2, 2, 2, 2, 1])
 
 
-def test_phases_without_work_share_a_look_but_states_do_not():
+def test_phases_without_work_share_one_check_but_states_do_not():
     with cut() as world:
         assert the_operator(world, {})[0]
         looks = []

@@ -194,7 +194,7 @@ def test_a_second_outage_keeps_announced_work(build):
     assert site.run("status")["planned"]["why"] == "switch"
 
 
-def test_announced_work_gives_way_to_quorum(build):
+def test_announced_work_yields_to_a_loss_of_quorum(build):
     site = build("recommended")
     site.run("failover avoid-lan-via-bulk until=2h")
     site.set_down("ring0", "ring1", "bulk")
@@ -230,7 +230,7 @@ def unlisted(build):
     return site
 
 
-def test_a_failover_with_nowhere_to_go_is_refused(unlisted):
+def test_a_failover_without_a_working_substitute_is_refused(unlisted):
     for report in (unlisted.run("failover"), unlisted.run("failover test=True"), unlisted.call(PLAIN)):
         assert (report["result"], report["retcode"], list_errors(report)) == ("refused", 1, ["failover-none"])
 
@@ -267,7 +267,7 @@ def test_migration_returns_though_the_pillar_had_another_layout_when_it_left(bui
     assert site.run("failback")["retcode"] == 0 and site.state == home
 
 
-def test_a_move_for_good_ends_the_failover(build):
+def test_a_permanent_move_ends_the_failover(build):
     site = build("rented, private migration")
     site.pillar["layouts"]["moved"] = {"links": {0: {"network": "public"}}, "primary": "public"}
     assert site.run("failover moved")["retcode"] == 0
@@ -343,17 +343,17 @@ def repaired(build):
 
 
 @pytest.mark.parametrize("words", ["apply nominal", "apply", "apply nominal names=True"])
-def test_the_return_takes_back_what_the_consoles_moved(repaired, words):
+def test_the_failback_restores_what_the_consoles_moved(repaired, words):
     assert repaired.call(words)["result"] == "reached" and repaired.state == repaired.home
 
 
-def test_the_return_takes_back_what_a_console_of_0_5_0_moved(repaired):
+def test_the_failback_restores_what_a_console_of_0_5_0_moved(repaired):
     for record in repaired.world.nodes.reached.values():
         del record["console"], record["base"], record["causes"]
     assert repaired.call("apply nominal")["result"] == "reached" and repaired.state == repaired.home
 
 
-def test_names_false_returns_only_the_links(repaired):
+def test_names_false_fails_back_only_the_links(repaired):
     assert repaired.call("apply nominal names=False")["result"] == "reached"
     assert repaired.state[:2] == (["private"], "public")
 

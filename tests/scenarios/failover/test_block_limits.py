@@ -15,7 +15,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.mark.parametrize("count", [3, 5, 8, 16])
 @pytest.mark.parametrize("percent", [5, 30])
-def test_it_ends_in_time_and_lets_every_node_form_a_membership(count, percent):
+def test_the_block_ends_in_time_and_lets_every_node_form_a_membership(count, percent):
     with build_world(Sequence("guide", count, "generated")) as world:
         world.sim.lose("private", percent, "pve2")
         report = world.run("corosync.plan", "degraded")

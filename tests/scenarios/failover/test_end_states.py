@@ -31,7 +31,7 @@ def test_a_link_that_is_kept_for_an_offline_node_ranks_last(pillar, percent):
 
 
 @pytest.mark.parametrize("priorities", [(20, 10), (255, 254), (5, 5)])
-def test_it_does_so_whatever_its_priority_was(priorities):
+def test_a_link_kept_for_an_offline_node_ranks_last_whatever_its_priority_was(priorities):
     with open_site("recommended") as world:
         for number, priority in enumerate(priorities):
             world.pillar["layouts"]["nominal"]["links"][number]["priority"] = priority

@@ -186,7 +186,7 @@ def test_a_failover_that_met_loss_without_any_sign_plans_again():
         assert not world.steps[0].get("block") and is_stable(world)
 
 
-def test_the_test_writes_can_be_forced_away():
+def test_force_skips_the_test_writes():
     with open_site() as world:
         fail_over_and_repair(world, "private")
         assert run(world, f"{FAILBACK} force=writes-stalled")["retcode"] == 0

@@ -157,7 +157,7 @@ def test_the_key_is_not_turned_off_while_it_keeps_a_lossy_link_out(site, node):
     assert list_slow(site) == []
 
 
-def test_the_same_holds_with_link_mode_active(plain):
+def test_loss_on_a_link_that_corosync_has_left_needs_only_a_repair_with_link_mode_active(plain):
     for daemon in plain.sim.daemons.values():
         daemon.cluster = daemon.local.replace("link_mode: passive", "link_mode: active")
         daemon.start(daemon.cluster)
@@ -273,5 +273,5 @@ SEEDS = [FIRST_SEED + number for number in range(60)]
 @pytest.mark.parametrize(
     "seed", [*SEEDS[:5], *(pytest.param(seed, marks=pytest.mark.nightly) for seed in SEEDS[5:])]
 )
-def test_a_drawn_incident_with_the_key(seed):
+def test_a_drawn_incident_with_the_key_keeps_every_rule(seed):
     assert play(draw_sequence(seed)) is None, f"python -m tests.support.incidents --screens {seed}"

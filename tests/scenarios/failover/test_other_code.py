@@ -33,7 +33,7 @@ def test_a_planned_failover_is_refused(world):
     assert report["result"] == "refused" and report["findings"][0]["code"] == "code-differs"
 
 
-def test_synced_code_is_synced(world):
+def test_a_node_with_other_synced_code_is_advised_to_sync(world):
     assert world.run("corosync.status")["verdict"]["command"] == f"salt {MINION} saltutil.sync_all"
 
 

@@ -170,7 +170,7 @@ def test_an_untested_network_gets_a_size_that_every_network_carries(narrow):
 
 
 @pytest.mark.parametrize("twist", ["the key is removed", "a node is off", "the pillar names the layout"])
-def test_the_size_is_also_lowered_if(narrow, twist):
+def test_the_size_is_lowered_without_the_key_with_a_node_offline_or_by_the_pillar(narrow, twist):
     command = "failover"
     if twist == "the key is removed":
         del narrow.pillar["knet_mtu"]

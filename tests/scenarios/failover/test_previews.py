@@ -70,7 +70,7 @@ def test_a_run_ends_its_work_beside_a_preview(name, job, preview):
         assert {report["findings"][0]["code"] for report in reports} == {"run-under-way"}
 
 
-def test_a_preview_of_a_phase_gives_way_to_a_failover():
+def test_a_preview_of_a_phase_yields_to_a_failover():
     with open_scene("move_primary") as scene:
         scene.line += " test=True"
         report = scene.play("pve_node.names", let_watch_check)

@@ -9,7 +9,7 @@ def list_failover_findings(report):
     return [item for item in report["findings"] if item["code"] == "failover-active"]
 
 
-def test_it_names_the_failover_in_place_of_failed_checks():
+def test_verify_names_the_failover_in_place_of_failed_checks():
     with open_plain_world(dead={"vrack"}) as world:
         assert world.run("corosync.failover")["retcode"] == 0
         report = world.run("corosync.verify")

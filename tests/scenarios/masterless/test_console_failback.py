@@ -65,7 +65,7 @@ def test_salt_ssh_returns_the_nodes_that_it_does_not_list(world, line):
 
 
 @pytest.mark.nightly
-def test_a_return_on_all_nodes_needs_no_salt_on_them(world, monkeypatch):
+def test_a_failback_on_all_nodes_needs_no_salt_on_them(world, monkeypatch):
     fail_over_and_repair(world)
     remove_salt(monkeypatch)
     reports = type_over_ssh(world, "salt-ssh -L pve1,pve2,pve3 corosync.apply nominal")
@@ -73,7 +73,7 @@ def test_a_return_on_all_nodes_needs_no_salt_on_them(world, monkeypatch):
 
 
 @pytest.mark.parametrize("words", ["nominal", pytest.param("nominal names=True", marks=pytest.mark.nightly)])
-def test_a_script_returns_one_node_after_another_without_salt_on_them(world, monkeypatch, words):
+def test_a_script_fails_back_one_node_after_another_without_salt_on_them(world, monkeypatch, words):
     fail_over_and_repair(world)
     remove_salt(monkeypatch)
     for count, name in enumerate(NODES, 1):
@@ -82,7 +82,7 @@ def test_a_script_returns_one_node_after_another_without_salt_on_them(world, mon
     assert list_networks(world) == {"private"} and not report.get("backup_links")
 
 
-def test_a_return_that_leaves_names_behind_warns_until_they_have_moved(world, monkeypatch):
+def test_a_failback_that_leaves_names_behind_warns_until_they_have_moved(world, monkeypatch):
     fail_over_and_repair(world)
     line = "salt-ssh pve1 corosync.apply nominal"
     with monkeypatch.context() as patch:
@@ -103,7 +103,7 @@ def test_one_console_ends_a_failover_that_the_pillar_has_named(world, layout, wo
     assert apply(world, words)["retcode"] == 0 and list_networks(world) == {"private"}
 
 
-def test_after_a_return_apply_moves_only_the_links_again(world):
+def test_after_a_failback_apply_moves_only_the_links_again(world):
     fail_over_and_repair(world)
     assert apply(world, "nominal degraded=True", NODES)["retcode"] == 0
     assert apply(world, "degraded")["result"] == "reached" and list_networks(world) == {"private"}

@@ -66,7 +66,7 @@ def test_a_run_that_has_lost_its_quorum_is_not_waited_for(console):
         assert all(map(world.sim.has_quorum, world.running))
 
 
-def test_the_watch_does_not_wait_for_it_either():
+def test_the_watch_does_not_wait_for_a_run_that_has_lost_its_quorum():
     with open_site() as world:
         world.pillar["watch"] = {"failover": "auto"}
         hold_node(world, "20261218T031200-pve1")

@@ -78,7 +78,7 @@ def forget_node(world, name):
     world.sim.silent.discard(name)
 
 
-def test_a_new_node_joins_beside_a_dead_one_by_the_advice_of_the_refusal():
+def test_a_new_node_joins_beside_an_offline_one_by_the_advice_of_the_refusal():
     with open_cluster(4) as world:
         replace_hardware(world, dead="pve3", new="pve4")
         is_good, comment = run_highstate(world, "pve4")
@@ -100,7 +100,7 @@ def test_a_new_node_joins_beside_a_dead_one_by_the_advice_of_the_refusal():
         assert rules.list_quorate(world.sim) == ["pve1", "pve2", "pve4"]
 
 
-def test_the_survivor_of_two_is_told_to_remove_the_dead_node_first():
+def test_the_survivor_of_two_is_advised_to_remove_the_offline_node_first():
     with open_cluster(3) as world:
         replace_hardware(world, dead="pve2", new="pve3")
         (item,) = [

@@ -155,7 +155,7 @@ def test_a_node_that_is_off_is_not_needed(site):
     assert ["pve2", "pve3"] in site.sim.partitions()
 
 
-def test_the_pillar_of_a_node_that_was_not_refreshed_will_do():
+def test_the_pillar_of_a_node_that_was_not_refreshed_stands_in():
     with build_site(DESIGNS["guide"]) as site:
         site.world.master_fields["pillar"] = lambda minion: {"corosync": site.pillar | {"token": "3s"}}
         site.sim.dead = {"private"}

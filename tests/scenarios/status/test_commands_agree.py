@@ -156,7 +156,7 @@ def test_one_node_whose_writes_hang_is_no_reason_to_fail_over(design_world):
     assert (run(world, "watch_look")["result"], world.watch_runs) == ("watch-nothing-left", [])
 
 
-def test_one_lucky_write_on_a_bad_network_is_no_yes(design_world):
+def test_one_successful_write_does_not_prove_an_unstable_network_sound(design_world):
     world = design_world("guide/3/generated")
     world.sim.lose("private", 5)
     world.sim.write_seconds = lambda name: 0 if name == "pve2" else math.inf
@@ -289,7 +289,7 @@ def test_a_member_whose_reads_hang_times_a_write_too(design_world, fault, kind):
     assert "reboot-writes" in [item["code"] for item in run(world, "ready pve1")["findings"]]
 
 
-def test_a_fleet_without_time_to_measure_tells_limited_echoes_from_loss(design_world, monkeypatch):
+def test_a_fleet_without_time_to_measure_distinguishes_limited_echoes_from_loss(design_world, monkeypatch):
     monkeypatch.setattr(measurement, "BUDGET_S", 0)
     world = design_world("recommended/2/generated")
     world.sim.limit_echoes("ring0")

@@ -56,7 +56,7 @@ def _cut_network(world, day):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
-def test_what_status_says_by_day_is_true_when_the_network_dies(part):
+def test_the_forecast_of_status_holds_when_the_network_fails(part):
     days = [by_day(number) for number in seeds(part, PARTS, share=15)]
     wrong = wrong_answers(days, fault)
     assert not wrong, wrong

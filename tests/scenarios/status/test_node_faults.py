@@ -107,7 +107,7 @@ def test_status_names_a_corosync_that_keeps_pausing_at_every_moment(design_world
 
 @pytest.mark.parametrize("setup", ["guide/2/generated", "guide/3/generated"])
 @pytest.mark.parametrize("failover", ["auto", "degraded"])
-def test_the_watch_names_it_and_moves_nothing(watched, setup, failover):
+def test_the_watch_names_a_pausing_corosync_and_moves_nothing(watched, setup, failover):
     world = watched(setup, failover=failover, hold=1)
     keep_pausing(world, "pve2")
     decisions = [look(world, after)["decision"] for after in (PAUSE_S, 3, 50)]

@@ -104,7 +104,7 @@ def test_a_member_whose_minion_has_stopped_is_no_outage_of_a_network(play):
     assert "pve2" not in report["networks"]
 
 
-def test_a_network_is_not_up_on_a_node_that_reaches_nobody(play):
+def test_a_network_is_not_up_on_a_node_that_reaches_no_peer(play):
     report = ask_status(play("guide/2/generated: pve2 goes off"))
     assert report["networks"]["pve1"]["private"] == "?"
 
@@ -179,7 +179,7 @@ def test_a_network_does_not_replace_a_column_of_its_name(play, name):
     assert ["pve1", "active", "yes", "3/3", "writable", "-", "up", "up"] in rows
 
 
-def test_a_stopped_minion_does_not_hide_the_dead_migration_network_of_its_node(play):
+def test_a_stopped_minion_does_not_hide_that_the_migration_network_of_its_node_is_down(play):
     player = play("recommended/3/generated: the minion of pve3 stops; bulk fails on pve3")
     report = ask_status(player)
     assert (report["verdict"]["on"], report["networks"]["pve3"]["bulk"]) == (["pve3"], "DOWN")

@@ -96,7 +96,7 @@ def test_a_job_that_does_not_get_through_fails_the_run(site, error):
     assert site.status()["verdict"]["command"] == "salt-run corosync.failback"
 
 
-def test_the_watch_runs_once_each_way(site):
+def test_with_a_broken_job_the_watch_runs_one_failover_and_one_failback(site):
     break_job(site)
     site.pillar["watch"] = {"failover": "auto", "home": "auto", "healthy_for": 60}
     before = site.state()
@@ -106,7 +106,7 @@ def test_the_watch_runs_once_each_way(site):
     assert watch(site, 6) == ["degraded", "nominal"] and site.state() == before
 
 
-def test_highstate_fails_back(site):
+def test_highstate_fails_back_despite_a_broken_job(site):
     break_job(site)
     site.pillar |= {"failback": "auto", "failback_after": 0}
     before = site.state()

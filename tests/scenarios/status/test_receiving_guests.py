@@ -31,13 +31,13 @@ def test_status_fails_and_names_the_safe_command_first(world, off):
     assert all(name in " ".join(report["verdict"]["also"]) for name in off)
 
 
-def test_a_console_names_its_own_form(world):
+def test_a_console_names_the_safe_command_in_its_own_form(world):
     verdict = world.ask_status("pve1")
     assert (verdict["command"], verdict["on"]) == (f"salt-call --local {CALL}", ["pve1"])
 
 
 @pytest.mark.parametrize("console", [None, "pve1"])
-def test_only_quorum_is_more_urgent(world, console):
+def test_only_a_loss_of_quorum_outranks_a_receiving_guest(world, console):
     world.sim.dead = {"private"}
     world.settle()
     verdict = world.ask_status(console)
@@ -46,6 +46,6 @@ def test_only_quorum_is_more_urgent(world, console):
     assert world.ask_status(console)["command"].endswith(CALL)
 
 
-def test_verify_fails(world):
+def test_verify_fails_for_a_guest_on_a_receiving_replica(world):
     (report,) = world.type("salt-run corosync.verify")
     assert report["retcode"] == 1 and report["findings"][0]["command"].endswith(CALL)

@@ -44,7 +44,7 @@ def has_quorum(world):
         ("recommended", {"lan"}, "avoid-lan-via-bulk"),
     ],
 )
-def test_there_and_back(watched, design, failed, layout):
+def test_the_watch_fails_over_and_fails_back(watched, design, failed, layout):
     world = watched(design)
     assert look(world)["result"] == "watch-healthy"
     world.sim.dead = set(failed)
@@ -84,7 +84,7 @@ def test_a_layout_named_auto_keeps_its_meaning(watched):
     assert look(world)["result"] == "watch-same-network"
 
 
-def test_no_network_is_left(watched):
+def test_the_watch_does_not_act_if_no_network_is_left(watched):
     world = watched("minimum")
     world.sim.dead = {"ring0", "lan"}
     assert look(world)["summary"].endswith("no failover would help")

@@ -76,7 +76,7 @@ def list_findings(report, code):
 
 
 @vary("failover", "auto", "degraded")
-def test_the_watch_lifts_and_restores_them_and_counts_no_failover(site, failover):
+def test_the_watch_lifts_and_restores_the_timers_and_counts_no_failover(site, failover):
     site.pillar["watch"] = {"failover": failover, "hold": 40}
     before, began = read_file(site), site.backend.clock
     lift(site)
@@ -112,7 +112,7 @@ EDITS = {
 
 
 @vary("edit", *EDITS)
-def test_it_applies_no_edit_of_the_pillar(site, edit):
+def test_lifting_the_timers_applies_no_edit_of_the_pillar(site, edit):
     before = read_file(site), site.state()
     check(site)
     EDITS[edit](site.pillar)
@@ -125,7 +125,7 @@ def test_it_applies_no_edit_of_the_pillar(site, edit):
     assert (read_file(site), site.state()) == before
 
 
-def test_it_neither_turns_the_key_off_nor_on(site):
+def test_lifting_the_timers_neither_turns_the_key_off_nor_on(site):
     site.pillar[KEY] = False
     assert check(site) == "watch-healthy" and list_slow(site) == {0}
     run(site, "apply")
@@ -134,7 +134,7 @@ def test_it_neither_turns_the_key_off_nor_on(site):
     assert {check(site), check(site, STABLE_S)} == {"watch-healthy"} and not list_slow(site)
 
 
-def test_it_restores_what_a_console_has_lifted(site):
+def test_the_watch_restores_timers_that_a_console_has_lifted(site):
     check(site)
     set_down(site, "ring1")
     site.type("salt-call --local corosync.apply", "pve2")
@@ -174,7 +174,7 @@ OBSTACLES = {
 
 
 @vary("obstacle", *OBSTACLES)
-def test_the_watch_leaves_them_while(site, obstacle):
+def test_the_watch_keeps_the_timers_while_it_must_not_act(site, obstacle):
     OBSTACLES[obstacle](site)
     set_down(site, "ring1")
     assert LIFT not in (check(site), check(site, 60)) and list_slow(site) == {0}
@@ -194,7 +194,7 @@ def test_a_fallback_that_is_back_at_the_second_check_changes_nothing(site, monke
 
 
 @pytest.mark.parametrize(("percent", "slow"), [(0, set()), (30, {0})])
-def test_beside_a_lossy_fallback_only_a_sound_link_loses_them(site, percent, slow):
+def test_beside_a_lossy_fallback_only_a_sound_link_loses_its_timers(site, percent, slow):
     site.pillar["watch"] = {"failover": "nominal"} if percent else {"failover": "auto"}
     site.sim.lose("ring1", 10)
     site.sim.lose("ring0", percent)
@@ -233,7 +233,7 @@ def test_a_change_that_fails_is_reported_and_backs_off(site):
 
 @vary("failover", "auto", "degraded")
 @pytest.mark.parametrize("off", [None, "pve3"])
-def test_in_an_outage_the_watch_lifts_them_and_needs_no_failover(site, failover, off):
+def test_in_an_outage_the_watch_lifts_the_timers_and_needs_no_failover(site, failover, off):
     site.pillar["watch"] = {"failover": failover, "hold": 30}
     if off:
         site.world.power_off(off)

@@ -139,7 +139,7 @@ def test_the_last_check_is_not_the_last_event(world):
     assert int(told["last_check"].split()[0]) < 10 and " s " in told["last_check"]
 
 
-def test_it_names_no_failover_where_it_says_that_none_would_help(world, monkeypatch):
+def test_the_watch_names_no_failover_if_none_would_help(world, monkeypatch):
     """The search for a command may come to another result than the watch, by its later measurements."""
     monkeypatch.setattr(check.auto_layout, "format_advised_command", lambda *_: "salt-run corosync.failover")
     set_down(world, "private", "public")

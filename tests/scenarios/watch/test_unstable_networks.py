@@ -68,7 +68,9 @@ def change_looks(world, change):
         ("recommended/2/generated", "auto", "loss"),
     ],
 )
-def test_it_leaves_the_network_and_returns_only_after_its_repair(watched, setup, failover, fault):
+def test_the_watch_leaves_an_unstable_network_and_fails_back_only_after_its_repair(
+    watched, setup, failover, fault
+):
     world = watched(setup, failover=failover)
     network = world.design.links[0]
     FAULTS[fault](world.sim, network)
@@ -81,7 +83,7 @@ def test_it_leaves_the_network_and_returns_only_after_its_repair(watched, setup,
     assert len(world.watch_runs) == 2
 
 
-def test_it_acts_after_the_hold_although_pings_are_answered(watched):
+def test_the_watch_acts_after_the_hold_although_pings_are_answered(watched):
     world = watched(hold=8)
     world.sim.lose("private", 30)
     times = world.run("corosync.watch_look")["times"]
@@ -164,7 +166,7 @@ def test_the_names_leave_an_unstable_network_without_a_link(watched):
 
 @pytest.mark.parametrize("failover", ["auto", "degraded"])
 @pytest.mark.parametrize("percent", [25, 40])
-def test_it_takes_no_network_that_is_as_bad(watched, failover, percent):
+def test_the_watch_takes_no_substitute_that_is_as_bad(watched, failover, percent):
     world = watched("guide/2/generated", failover=failover)
     world.sim.lose("private", 30)
     world.sim.lose("public", percent)
@@ -177,7 +179,7 @@ def test_a_named_layout_that_prefers_the_unstable_network_is_no_help(watched):
     assert (look(world), world.watch_runs) == ("watch-same-network", [])
 
 
-def test_daemons_that_answer_nothing_because_of_the_loss_do_not_stop_it(watched):
+def test_daemons_that_do_not_answer_because_of_the_loss_do_not_stop_the_watch(watched):
     """On real daemons, one change of the membership lasted as long as the loss."""
     world = watched()
     world.sim.lose("private", 30)
@@ -247,7 +249,7 @@ def test_pings_that_were_lost_between_two_checks_start_the_wait_again(watched, l
     assert look(world, 600) == result
 
 
-def test_it_fails_back_if_writes_stall_on_the_substitute_and_home_is_repaired(watched):
+def test_the_watch_fails_back_if_writes_stall_on_the_substitute_and_the_network_is_repaired(watched):
     world = watched(failover="degraded")
     world.sim.lose("private", 30)
     assert look(world) == "watch-failover"

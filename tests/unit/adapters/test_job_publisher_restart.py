@@ -69,20 +69,20 @@ def test_a_question_is_asked_again_until_all_minions_have_found_the_new_master(m
     assert world.now < (1 if end == 2 else 13)
 
 
-def test_what_is_to_be_done_keeps_its_job_id(monkeypatch):
+def test_a_repeated_change_keeps_its_job_id(monkeypatch):
     """So a repeat is safe; what became of it is asked with another function."""
     world = Restarted(monkeypatch, (0.0, 3.0), {"pve1": 4.5, "pve2": 5.5})
     assert sorted(world.publish("corosync.step", 4)) == ["pve1", "pve2"]
     assert world.called == [("pve1", "1"), ("pve2", "1")]
 
 
-def test_an_answer_to_it_that_was_lost_is_not_waited_for_longer_than_asked(monkeypatch):
+def test_a_lost_answer_to_a_change_is_not_awaited_beyond_the_timeout(monkeypatch):
     world = Restarted(monkeypatch, (0.1, 3.0), {"pve1": 4.5})
     assert world.publish("corosync.step", 4) == {}
     assert world.now < 5 and world.called == [("pve1", "1")]
 
 
-def test_a_node_that_stays_silent_is_found_out(monkeypatch):
+def test_a_node_that_stays_unreachable_is_detected(monkeypatch):
     world = Restarted(monkeypatch, (0.1, 3.0), {"pve1": 4.5, "pve2": 1e9})
     assert sorted(world.publish("corosync.watch_facts", 5)) == ["pve1"]
     assert world.now < 3 + job_publisher.CONNECT_S + 2

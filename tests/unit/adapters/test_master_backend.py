@@ -52,7 +52,7 @@ def master_of(path, jid="20261125", **more):
     return master
 
 
-def test_a_part_of_the_pillar_that_failed_is_told_first_where_the_key_is_wrong(tmp_path):
+def test_a_pillar_file_that_failed_to_render_is_reported_before_the_invalid_key(tmp_path):
     """What is missing in the key is likely to be there: a run names it, and so does the status."""
     master = master_of(tmp_path, _errors=["Rendering SLS 'nodes' failed"])
     with pytest.raises(reader.LayoutError) as error:
@@ -93,7 +93,7 @@ def test_the_lock_is_taken_in_a_thread_too(tmp_path):
     assert told == ["locked"]
 
 
-def test_whoever_looks_sees_the_lock_of_a_live_run_and_not_that_of_a_dead_one(tmp_path):
+def test_only_the_lock_of_a_running_process_is_reported(tmp_path):
     """A look at the lock neither keeps a run out nor makes one of a run's death."""
     one = site(tmp_path)
     facts = {"nodes": {"pve1": {"busy": {"txn": "7"}}, "pve2": {"busy": {"txn": "of another master"}}}}
@@ -131,7 +131,7 @@ def answered(state="active", **facts):
         ([answered(runtime=None)] * 100, 21),
     ],
 )
-def test_a_node_whose_corosync_puts_its_answers_off_is_asked_again(tmp_path, monkeypatch, answers, asked):
+def test_a_node_whose_corosync_defers_its_answers_is_asked_again(tmp_path, monkeypatch, answers, asked):
     """While its membership changes it answers nobody: it is neither stopped nor without quorum."""
     one, clock, times = site(tmp_path), [0.0], []
     monkeypatch.setattr(time, "monotonic", lambda: clock[0])
@@ -257,7 +257,7 @@ def test_a_master_that_cannot_be_reached_is_a_finding_and_no_traceback(error):
     assert report["findings"][0]["code"] == "master-failed" and str(error) in report["findings"][0]["text"]
 
 
-def test_where_a_run_came_from_is_in_the_journal_of_one_that_ended_half_way(tmp_path):
+def test_the_journal_of_an_interrupted_run_has_its_origin(tmp_path):
     ours = site(tmp_path)
     with ours.lock() as backend:
         assert backend.read_origin_layouts() == []
@@ -284,7 +284,7 @@ def results(folder):
     return {row["jid"]: row["result"] for row in cluster_store.read_past_runs(folder, 9)}
 
 
-def test_rehearsals_of_each_night_hide_no_other_run(tmp_path):
+def test_daily_rehearsals_hide_no_other_run(tmp_path):
     write(tmp_path, "1000", "begun", "ended", layout="degraded", result="failed")
     write(tmp_path, "1001", "begun", "ended", layout="degraded", phase="probe", result="done")
     for night in range(1002, 1030):
@@ -304,7 +304,7 @@ def test_the_lock_is_that_of_the_last_run(tmp_path):
     assert results(folder) == {"2": "broken off", "1": "broken off"}
 
 
-def test_work_that_gives_way_hears_of_the_operator_and_the_lock_is_his(tmp_path):
+def test_yielding_work_is_displaced_by_the_operator_who_then_holds_the_lock(tmp_path):
     begun, heard = threading.Event(), []
 
     def rebuild():
@@ -342,7 +342,7 @@ def test_a_lock_that_stays_held_names_its_run(tmp_path, monkeypatch, first, seco
     assert (item["code"], item["data"]["jid"]) == ("run-under-way", "1")
 
 
-def test_a_run_at_its_end_leaves_the_last_journals_and_those_that_somebody_writes_to(tmp_path, monkeypatch):
+def test_a_finished_run_keeps_the_newest_journals_and_those_still_in_use(tmp_path, monkeypatch):
     monkeypatch.setattr(cluster_store, "MAX_JOURNALS", 3)
     ours = site(tmp_path, "9")
     folder = pathlib.Path(ours.folder)
@@ -359,7 +359,7 @@ def test_a_run_at_its_end_leaves_the_last_journals_and_those_that_somebody_write
     assert (folder / "notes.txt").exists()
 
 
-def test_the_first_line_of_a_run_says_who_ran_what(tmp_path):
+def test_the_first_line_of_a_journal_has_the_user_and_the_command(tmp_path):
     ours = site(tmp_path)
     ours.master.user, ours.master.command = "root", "salt-run corosync.apply degraded"
     with ours.lock() as backend:
@@ -371,7 +371,7 @@ def test_the_first_line_of_a_run_says_who_ran_what(tmp_path):
     assert second["by"] == "watch" and "command" not in last
 
 
-def test_a_master_without_a_pillar_says_one_sentence_and_the_command_that_writes_one(tmp_path):
+def test_a_master_without_a_pillar_prints_one_sentence_and_the_command_that_writes_one(tmp_path):
     master = master_of(tmp_path, corosync=None)
     report = salt_master.reported("status", lambda: managed_cluster.load_for_status(master, None, None), {})
     (item,) = report["findings"]
@@ -379,7 +379,7 @@ def test_a_master_without_a_pillar_says_one_sentence_and_the_command_that_writes
     assert text == f"corosync.status: {item['text']} -> {item['remedy']}" and "corosync.pillar" in text
 
 
-def test_a_run_does_not_wait_for_ifquery_and_a_look_does(tmp_path):
+def test_a_run_does_not_wait_for_ifquery_and_a_check_does(tmp_path):
     one, calls = site(tmp_path), []
     one.call_nodes = lambda _names, _function, call, *_more: calls.append(call) or answered()
     one.gather()

@@ -9,12 +9,12 @@ from pve_corosync.node import files
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 
-def test_paths():
+def test_paths_lie_below_the_configured_root():
     assert module.root() == "" and files.path("/etc/x") == "/etc/x"
     assert module.root({"pve_corosync": {"root": "/tmp/r"}}) == "/tmp/r"
 
 
-def test_a_pillar_that_was_brought_along_wins():
+def test_a_pillar_passed_with_the_call_wins():
     own = {"corosync": {"layout": "a"}}
     assert module.pillar(own) == {"layout": "a"} and module.pillar({}) is None
     assert module.pillar(own, {"layout": "b"}) == module.pillar(own, '{"layout": "b"}') == {"layout": "b"}
@@ -23,7 +23,7 @@ def test_a_pillar_that_was_brought_along_wins():
 
 
 @pytest.mark.parametrize("old, error", [(False, CommandExecutionError), (True, AttributeError)])
-def test_a_function_that_came_before_the_core_says_so(tmp_path, old, error):
+def test_a_function_synced_before_the_core_reports_the_upgrade(tmp_path, old, error):
     """Its file can be loaded: what the core lacks is only used when it is called."""
     path = tmp_path / "corosync.py"
     path.write_text("def look(): return files.not_there_yet")

@@ -41,7 +41,7 @@ def pressed_at_work(number=signal.SIGINT):
         ),
     ],
 )
-def test_one_sentence_says_what_was_under_way_and_how_to_go_on(work, lines, number):
+def test_ctrl_c_prints_what_was_under_way_and_how_to_resume(work, lines, number):
     before = [signal.getsignal(one) for one in terminal.STOP_SIGNALS]
     report = {"do": "failover"} | terminal.handle_interrupt(lambda: work(number), TYPED)()
     assert (report["result"], report["retcode"]) == ("interrupted", 1)
@@ -49,7 +49,7 @@ def test_one_sentence_says_what_was_under_way_and_how_to_go_on(work, lines, numb
     assert [signal.getsignal(one) for one in terminal.STOP_SIGNALS] == before
 
 
-def test_what_nohup_has_switched_off_stays_so():
+def test_a_signal_that_nohup_ignores_stays_ignored():
     before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
     try:
         assert terminal.handle_interrupt(lambda: pressed(signal.SIGHUP) or {"result": "done"}, TYPED)() == {
@@ -67,7 +67,7 @@ def test_an_event_loop_that_was_left_in_the_middle_shows_no_traceback(loop, capl
     assert caplog.messages == ["before"]
 
 
-def test_what_nobody_typed_is_interrupted_as_ever():
+def test_a_call_without_a_terminal_is_interrupted_as_usual():
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         with pytest.raises(KeyboardInterrupt):

@@ -48,5 +48,5 @@ def test_settings_must_be_a_mapping():
         (None, {}),
     ],
 )
-def test_members_of_a_pillar_that_may_be_wrong(pillar, expected):
+def test_members_are_read_from_an_invalid_pillar(pillar, expected):
     assert reader.map_minions(pillar) == expected

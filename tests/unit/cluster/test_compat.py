@@ -36,7 +36,7 @@ def test_nodes_are_given_the_arguments_that_their_code_takes(function, kwarg, no
 @pytest.mark.parametrize(
     "version, encrypts", [("3.1.9", False), ("3.1.10", False), ("3.1.11", True), (None, False)]
 )
-def test_the_version_tells_whether_an_older_node_encrypts(version, encrypts):
+def test_the_version_shows_whether_an_older_node_encrypts(version, encrypts):
     assert compat.convert_facts({"corosync": {"version": version}})["corosync"]["encrypts"] is encrypts
     assert (
         compat.convert_facts({"corosync": {"version": version, "encrypts": True}})["corosync"]["encrypts"]

@@ -46,7 +46,7 @@ def test_a_chain_of_rules_shares_its_nodes_its_opponents_and_its_exemption():
         ([HOME, pair(1, 2), pair(2, 1, "negative")], "", "r21"),
     ],
 )
-def test_what_is_not_understood_is_named_and_closes_no_node(rules, resources, named):
+def test_an_unknown_rule_is_named_and_excludes_no_node(rules, resources, named):
     affinities = parse(*rules, resources=f"{resources}\nvm: 7\n")
     (text,) = affinities["vm:1"].unknown
     assert named in text and affinities["vm:1"].may_use("pve3") and not affinities["vm:7"].unknown
@@ -56,7 +56,7 @@ def test_a_disabled_rule_need_not_be_understood():
     assert not parse(HOME, "order: boot\n\tresources vm:1\n\tdisable\n")["vm:1"].unknown
 
 
-def test_the_storage_words_after_pve_storage_9_1():
+def test_the_storage_types_follow_pve_storage_9_1():
     text = (
         "nvmeof: fabric\n\tportals 192.0.2.7:4420,[2001:db8::7]\n\tcontent vm-vol\n\n"
         "lvm: san\n\tbase fabric:nvme-eui.1\n\tshared 1\n\tcontent ct-vol\n"

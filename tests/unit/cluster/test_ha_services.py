@@ -50,7 +50,7 @@ def test_an_unused_ha_has_no_services():
         ({"state": "error", "node": "pve3"}, {}, {}, {}),
     ],
 )
-def test_what_is_here_and_what_is_still_to_come(row, kept, here, unsettled):
+def test_present_and_incoming_services_are_listed(row, kept, here, unsettled):
     seen = services(row, **kept)
     assert (seen.list_on_node("pve3"), seen.list_unsettled("pve3")) == (here, unsettled)
 
@@ -78,7 +78,7 @@ def test_a_service_that_ha_has_not_begun_to_move_back_stays(state):
         (ON_PVE3 | {"state": "stopped"}, {}, ["pve1"]),
     ],
 )
-def test_which_nodes_open_their_watchdog(row, kept, armed):
+def test_nodes_that_open_their_watchdog_are_listed(row, kept, armed):
     assert list(filter(services(row, **kept).needs_watchdog, ONLINE)) == armed
 
 
@@ -112,7 +112,7 @@ def test_a_strict_rule_is_noticed_and_never_taken_for_proof(kept, bound):
         ({"now": 200}, True),  # no manager is at work
     ],
 )
-def test_which_services_could_not_leave(kept, stuck):
+def test_services_that_cannot_leave_are_listed(kept, stuck):
     assert services(ON_PVE3, **kept).list_stuck("pve3") == (["vm:103"] if stuck else [])
 
 

@@ -78,7 +78,7 @@ def test_where_all_nodes_agree_the_master_is_behind():
     )
 
 
-def test_a_minion_that_answers_with_an_error_is_told_apart_from_a_silent_one():
+def test_a_minion_that_answers_with_an_error_is_distinguished_from_an_unreachable_one():
     said = {"return": "'corosync.facts' is not available.", "success": False, "retcode": 254}
     observed, _ = decode_cluster({"pve1": "pve1", "pve2": "pve2"}, {"pve1": said})
     assert observed.silent == ["pve1", "pve2"] and list(observed.refusals) == ["pve1"]
@@ -92,7 +92,7 @@ def test_a_minion_that_is_being_upgraded_answers_soon(why):
     assert item["data"]["error"] == upgrade.UNDER_WAY and "restart" not in item["remedy"]
 
 
-def test_a_minion_with_files_of_two_releases_is_to_be_restarted():
+def test_a_minion_with_files_of_two_releases_needs_a_restart():
     """Another sync would change nothing."""
     text = "'corosync' __virtual__ returned False: module 'pve_corosync.node.files' has no attribute 'Failed'"
     said = {"return": text, "success": False, "retcode": 1}
@@ -119,11 +119,11 @@ def test_order_and_transport_make_no_other_digest():
 
 
 @pytest.mark.parametrize("other", [{"skip": ["x", None, 1]}, {"cluster_name": "\udc80"}, {"nodes": {1: {}}}])
-def test_every_value_counts(other):
+def test_every_pillar_value_changes_the_digest(other):
     assert compute_digest(PILLAR | other) != SAME
 
 
-def test_a_node_with_an_older_pillar_is_told_with_the_refresh():
+def test_a_node_with_an_older_pillar_is_reported_with_the_refresh_command():
     nodes = {"pve1": {"pillar": SAME}, "pve2": {"pillar": "old"}, "pve3": {}}
     (item,) = sync_state.check_pillar(MINIONS, nodes_of(nodes), PILLAR)
     assert (item["code"], item["data"]) == ("pillar-differs", {"nodes": ["pve2"]})
@@ -134,12 +134,12 @@ def test_a_node_with_an_older_pillar_is_told_with_the_refresh():
     assert item["remedy"].startswith("salt -L two,three saltutil.refresh_pillar;")
 
 
-def test_a_node_without_a_pillar_is_told():
+def test_a_node_without_a_pillar_is_reported():
     (item,) = sync_state.check_pillar(MINIONS, nodes_of({"pve2": {"pillar": ""}}), PILLAR)
     assert (item["code"], item["data"]) == ("pillar-differs", {"nodes": ["pve2"]})
 
 
-def test_whoever_asks_all_nodes_is_told(tmp_path):
+def test_every_command_that_asks_all_nodes_reports_the_sync_state(tmp_path):
     facts = {"node": "pve1", "runtime": None, "links": {}, "pmxcfs": {"mounted": False, "writable": False}}
     pillar = {
         "cluster_name": "prod",

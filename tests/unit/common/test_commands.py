@@ -41,7 +41,7 @@ def test_a_name_that_yaml_or_the_shell_would_read_is_quoted():
         assert commands.command("status") == "salt-run corosync.status cluster='\"on\"'"
 
 
-def test_what_goes_on_has_all_arguments_that_were_typed():
+def test_the_command_to_resume_has_all_arguments_that_were_typed():
     typed = "salt-run corosync.reboot pve1 maintenance=True force=reboot-quorum timeout=60"
     with commands.for_cluster(None, line=typed):
         assert commands.format_resume("salt-run corosync.reboot pve1") == typed
@@ -49,7 +49,7 @@ def test_what_goes_on_has_all_arguments_that_were_typed():
         assert commands.format_apply("salt-run corosync.failover") == "salt-run corosync.failover"
 
 
-def test_an_orchestration_goes_on_as_it_was_typed_and_takes_arguments_in_its_pillar():
+def test_an_orchestration_resumes_as_it_was_typed_and_takes_arguments_in_its_pillar():
     orchestration = "salt-run state.orchestrate orch.failover"
     with commands.for_cluster("a", orchestration):
         assert commands.argument("skip", "b", "c") == """pillar='{"skip": ["b", "c"]}'"""

@@ -23,11 +23,11 @@ SSH = Console("pve1", (("pve1", "one.example"), ("pve2", "pve2")))
         (Console("a b", (("a b", "a b"),)), (), "salt-ssh 'a b' a.b", []),
     ],
 )
-def test_a_call_is_a_command_of_its_place(console, nodes, line, place):
+def test_a_command_has_the_form_for_where_it_is_typed(console, nodes, line, place):
     assert (console.command("a.b", nodes), console.list_consoles(nodes)) == (line, place)
 
 
-def test_every_command_of_a_node_is_for_salt_ssh_if_a_master_asks_by_it():
+def test_node_commands_use_salt_ssh_if_the_master_does():
     request = node_request.build_node_request(
         pillar(("pve1", "pve2", "pve3")), "pve1", "pve1", "degraded", over_ssh=True
     )

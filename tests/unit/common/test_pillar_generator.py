@@ -114,7 +114,7 @@ SAID = {
 
 
 @pytest.mark.parametrize("kind", SAID)
-def test_the_head_tells_what_the_first_plan_would_do(kind):
+def test_the_header_describes_the_first_plan(kind):
     block, said = SAID[kind]
     assert BLOCK in conf()
     pillar, text = adopted(observed(text=conf().replace(BLOCK, block)))
@@ -128,7 +128,7 @@ def test_the_head_tells_what_the_first_plan_would_do(kind):
         assert format_message("first-plan", steps=steps) in text and said in text
 
 
-def test_a_host_name_in_force_is_told():
+def test_a_host_name_in_the_active_layout_is_reported():
     text = conf().replace("ring0_addr: 10.66.0.1", "ring0_addr: pve1")
     assert "ring0_addr: pve1" in text
     said = adopted(observed(text=text))[1]
@@ -151,7 +151,7 @@ def test_nodes_that_are_in_no_cluster_have_nothing_to_look_for_in_its_service(to
     )
 
 
-def test_everything_in_the_way_is_told_at_once(told):
+def test_all_obstacles_are_reported_at_once(told):
     stopped = {name: dict(facts, runtime=None) for name, facts in told.items()}
     assert [*refusal(stopped)] == ["adopt-stopped"]
     told["web1"] = "'corosync.facts' is not available."
@@ -174,7 +174,7 @@ def clusters(*sites, addresses=True):
 
 
 @pytest.mark.parametrize("addresses", [True, False], ids=["in one network", "in networks of their own"])
-def test_two_clusters_of_one_name_are_two(addresses):
+def test_two_clusters_with_one_name_are_not_merged(addresses):
     """Nodes of one cluster know each other's addresses; where even these are alike, the key tells."""
     (item,) = refusal(clusters("paris", "lyon", addresses=addresses)).values()
     assert item["code"] == "adopt-several"
@@ -206,7 +206,7 @@ CARDS = {
 
 
 @pytest.mark.parametrize("who", ["the runtime", "the hosts file"])
-def test_ring_addresses_that_are_names(who):
+def test_ring_addresses_may_be_host_names(who):
     seen = reported.world(reported.text("ring-addresses-are-names"), CARDS)
     for facts in seen["nodes"].values():
         facts["names"] = {} if who == "the runtime" else facts["names"]
@@ -230,7 +230,7 @@ def test_a_stale_list_of_members_is_not_believed():
     assert Node("pve1", facts).address(row, 0) == "198.51.100.10"
 
 
-def test_one_address_for_both_links():
+def test_both_links_may_have_one_address():
     cards = {
         "pve1": {"eno2": "192.168.100.30/24", "eno1": "100.64.240.43/16"},
         "pve2": {"eno2": "192.168.100.20/24", "eno1": "100.64.125.0/16"},
@@ -252,7 +252,7 @@ def test_a_second_address_does_not_hide_a_network():
     assert format_message("note-addresses", **about) in head
 
 
-def test_two_links_with_one_port_on_different_addresses():
+def test_two_links_may_share_a_port_on_different_addresses():
     text = reported.text("two-rings-of-pve5").replace(
         "    bindnetaddr: 198.51.101.0\n", "    mcastport: 5405\n"
     )
@@ -274,7 +274,7 @@ STEP = 7
 
 @pytest.mark.parametrize("part", [None, *sorted(door.world()["pve2"])])
 @pytest.mark.slow
-def test_no_changed_value_is_a_traceback(part):
+def test_no_changed_value_causes_a_traceback(part):
     told = door.world()
     tries = [
         (path, value)
@@ -299,7 +299,7 @@ def test_no_changed_value_is_a_traceback(part):
         ({"node": None}, format_message("adopt-error/nameless", minion="pve2")),
     ],
 )
-def test_facts_without_their_shape_are_told_with_the_place(bad, text):
+def test_malformed_facts_are_reported_with_the_place(bad, text):
     told = door.world()
     told["pve2"] |= bad
     (item,) = refusal(told).values()
@@ -322,7 +322,7 @@ def links(**options):
 
 
 @pytest.mark.parametrize("nodes", [2, 3])
-def test_nothing_is_to_be_done_for_an_exported_cluster(nodes):
+def test_an_exported_pillar_gives_an_empty_plan(nodes):
     world = observed(nodes)
     goal = load_config(pillar_generator.export(as_cluster(world))).get_layout()
     assert all_rules.check(as_cluster(world, goal)) == []
@@ -331,7 +331,7 @@ def test_nothing_is_to_be_done_for_an_exported_cluster(nodes):
     assert (plan.path, plan.steps) == ("none", [])
 
 
-def test_export():
+def test_the_export_describes_the_running_cluster():
     assert pillar_generator.export(as_cluster(observed())) == {
         "cluster_name": "prod",
         "nodes": {
@@ -412,7 +412,7 @@ def test_without_members_the_names_count(names, primary):
     assert pillar_generator.export(as_cluster(world))["layouts"]["nominal"]["primary"] == primary
 
 
-def test_a_silent_node_is_in_it_all_the_same():
+def test_an_unreachable_node_is_still_exported():
     world = observed(3)
     del world["nodes"]["pve3"]
     pillar = pillar_generator.export(as_cluster(world))
@@ -427,13 +427,13 @@ def test_addresses_that_every_node_has_alike_are_no_network():
     assert set(pillar_generator.export(as_cluster(world))["nodes"]["pve1"]["addresses"]) == {"eno1", "eno2"}
 
 
-def test_a_host_name_that_nobody_resolves_is_told():
+def test_a_host_name_that_does_not_resolve_is_reported():
     text = conf().replace("ring0_addr: 10.66.0.2", "ring0_addr: nohost")
     with pytest.raises(reader.LayoutError, match="nohost"):
         pillar_generator.export(as_cluster(observed(text=text)))
 
 
-def test_without_a_file_that_parses_it_says_so():
+def test_a_cluster_without_a_readable_file_is_reported():
     world = rewrite(observed(), "totem {\n")
     with pytest.raises(reader.LayoutError, match=format_message("conf-none/adopt")):
         pillar_generator.export(as_cluster(world))

@@ -46,7 +46,7 @@ def test_a_screen_has_the_first_problems_and_their_number(name):
     assert resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before < 300_000, "KiB"
 
 
-def test_the_problems_that_are_not_told_are_counted():
+def test_problems_that_are_not_shown_are_counted():
     with pytest.raises(conf.ConfError) as caught:
         conf.parse("no line of it\n" * 2300)
     assert len(caught.value.problems) == 11
@@ -65,6 +65,6 @@ def test_a_file_that_pmxcfs_would_not_take_is_not_read():
     assert conf.parse(GOOD + "# x\n" * 1000).nodes()
 
 
-def test_what_a_copy_says_otherwise_is_told_in_few_words():
+def test_the_difference_of_a_copy_is_reported_briefly():
     told = conf_copies.difference(ODD["values of two words"], GOOD)
     assert len(told) == 11 and told[-1] == "19990 more"

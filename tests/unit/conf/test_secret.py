@@ -52,7 +52,7 @@ def test_a_key_is_hidden_in_every_file_and_comes_back(line):
         "authkey: x",
     ],
 )
-def test_what_is_no_key_stays(line):
+def test_text_that_is_not_a_key_stays_unchanged(line):
     assert secret.hide(TEXT % line) == TEXT % line
     assert not secret.is_hidden(TEXT % line)
 
@@ -73,7 +73,7 @@ def test_only_as_many_files_are_read_as_are_needed():
 
 
 @pytest.mark.parametrize("value", [KEY, "two words", "a#comment", "a{brace", "x" * 600])
-def test_the_readers_mind_in_the_hidden_file_what_they_mind_in_the_real_one(value):
+def test_parsers_report_the_same_problems_for_the_masked_file_and_the_real_one(value):
     def told(text):
         return [(item["line"], item["reader"]) for item in conf.lint(text)]
 

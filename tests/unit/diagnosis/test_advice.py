@@ -187,7 +187,7 @@ def test_no_start_is_named_for_a_node_that_cannot_ask_the_others(operate):
 
 
 @pytest.mark.parametrize("design", ["home lab", "rented"])
-def test_a_routed_network_that_stays_silent_is_not_failed_back_to(operate, design):
+def test_no_failback_leads_to_a_routed_network_that_does_not_answer(operate, design):
     operator = operate(design)
     routed = operator.site.traffic()["migration"]
     operator.sim.routed = {routed}
@@ -274,7 +274,7 @@ def test_networks_that_are_down_between_the_same_nodes_are_named_in_one_clause(o
     assert clause in operator.verdict()["text"]
 
 
-def test_a_failback_for_later_is_told_from_one_for_now(operate):
+def test_a_later_failback_is_distinguished_from_one_for_now(operate):
     operator = operate("guide")
     operator.sim.dead = {"private"}
     operator.follow()

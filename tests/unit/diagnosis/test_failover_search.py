@@ -64,7 +64,7 @@ def test_the_others_fail_over_without_a_node_that_has_a_fault_of_its_own(cut, fa
 
 
 @pytest.mark.parametrize("fault", ["/etc/pve is not mounted", "/etc/pve hangs"])
-def test_a_node_whose_etc_pve_is_away_takes_part(cut, fault):
+def test_a_node_without_etc_pve_is_not_skipped(cut, fault):
     """Without quorum the local files are written first; its cluster file follows."""
     world = cut()
     world.sim.harm("pve3", fault)
@@ -73,7 +73,7 @@ def test_a_node_whose_etc_pve_is_away_takes_part(cut, fault):
     assert quorate(world.sim) == [THREE]
 
 
-def test_a_restart_of_all_daemons_is_no_way_where_a_reload_is_one(cut):
+def test_a_reload_is_preferred_to_a_restart_of_all_daemons(cut):
     assert search(cut(runs=False)).strategy == "live"
     all_stopped = cut(dead=())
     for daemon in all_stopped.sim.daemons.values():
@@ -81,7 +81,7 @@ def test_a_restart_of_all_daemons_is_no_way_where_a_reload_is_one(cut):
     assert search(all_stopped).strategy == "restart"
 
 
-def test_who_skips_fewer_nodes_wins(cut):
+def test_the_failover_that_skips_fewer_nodes_wins(cut):
     world = cut(FIVE, key=OTHER_KEY)
     world.sim.silent.add("pve1")
     found = search(world)
@@ -92,7 +92,7 @@ def test_who_skips_fewer_nodes_wins(cut):
     }
 
 
-def test_without_votes_there_is_no_way_and_the_reason_is_a_code(cut):
+def test_without_votes_there_is_no_failover_and_the_reason_is_a_code(cut):
     found = search(cut(nodes=THREE[:2], key=None))
     assert (found.layout, found.skip, found.skip_reasons) == ("", (), {})
     assert [reason.code for reason in found.reasons["degraded"]] == ["authkey-missing"]
@@ -120,7 +120,7 @@ def card(name):
 
 
 @pytest.mark.parametrize("key", ["two_node: 1", "expected_votes: 2", "last_man_standing: 1"])
-def test_nobody_is_skipped_where_a_minority_can_have_quorum(cut, key):
+def test_no_node_is_skipped_if_a_minority_can_have_quorum(cut, key):
     world = cut(key=None)
     for daemon in world.sim.daemons.values():
         text = daemon.local.replace(
@@ -130,7 +130,7 @@ def test_nobody_is_skipped_where_a_minority_can_have_quorum(cut, key):
     assert search(world).skip == () and not search(world).layout
 
 
-def test_nobody_is_skipped_after_pvecm_expected(cut):
+def test_no_node_is_skipped_after_pvecm_expected(cut):
     world = cut(key=None)
     seen = world.sim.observed()
     seen["nodes"]["pve1"]["quorum"]["expected"] = 1
@@ -147,7 +147,7 @@ def test_a_node_that_has_quorum_is_never_skipped(cut):
     assert [reason.code for reason in found.reasons["degraded"]] == ["authkey-missing"]
 
 
-def test_nobody_is_left_between_two_others(cut):
+def test_no_node_is_left_between_two_sides(cut):
     """pve5 has a full disk, and meets pve1 on the vRack: beside it no membership of all others is stable."""
     pairs = {("vrack", one, two) for one in FIVE for two in FIVE if one < two} - {("vrack", "pve1", "pve5")}
     world = cut(FIVE, dead=pairs, full=True)

@@ -22,7 +22,7 @@ def bring_back_pve3(site):
 @pytest.mark.parametrize(
     "design, network", [("guide", "private"), ("rented", "public"), ("home lab, cable as link 0", "cable")]
 )
-def test_after_the_repair_one_failback_is_enough_and_its_names_never_move(design, network):
+def test_after_the_repair_one_failback_is_enough_for_a_node_that_missed_the_failover(design, network):
     with build_site(DESIGNS[design], 3) as site:
         before = site.state()
         fail_over_without_pve3(site, network)
@@ -35,7 +35,7 @@ def test_after_the_repair_one_failback_is_enough_and_its_names_never_move(design
         assert "pve3" not in dict(site.list_calls("pve_node.restart_pve_cluster"))
 
 
-def test_before_the_repair_it_follows_the_failover():
+def test_before_the_repair_a_node_that_missed_the_failover_follows_it():
     with build_site(DESIGNS["rented"], 3) as site:
         fail_over_without_pve3(site, "public")
         bring_back_pve3(site)

@@ -56,20 +56,20 @@ def careful():
     return given, {"nodes": nodes, "silent": []}
 
 
-def test_a_careful_operator_is_told_nothing():
+def test_a_well_protected_cluster_gets_no_recommendation():
     report, found = told(*careful())
     assert (report["verdict"]["kind"], report["retcode"], found) == ("healthy", 0, {})
     assert [line for line in render.format_report({"do": "status"} | report) if "INFO" in line] == []
 
 
-def test_the_guides_cluster_is_told_what_it_lacks_and_stays_well():
+def test_the_guides_cluster_gets_recommendations_and_stays_healthy():
     report, found = told()
     assert list(found) == ["link-alone", "arbiter-none", "latency-hidden"] and report["retcode"] == 0
     assert "`1: {network: public}`" in found["link-alone"]["remedy"]
     assert "corosync:layouts:nominal:links" in found["link-alone"]["remedy"]
 
 
-def test_what_is_advised_for_a_second_link_brings_no_warning():
+def test_a_recommended_second_link_causes_no_warning():
     """Both networks on one card: they fail together."""
     world = observed()
     for name, row in world["nodes"].items():
@@ -102,7 +102,7 @@ def test_one_of_two_that_keeps_quorum_by_itself_needs_no_arbiter(key, on):
 
 
 @pytest.mark.parametrize("dead", ["quorum", "silent", "link"])
-def test_on_the_night_itself_nothing_of_it_is_said(dead):
+def test_no_recommendation_is_shown_during_an_outage(dead):
     world = observed()
     for row in world["nodes"].values():
         row["datacenter"] = datacenter.settings("migration: insecure")
@@ -134,7 +134,7 @@ def test_on_the_night_itself_nothing_of_it_is_said(dead):
         ("3.1.7-1", "trixie", False),
     ],
 )
-def test_a_fault_is_told_where_the_release_has_a_mended_package(version, release, faulty):
+def test_a_known_fault_is_reported_if_the_release_has_a_fixed_package(version, release, faulty):
     world = observed()
     world["nodes"]["pve2"]["package"] = {"version": version, "release": release}
     item = told(world=world)[1].get("package-fault")
@@ -154,7 +154,7 @@ def test_a_fault_is_told_where_the_release_has_a_mended_package(version, release
     ],
     ids=["never", "failover", "probe", "certificates", "failed", "another layout"],
 )
-def test_ports_of_the_failover_layout_that_nobody_tested_lately(past, due):
+def test_ports_of_the_failover_layout_without_a_recent_test_are_named(past, due):
     item = told(past=past)[1].get("ports-untested")
     assert bool(item) == due
     assert not item or item["command"] == "salt-run corosync.probe degraded"

@@ -31,7 +31,7 @@ def judged(text):
 
 
 @pytest.mark.parametrize(("what", "text"), INVISIBLE.items(), ids=INVISIBLE)
-def test_what_nobody_sees_in_an_editor_is_named_and_taken_out(what, text):
+def test_invisible_characters_are_named_and_removed(what, text):
     told, said = judged(text)
     assert what in said and "backup" not in said and "\xc2" not in said
     assert what in told["verdict"]["text"] and told["verdict"]["command"] == "salt-run corosync.apply"
@@ -57,7 +57,7 @@ def test_a_copy_that_parses_goes_first():
     assert "# as it runs" in plan_to(layout(), world).steps[-1].conf
 
 
-def test_node_id_in_place_of_nodeid():
+def test_node_id_in_place_of_nodeid_is_named():
     """The pillar and the daemons know the ids: the plan writes them."""
     text = NEXT.replace("nodeid:", "node_id:")
     told, said = judged(text)
@@ -78,7 +78,7 @@ def edited(request, plain_world):
     return world
 
 
-def test_by_day_status_names_the_command_that_corrects_the_files(edited):
+def test_with_quorum_status_names_the_command_that_corrects_the_files(edited):
     verdict = edited.ask_status()
     assert not verdict["ok"] and "corosync.apply" in verdict["command"]
     assert edited.follow(verdict["command"])["result"] == "reached"
@@ -97,7 +97,7 @@ def test_without_quorum_a_failover_writes_a_good_file(edited):
 # ---- adoption: there is no pillar yet ----------------------------------------------------------------------
 
 
-def test_only_link_1():
+def test_a_cluster_with_only_link_1_is_handled():
     """ring0_addr was taken out by hand; corosync runs so, and counts the votes by link 0 (votequorum)."""
     text = conf().replace("ring0_addr", "ring1_addr").replace("linknumber: 0", "linknumber: 1")
     made, head = adopted(observed(text=text))
@@ -112,12 +112,12 @@ def test_only_link_1():
     assert plan.complete and errors(plan.findings) == []
 
 
-def test_the_ids_are_those_that_run():
+def test_the_node_ids_are_taken_from_the_running_daemons():
     made, _ = adopted(rewrite(observed(), NEXT.replace("nodeid:", "node_id:")))
     assert [row["nodeid"] for row in made["nodes"].values()] == [1, 2] and problems(made) == []
 
 
-def test_what_no_pillar_can_say_is_corrected_in_corosync_conf():
+def test_a_setting_that_no_pillar_has_must_be_corrected_in_corosync_conf():
     text = conf(cluster_name="prod").replace("10.66.0.2", "fe80::2")
     with pytest.raises(reader.LayoutError) as error:
         adopted(observed(text=text))

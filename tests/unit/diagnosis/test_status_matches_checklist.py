@@ -83,12 +83,12 @@ def _exit(facts):
     return response_schemas.checked(facts["exit"], response_schemas.EXIT)[0]
 
 
-def test_a_healthy_cluster_is_one_in_both():
+def test_a_healthy_cluster_passes_status_and_the_checklist():
     report, failed = judged(healthy())
     assert (report["retcode"], report["verdict"]["kind"], failed) == (0, "healthy", [])
 
 
-def test_names_that_cloud_init_wrote_anew():
+def test_names_that_cloud_init_rewrote_fail_status_and_the_checklist():
     seen = healthy()
     seen["nodes"]["pve1"]["exit"]["resolved"]["pve1"] = ["127.0.1.1"]
     report, failed = judged(seen)

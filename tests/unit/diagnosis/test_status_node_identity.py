@@ -43,7 +43,7 @@ def test_a_renamed_node_is_renamed_in_the_pillar():
     assert bad[1]["remedy"] in found["verdict"]["also"]
 
 
-def test_a_renamed_node_that_is_silent_is_known_by_its_address():
+def test_a_renamed_node_that_is_unreachable_is_known_by_its_address():
     _, bad = judged(pillar(3), renamed("pve2", "node2"), silent=["pve2"])
     assert any(renames(item) for item in bad)
     assert "delnode" not in " ".join(item["remedy"] for item in bad)

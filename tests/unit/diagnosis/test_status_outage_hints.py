@@ -56,7 +56,7 @@ def judge_halves(**faults):
         return site.status()["verdict"]
 
 
-def test_a_silent_member_is_not_off():
+def test_an_unreachable_minion_of_a_member_is_not_reported_as_offline():
     verdict = judge_halves(pve2="the minion is silent", pve4="the minion is silent")
     assert format_message("blocked/member", nodes=["pve2", "pve4"]) in verdict["text"]
     assert " off" not in verdict["text"]

@@ -36,7 +36,7 @@ def type_what_status_names(world):
 
 
 @pytest.mark.parametrize("rebooted", [False, True])
-def test_one_node_with_another_cipher_in_its_file(world, rebooted):
+def test_another_cipher_in_the_file_of_one_node_is_named(world, rebooted):
     """corosync#666: ``crypto_cipher: none`` wins over ``secauth: on``, and the others drop its packets."""
     daemon = world.sim.daemons["pve3"]
     daemon.local = daemon.local.replace("  secauth", "  crypto_cipher: none\n  crypto_hash: none\n  secauth")
@@ -53,7 +53,7 @@ def test_one_node_with_another_cipher_in_its_file(world, rebooted):
 
 @pytest.mark.parametrize("wanted", ["nominal", "moved"])
 @pytest.mark.parametrize("rebooted", [0, 1, 2])
-def test_new_addresses_that_the_daemons_refused_to_reload(world, wanted, rebooted):
+def test_new_addresses_that_the_daemons_refused_to_reload_are_named(world, wanted, rebooted):
     """The owner goes on, and reboots the nodes one by one."""
     world.pillar["layouts"]["moved"] = {"links": {0: {"network": "public"}}, "primary": "public"}
     world.pillar["layout"] = wanted
@@ -80,7 +80,7 @@ def assert_fails_over(given, seen, network):
     assert plan.steps and not errors(plan.findings)
 
 
-def test_nodes_of_different_makes_call_the_second_card_differently():
+def test_the_second_card_may_have_another_name_on_each_node():
     cards = {}
     for number, card in enumerate(("enp8s0", "enp7s0", "eno2"), 1):
         cards[f"pve{number}"] = {"vmbr0": f"10.66.0.{number}/24", card: f"10.9.0.{number}/24"}
@@ -88,7 +88,7 @@ def test_nodes_of_different_makes_call_the_second_card_differently():
     assert_fails_over(adopted(seen)[0], seen, "lan")
 
 
-def test_seven_nodes_with_all_their_vlans_on_one_bond(monkeypatch):
+def test_seven_nodes_with_all_vlans_on_one_bond_are_diagnosed(monkeypatch):
     """The VLAN on another bond does not reach the witness."""
     cards = {}
     for number in range(1, 8):
@@ -107,7 +107,7 @@ def test_seven_nodes_with_all_their_vlans_on_one_bond(monkeypatch):
     assert_fails_over(given, seen, "vmbr0.115")
 
 
-def test_a_cable_that_is_plugged_in_for_migrations_only():
+def test_a_cable_that_is_only_for_migrations_is_diagnosed():
     cards = {f"pve{n}": {"vmbr0": f"10.66.0.{n}/24", "enp2s0": f"192.0.2.{n}/24"} for n in (1, 2)}
     seen = reported.cut(reported.world(simulation.conf({0: "vrack", 1: "third"}, list(cards), 5), cards), 1)
     for facts in seen["nodes"].values():

@@ -25,7 +25,7 @@ def moved(world, old=OLD, members=True, hosts=True):
     return world
 
 
-def test_the_adoption_makes_no_network_of_them():
+def test_the_generator_makes_no_network_of_stray_names():
     made, head = adopted(moved(observed()))
     assert made["layouts"]["nominal"]["primary"] == "eno2"
     assert set(made["nodes"]["pve1"]["addresses"]) == {"eno1", "eno2"}
@@ -69,7 +69,7 @@ def astray(goal, world):
     return [item for item in all_rules.check(as_cluster(world, goal)) if item["code"] == "name-astray"]
 
 
-def test_names_on_another_network_of_the_nodes_are_no_matter_of_that():
+def test_names_on_another_network_of_the_nodes_are_not_stray():
     assert astray(layout(), moved(observed(), PUBLIC)) == []
 
 
@@ -93,7 +93,7 @@ def test_addresses_behind_a_nat_are_what_the_pillar_says():
     assert (report["retcode"], report["verdict"]["kind"]) == (0, "unverified"), "no ping has tested them"
 
 
-def test_of_a_node_that_did_not_tell_its_addresses_nothing_is_concluded():
+def test_nothing_is_concluded_about_a_node_that_reported_no_addresses():
     world = moved(observed())
     for row in world["nodes"].values():
         row["addresses"] = None

@@ -14,12 +14,12 @@ from tests.support.builders.verdicts import AT, TWO, all_layouts, judge, run, si
 pytestmark = pytest.mark.usefixtures("golden_verdicts")
 
 
-def test_a_healthy_cluster_is_said_to_be_so():
+def test_a_healthy_cluster_is_reported_as_healthy():
     told = judge(sim())
     assert (told["kind"], told["ok"], told["command"]) == ("healthy", True, "")
 
 
-def test_a_dead_link_with_quorum_is_an_alarm():
+def test_a_link_that_is_down_with_quorum_is_an_alarm():
     told = judge(sim({0: "vrack", 1: "public"}, dead={"public"}))
     assert (told["kind"], told["ok"]) == ("dead-link", False)
     assert format_message("dead-link/risk") in told["text"] and told["command"] == ""
@@ -29,7 +29,7 @@ def test_a_dead_link_with_quorum_is_an_alarm():
     assert format_message("place", layout="degraded", since=since) in told["text"] and "vrack" in told["text"]
 
 
-def test_a_dead_primary_network_is_left_by_a_failover():
+def test_a_primary_network_that_is_down_needs_a_failover():
     both = {"nominal": {"links": {0: {"network": "vrack"}, 1: {"network": "public"}}, "primary": "vrack"}}
     told = judge(sim({0: "vrack", 1: "public"}, dead={"vrack"}), more_layouts=both)
     assert told["kind"] == "dead-link"
@@ -37,7 +37,7 @@ def test_a_dead_primary_network_is_left_by_a_failover():
     assert told["command"] == "salt-run corosync.failover"
 
 
-def test_away_from_the_wanted_layout():
+def test_a_cluster_on_another_layout_than_the_pillars_is_reported():
     told = judge(sim({0: "public", 1: "vrack"}), past=[run("degraded", "reached", 2)])
     assert (told["kind"], told["ok"]) == ("away", True)
     assert told["command"] == "salt-run corosync.failback" and "corosync.probe" not in told["text"]
@@ -52,7 +52,7 @@ def test_no_failback_is_guessed_for_links_that_no_failover_has_left():
 @pytest.mark.parametrize(
     ("seconds", "words"), [(59.4, "59 s"), (40 * 60 + 5, "40 min"), (7300, "2 h"), (400000, "4 days")]
 )
-def test_away_and_since_when_the_way_home_is_healthy(seconds, words):
+def test_a_failover_is_shown_with_the_time_since_its_network_is_up_again(seconds, words):
     seen = sim({0: "public", 1: "vrack"}).observed()
     for name, peer in (TWO, TWO[::-1]):
         seen["nodes"][name]["alive_for"] = {peer: {0: 3.0, 1: seconds + (name == "pve2")}}
@@ -74,7 +74,7 @@ def test_released_ha_is_not_forgotten():
     assert told["command"] == "salt pve1.site.example ha_manager.status"
 
 
-def test_a_quorum_device_that_gives_no_vote():
+def test_a_qdevice_without_a_vote_is_reported():
     observed = sim().observed()
     for row in observed["nodes"].values():
         row["quorum"] |= {"expected": 3, "total": 2}
@@ -91,7 +91,7 @@ def test_a_quorum_device_that_gives_no_vote():
     assert told["command"] == "salt pve2.site.example service.start corosync-qdevice"
 
 
-def test_other_code_and_other_errors():
+def test_other_code_and_other_errors_are_reported():
     item = finding("node-other-name", "the keys differ", remedy="copy the key")
     told = judge(sim(), findings=[item])
     assert (told["kind"], told["command"], told["also"]) == ("wrong", "", ["copy the key"]), "no command"

@@ -31,7 +31,7 @@ DEAD = [set(), {"vrack"}, {"public"}, {("vrack", "pve1", "pve2")}, {("vrack", "p
 
 
 @pytest.mark.parametrize("links, dead, silent", itertools.product(LINKS, DEAD, ((), ("pve3",))))
-def test_what_a_verdict_names_is_what_a_run_would_go(links, dead, silent):
+def test_the_command_of_a_verdict_is_one_that_a_run_accepts(links, dead, silent):
     """No quorum without a command, and no command that the plan refuses or that ends where it began."""
     world = sim(links, THREE, dead=dead, silent=silent)
     observed, known = world.observed(), all_layouts(THREE)
@@ -67,7 +67,7 @@ def planned(request, seen):
     return describe_plan(request, plan_request(request, seen), seen)
 
 
-def test_a_plan_that_does_not_help_fails_and_says_what_does():
+def test_a_plan_that_does_not_help_fails_and_names_one_that_does():
     seen = as_cluster(sim(dead={"vrack"}).observed())
     request = build_request(load_config(pillar()))
     report = verdict.attach(planned(request, seen), request, seen)
@@ -81,7 +81,7 @@ def test_a_plan_that_does_not_help_fails_and_says_what_does():
     assert report["next"] == [format_message("next-do-it", command="salt-run corosync.failover")]
 
 
-def test_a_run_to_a_layout_that_cannot_help_is_short_and_names_the_way():
+def test_a_run_to_a_layout_that_cannot_help_is_short_and_names_the_failover():
     request = build_request(load_config(pillar()))
     world = simulated_cluster.SimulatedCluster(request, sim(dead={"vrack"}))
     report = apply(request, world, jid="1")
@@ -90,14 +90,14 @@ def test_a_run_to_a_layout_that_cannot_help_is_short_and_names_the_way():
     assert report["verdict"]["text"].startswith(render.format_report({"do": "apply"} | report)[0])
 
 
-def test_who_is_left_out_and_what_is_forced_stays_in_the_headline():
+def test_skipped_nodes_and_forced_codes_stay_in_the_headline():
     world = sim(nodes=THREE, silent=("pve3",))
     request = build_request(load_config(pillar(THREE)), "degraded", skip=["pve3"], force=["clock-skew"])
     lines = render.format_report({"do": "plan"} | planned(request, as_cluster(world.observed())))
     assert lines[0].startswith("prod, layout degraded, WITHOUT pve3, forced clock-skew: ")
 
 
-def test_a_pair_with_two_dead_links_on_one_network_counts_once():
+def test_a_pair_with_two_links_down_on_one_network_counts_once():
     dead = {("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")}
     world = sim({0: "vrack", 1: "public", 2: "vrack"}, THREE, dead=dead)
     topology = Topology(as_cluster(world.observed(), all_layouts(THREE)["nominal"]))

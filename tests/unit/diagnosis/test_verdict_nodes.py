@@ -49,7 +49,7 @@ def test_a_reinstalled_node_joins_again(nodes, quorum):
     assert named == f"{REBUILD} cluster=prod"
 
 
-def test_the_first_screen_of_a_reinstalled_node_itself():
+def test_a_reinstalled_node_shows_its_own_verdict():
     """Nobody lets its ssh in, and it has asked no master."""
     observed = reinstalled()
     observed = {"nodes": {"pve2": observed["nodes"]["pve2"]}, "silent": ["pve1"]}
@@ -59,7 +59,7 @@ def test_the_first_screen_of_a_reinstalled_node_itself():
     assert told["text"] == format_message("fresh/here", installed=installed, cluster="prod")
 
 
-def test_a_cluster_that_is_still_to_be_made():
+def test_a_cluster_that_does_not_exist_yet_is_reported():
     observed = reinstalled()
     observed["nodes"]["pve1"] = observed["nodes"]["pve2"]
     told = judge(None, observed=observed)
@@ -84,7 +84,7 @@ def test_a_node_asks_its_peers_and_no_master():
     assert told["also"] == [format_message("silent/without", nodes=["pve2"], how="skip=pve2")]
 
 
-def test_all_stopped_is_a_restart():
+def test_a_restart_is_named_if_all_daemons_are_stopped():
     observed = sim().observed()
     for row in observed["nodes"].values():
         row |= {"runtime": None, "links": {}, "quorum": None, "corosync": {"state": "inactive"}}
@@ -94,7 +94,7 @@ def test_all_stopped_is_a_restart():
     assert told["command"] == "salt-run corosync.restart nominal"
 
 
-def test_no_writable_etc_pve_in_spite_of_quorum():
+def test_a_read_only_etc_pve_despite_quorum_is_reported():
     observed = sim().observed()
     observed["nodes"]["pve2"]["pmxcfs"]["writable"] = False
     about = {"cluster": "prod", "nodes": ["pve2"]}

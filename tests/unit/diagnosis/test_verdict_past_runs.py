@@ -11,7 +11,7 @@ pytestmark = pytest.mark.usefixtures("golden_verdicts")
 
 
 @pytest.mark.parametrize("result", ["failed", "interrupted", "broken off"])
-def test_a_last_run_that_did_not_end_well(result):
+def test_a_failed_last_run_is_reported(result):
     told = judge(sim(), past=[run("nominal", result)])
     assert (told["kind"], told["ok"]) == ("last-run", False)
     assert told["command"] == "salt-run corosync.failback"
@@ -26,7 +26,7 @@ def test_a_last_run_that_did_not_end_well(result):
 
 
 @pytest.mark.parametrize("links", [{0: "vrack", 2: "public"}, {0: "public", 1: "vrack"}])
-def test_a_run_that_was_interrupted_on_a_healthy_cluster_has_two_ways(links):
+def test_an_interrupted_run_on_a_healthy_cluster_can_be_resumed_or_undone(links):
     told = judge(sim(links), past=[run("degraded", "interrupted")])
     assert told["command"] == "salt-run corosync.failover"
     home = [format_message("run/home", layout="nominal"), "  salt-run corosync.failback"]
@@ -38,7 +38,7 @@ def test_a_run_that_was_interrupted_on_a_healthy_cluster_has_two_ways(links):
 
 
 @pytest.mark.parametrize("result", ["failed", "interrupted", "broken off"])
-def test_a_failover_that_left_the_cluster_at_home_is_not_gone_on_with(result):
+def test_a_failover_that_changed_nothing_is_not_resumed(result):
     """A healthy cluster is not told to leave the network that carries it."""
     told = judge(sim(), past=[run("degraded", result)])
     assert (told["kind"], told["ok"], told["command"]) == ("healthy", True, "")
@@ -47,7 +47,7 @@ def test_a_failover_that_left_the_cluster_at_home_is_not_gone_on_with(result):
 
 
 @pytest.mark.parametrize("links", [{0: "vrack"}, {0: "public", 1: "vrack"}])
-def test_a_run_that_is_at_work_is_neither_broken_off_nor_turned_round(links):
+def test_a_running_run_is_neither_called_interrupted_nor_reversed(links):
     """Only the links hold locks on the nodes; certificates, replication and checklist follow for minutes."""
     told = judge(sim(links), past=[run("degraded", "under way"), run("nominal", "failed")])
     assert (told["kind"], told["also"]) == ("busy", [])
@@ -67,7 +67,7 @@ def test_a_run_that_is_at_work_is_neither_broken_off_nor_turned_round(links):
         ("restart", None, " nominal"),
     ],
 )
-def test_a_run_that_was_broken_off_is_gone_on_with_by_its_own_command(does, node, given):
+def test_an_interrupted_run_is_resumed_by_its_own_command(does, node, given):
     """A run to the layout would say "healthy", and the third vote or the node would still be missing."""
     told = judge(sim(), past=[run("nominal", "broken off", does=does, node=node)])
     assert (told["kind"], told["command"]) == ("last-run", f"salt-run corosync.{does}{given}")
@@ -94,7 +94,7 @@ TYPED = [
 
 
 @pytest.mark.parametrize(("typed", "first", "links"), TYPED)
-def test_after_ctrl_c_the_command_that_goes_on_is_the_one_that_was_typed(typed, first, links):
+def test_after_ctrl_c_the_command_to_resume_is_the_one_that_was_typed(typed, first, links):
     line = {"event": "begun", "jid": "7", "cluster": "prod", "time": AT - 60, "command": typed} | first
     ended = {"event": "ended", "result": "interrupted", "time": AT - 50}
     refused = run("nominal", "refused", does="apply", phases=[{"phase": "links"}])
@@ -104,7 +104,7 @@ def test_after_ctrl_c_the_command_that_goes_on_is_the_one_that_was_typed(typed, 
         assert (told["kind"], told["ok"], told["command"]) == ("last-run", False, typed)
 
 
-def test_a_failover_that_was_interrupted_at_home_is_a_note():
+def test_a_failover_interrupted_on_the_pillars_layout_is_a_note():
     typed = "salt-run corosync.failover until=2h"
     told = judge(sim(), past=[run("degraded", "interrupted", command=typed)])
     assert (told["kind"], told["command"]) == ("healthy", "")
@@ -119,7 +119,7 @@ def test_a_reboot_that_stopped_waits_for_the_node_and_is_over_after_a_day():
     assert judge(sim(), past=[stopped | {"begun_at": AT - 90000}])["kind"] == "healthy"
 
 
-def test_since_when_is_not_the_time_of_a_run_that_was_undone():
+def test_the_time_of_a_failover_is_not_that_of_a_run_that_was_undone():
     """A failover was gone back from; later the nodes came to the layout by other means."""
     past = [run("nominal", "reached", 1), run("degraded", "reached", 5)]
     told = judge(sim({0: "public", 1: "vrack"}, dead={"vrack"}), past=past)

@@ -27,7 +27,7 @@ def halves(names=("nominal", "degraded"), **more):
     return verdict.verdict(as_cluster(observed), known, "nominal", now=AT, findings=findings, **more)
 
 
-def test_two_quorate_halves_are_not_told_to_repair_the_network():
+def test_a_split_brain_is_not_advised_to_repair_the_network():
     """The repair is what drops one side's /etc/pve: the copies come first."""
     told = halves()
     assert (told["kind"], told["ok"]) == ("halves", False)
@@ -38,12 +38,12 @@ def test_two_quorate_halves_are_not_told_to_repair_the_network():
     assert on_node["text"].endswith(format_message("split/master")) and on_node["command"] == told["command"]
 
 
-def test_a_derived_layout_joins_two_quorate_halves():
+def test_a_derived_layout_ends_a_split_brain():
     told = halves(names=["nominal"])
     assert told["command"] == "salt-run corosync.failover avoid-vrack-via-public force=quorate-halves"
 
 
-def test_two_quorate_halves_that_no_layout_joins():
+def test_a_split_brain_that_no_layout_ends_is_reported():
     with mock.patch.object(simulation.Sim, "interfaces", {"vrack": "eth0", "public": "eth0"}):
         told = halves(names=["nominal"])
     assert told["kind"] == "halves" and not told["command"]
@@ -64,13 +64,13 @@ def test_two_clusters_with_one_pillar_are_no_split_brain():
     assert told["text"] == format_message("two", cluster="prod", groups=[[*THREE], ["pve4"]])
 
 
-def test_no_quorum_and_the_one_command_that_brings_it_back():
+def test_without_quorum_one_command_that_restores_it_is_named():
     told = judge(sim(dead={"vrack"}))
     assert (told["kind"], told["ok"]) == ("no-quorum", False)
     assert told["command"] == "salt-run corosync.failover"
 
 
-def test_the_way_is_the_orchestration_that_the_layout_maps_to():
+def test_the_named_orchestration_is_the_one_that_the_layout_maps_to():
     only = {"spare": {"links": {0: {"network": "third"}}, "primary": "third"}}
     rows = pillar()
     for number, row in enumerate(rows["nodes"].values(), 1):
@@ -81,13 +81,13 @@ def test_the_way_is_the_orchestration_that_the_layout_maps_to():
     assert told["command"] == "salt-run corosync.failover spare"
 
 
-def test_links_that_are_no_layouts_are_the_base_of_the_failover():
+def test_links_without_a_layout_are_the_base_of_the_failover():
     told = judge(sim({0: "public"}, dead={"public"}))
     assert told["kind"] == "no-quorum"
     assert told["command"] == "salt-run corosync.failover avoid-public-via-vrack"
 
 
-def test_a_node_that_is_cut_off_is_named_first_and_with_whom():
+def test_a_node_that_is_cut_off_is_named_first_with_the_peers_that_it_lacks():
     dead = {("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")}
     told = judge(sim(nodes=THREE, dead=dead), THREE)
     cause = format_message("down/node", networks=["vrack"], node="pve3")
@@ -111,7 +111,7 @@ def test_a_node_that_missed_a_change_takes_the_file_of_the_others():
     assert (told["kind"], told["command"]) == ("cut-off", "salt pve3.site.example corosync.apply rejoin=True")
 
 
-def test_the_files_of_those_with_quorum_come_first():
+def test_the_files_of_the_nodes_with_quorum_come_first():
     """pve3 can take no file as long as they have two."""
     observed = returned({0: "public", 1: "vrack"})
     text = observed["nodes"]["pve2"]["local"]["text"].replace("debug: off", "debug: on")
@@ -144,7 +144,7 @@ def test_the_restart_of_a_daemon_that_still_votes_says_what_it_costs():
         assert told["command"] == "salt pve2.site.example service.restart corosync"
 
 
-def test_who_a_node_is_comes_before_what_it_does():
+def test_a_wrong_identity_is_reported_before_other_faults_of_a_node():
     """No run begins with a pillar that means other nodes, and a ping goes to another one."""
     item = finding("nodeid-mismatch", "pve3 has nodeid 3 and 4", data={"node": "pve3"}, remedy="correct it")
     told = judge(off("pve3"), THREE, findings=[item], past=[run("degraded", "failed")])
@@ -167,7 +167,7 @@ def test_who_a_node_is_comes_before_what_it_does():
     assert told["also"][0] == item["remedy"]
 
 
-def test_no_quorum_and_no_way():
+def test_no_failover_is_named_if_none_restores_quorum():
     told = judge(sim(dead={"vrack", "public"}, links={0: "public", 1: "vrack"}))
     assert told["kind"] == "no-quorum" and told["command"] == ""
     assert told["text"].endswith(format_message("repair/one", networks=["public", "vrack"]))

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.usefixtures("golden_verdicts")
 LACKS = "'corosync.facts' is not available."
 
 
-def test_a_silent_node_is_left_out_where_the_others_are_enough():
+def test_an_unreachable_node_is_skipped_if_the_others_are_enough():
     told = judge(sim(nodes=THREE, dead={"vrack"}, silent=("pve3",)), THREE)
     assert told["command"] == "salt-run corosync.failover skip=pve3"
     assert format_message("price", node="pve3", why=format_message("price/node-silent")) in told["text"]
@@ -45,7 +45,7 @@ def test_a_node_that_may_be_off_is_booted_before_anything_is_changed():
     assert told["also"] == [format_message("blocked/runs-all")]
 
 
-def test_of_silent_nodes_nothing_is_concluded():
+def test_nothing_is_concluded_about_unreachable_nodes():
     world = sim(nodes=THREE, dead={"vrack"}, silent=("pve2", "pve3"))
     told = judge(world, THREE)
     assert told["text"].startswith(
@@ -64,7 +64,7 @@ def test_of_silent_nodes_nothing_is_concluded():
     ]
 
 
-def test_a_silent_node_is_left_out_only_where_the_rest_has_the_votes():
+def test_an_unreachable_node_is_skipped_only_if_the_rest_has_the_votes():
     told = judge(sim(silent=("pve2",)))
     assert (told["kind"], told["also"]) == ("silent", [format_message("silent/member", nodes=["pve2"])])
     told = judge(sim(nodes=THREE, silent=("pve3",)), THREE)
@@ -72,7 +72,7 @@ def test_a_silent_node_is_left_out_only_where_the_rest_has_the_votes():
 
 
 @pytest.mark.parametrize("links", [{0: "vrack"}, {0: "vrack", 1: "public"}, {0: "public", 1: "vrack"}])
-def test_a_node_that_is_off_is_no_dead_network(links):
+def test_an_offline_node_is_no_network_failure(links):
     """Nothing is to be repaired, and a failover would change nothing."""
     told = judge(off("pve2", links=links), THREE)
     assert (told["kind"], told["ok"], told["command"]) == (
@@ -85,7 +85,7 @@ def test_a_node_that_is_off_is_no_dead_network(links):
     assert told["also"] == [format_message("silent/without", nodes=["pve2"], how="skip=pve2")]
 
 
-def test_a_dead_network_beside_a_node_that_is_off_is_told_with_it():
+def test_a_network_failure_is_reported_together_with_an_offline_node():
     both = {0: "vrack", 1: "public"}
     told = judge(off("pve3", links=both, dead={("public", "pve1", "pve2")}), THREE)
     assert (
@@ -94,7 +94,7 @@ def test_a_dead_network_beside_a_node_that_is_off_is_told_with_it():
     assert format_message("besides", what=format_message("unheard/off", nodes=["pve3"])) in told["also"]
 
 
-def test_a_silent_node_that_a_link_reaches_tells_of_a_dead_network():
+def test_an_unreachable_node_that_a_link_reaches_shows_a_network_failure():
     world = sim({0: "vrack", 1: "public"}, THREE, silent=("pve3",), dead={("vrack", "pve1", "pve3")})
     told = judge(world, THREE)
     assert told["kind"] == "dead-link"
@@ -102,13 +102,13 @@ def test_a_silent_node_that_a_link_reaches_tells_of_a_dead_network():
     assert told["on"] == ["pve3"] and "corosync.apply degraded" in told["command"]
 
 
-def test_of_two_nodes_one_is_off():
+def test_one_offline_node_of_two_is_reported():
     told = judge(off("pve2", nodes=TWO))
     lost = format_message("lost", cluster="prod", cause=format_message("unheard/off", nodes=["pve2"]))
     assert told["text"] == f"{lost} {format_message('blocked/off', nodes=['pve2'])}"
 
 
-def test_a_minion_without_the_code_is_not_silent():
+def test_a_minion_without_the_code_is_not_unreachable():
     told = judge(None, observed={"nodes": {}, "silent": list(TWO)}, refusals={"pve2": LACKS})
     assert told["kind"] == "no-code"
     assert told["command"] == "salt pve2.site.example saltutil.sync_all"
@@ -121,7 +121,7 @@ def test_a_node_that_is_being_upgraded_is_asked_again(silent):
     assert told["text"] == format_message("upgrade", cluster="prod", nodes=silent)
 
 
-def test_one_node_without_the_code_answers_and_is_told_to_sync():
+def test_a_node_without_the_code_is_advised_to_sync():
     told = judge(sim(silent=("pve2",)), refusals={"pve2": LACKS})
     assert (told["kind"], told["ok"], told["also"]) == ("lacks-code", False, [])
     assert told["text"] == format_message(
@@ -135,7 +135,7 @@ def test_one_node_without_the_code_answers_and_is_told_to_sync():
     assert told["command"] == "salt pve2.site.example corosync.facts"
 
 
-def test_silence_beside_a_node_without_the_code_is_told_apart():
+def test_an_unreachable_node_is_distinguished_from_one_without_the_code():
     nodes = (*THREE, "pve4", "pve5")
     told = judge(
         sim(nodes=nodes, silent=("pve4", "pve5")),
@@ -153,7 +153,7 @@ def test_silence_beside_a_node_without_the_code_is_told_apart():
     assert dead["kind"] == "dead-link" and "  salt pve3.site.example saltutil.sync_all" in dead["also"]
 
 
-def test_no_quorum_and_a_node_without_the_code_is_not_said_to_be_silent():
+def test_without_quorum_a_node_without_the_code_is_not_called_unreachable():
     told = judge(sim(dead={"vrack"}, silent=("pve2",)), refusals={"pve2": LACKS})
     assert told["kind"] == "no-quorum" and format_message("unheard", nodes=["pve2"]) not in told["text"]
     assert format_message("unheard/code", nodes=["pve2"]) in told["text"]

@@ -25,7 +25,7 @@ def kept(row):
     return pathlib.Path(row["log"]).read_text().splitlines()
 
 
-def test_one_that_fails_stops_no_other_and_what_it_said_is_kept(tmp_path):
+def test_a_failed_run_stops_no_other_and_its_output_is_kept(tmp_path):
     told = []
     reported = json.dumps(
         {"do": "failover", "result": "x", "retcode": 3, "summary": "no way", "cluster": "a"}
@@ -38,7 +38,7 @@ def test_one_that_fails_stops_no_other_and_what_it_said_is_kept(tmp_path):
     assert (sum("begun" in text for text in told), sum("ended" in text for text in told)) == (3, 2)
 
 
-def test_no_more_than_so_many_are_under_way(tmp_path):
+def test_the_number_of_parallel_runs_is_limited(tmp_path):
     """Each notes itself while it runs, and how many it sees."""
     text = f"cd {tmp_path}; touch on-$$; ls on-* | wc -l >> seen; sleep 0.3; rm on-$$"
     parallel_runs.side_by_side(
@@ -48,7 +48,7 @@ def test_no_more_than_so_many_are_under_way(tmp_path):
     assert len(seen) == 7 and max(seen) <= 3
 
 
-def test_who_interrupts_it_ends_those_under_way_and_begins_no_other(tmp_path):
+def test_an_interrupt_ends_the_runs_under_way_and_begins_no_other(tmp_path):
     """Their ends are not waited for: one may be in a phase that takes ten minutes."""
     text = f"trap 'echo ended >> {tmp_path}/seen; exit' TERM; echo begun >> {tmp_path}/seen; sleep 100 & wait"
 
@@ -70,7 +70,7 @@ def test_who_interrupts_it_ends_those_under_way_and_begins_no_other(tmp_path):
         time.sleep(0.1)
 
 
-def test_names_that_are_no_file_names_have_logs(tmp_path):
+def test_a_cluster_name_that_is_no_file_name_gets_a_log(tmp_path):
     names = ["a/b", "a b", "..", "x" * 300, "-"]
     ended = parallel_runs.side_by_side(
         {n: shell("echo $0 >&2") for n in names}, 8, tmp_path, lambda text: None
@@ -79,7 +79,7 @@ def test_names_that_are_no_file_names_have_logs(tmp_path):
     assert all(map(kept, ended.values()))
 
 
-def test_the_oldest_logs_go(tmp_path):
+def test_the_oldest_logs_are_deleted(tmp_path):
     for name in range(100, 100 + parallel_runs.KEPT + 2):
         (tmp_path / str(name)).mkdir()
     parallel_runs.side_by_side({}, 1, str(tmp_path / "999"), print)
@@ -90,7 +90,7 @@ def cluster(name, failover):
     return {"cluster": name, "ok": False, "failover": failover}
 
 
-def test_those_that_need_it_go_the_way_that_the_fleet_shows():
+def test_clusters_in_need_get_the_failover_that_the_fleet_shows():
     def rows():
         return [cluster("a", {"skip": ["pve3"]}), cluster("b", None)]
 
@@ -108,7 +108,7 @@ def test_clusters_are_named_or_refused():
         parallel_runs.chosen([], "failover", {}, list)
 
 
-def test_where_no_orchestration_is_named_clusters_are_left_alone_that_need_none():
+def test_without_an_orchestration_clusters_that_need_none_are_unchanged():
     """``salt-run corosync.many a,b`` failed over healthy clusters."""
     rows = [cluster("a", {"skip": ["pve3"]}), cluster("b", None) | {"ok": True}, cluster("c", None)]
     found = parallel_runs.chosen(
@@ -179,7 +179,7 @@ def ended(tmp_path, monkeypatch):
     return made
 
 
-def test_a_test_run_says_what_each_would_do_and_only_that(ended):
+def test_a_test_run_reports_only_what_each_run_would_do(ended):
     told = parallel_runs.report("failover", ended(a=PLAN, b=NOTHING), {}, test=True)
     assert (told["result"], told["retcode"]) == ("test", 0)
     assert [step["text"] for step in told["steps"]] == ["orch.failover of a"]
@@ -196,7 +196,7 @@ def test_a_long_plan_is_cut_and_says_so(ended):
     assert row["said"][-1].startswith("… ") and row["said"][-1].endswith(" lines more")
 
 
-def test_of_a_failed_one_the_summary_has_the_report(ended):
+def test_the_summary_has_the_report_of_a_failed_run(ended):
     item = {"code": "x", "severity": "error", "remedy": "", "data": {}, "forceable": False}
     long = REFUSED | {"findings": [item | {"text": str(number)} for number in range(40)]}
     told = {
@@ -207,7 +207,7 @@ def test_of_a_failed_one_the_summary_has_the_report(ended):
     assert (len(told["b"]), told["b"][1], told["b"][-1].strip()) == (parallel_runs.TAIL, "…", "ERROR x: 39")
 
 
-def test_the_summary_has_the_failed_ones_first_and_says_what_they_are_in(ended):
+def test_the_summary_lists_failed_runs_first_with_the_state_of_their_clusters(ended):
     after = {"a": {"kind": "healthy", "text": "a is healthy"}}
     told = parallel_runs.report("failover", ended(a=DONE, b=REFUSED), after) | {"do": "many"}
     assert [(row["cluster"], row["changed"]) for row in told["clusters"]] == [("b", False), ("a", True)]

@@ -44,7 +44,7 @@ def failover():
     return outage_report.Account(notes())
 
 
-def test_the_account_of_a_failover_says_what_was_found_and_done(failover):
+def test_the_report_of_a_failover_has_the_findings_and_the_steps(failover):
     assert (failover.runs, failover.cluster, failover.layout) == (["20261126"], "prod", "degraded")
     assert (failover.result, failover.ok, failover.by) == ("reached", True, "root")
     (links,) = failover.phases
@@ -76,13 +76,13 @@ def test_every_phase_stands_in_the_time_of_the_whole_run():
     assert "2 min 23 s" in page
 
 
-def test_a_clock_that_is_set_back_in_the_run_turns_no_phase_round():
+def test_a_clock_that_is_set_back_in_the_run_reorders_no_phase():
     rows = [*notes(), *phase("services", 900.0, ("look again", 0.0, 2.0))]
     told = outage_report.Account(rows)
     assert told.phases[1].begun >= told.phases[0].ended and told.length == told.phases[1].ended
 
 
-def test_a_whole_failover_is_good_news_and_names_what_is_left_in_words():
+def test_a_complete_failover_is_a_success_and_names_what_is_left():
     told = outage_report.Account(orchestrated())
     assert (told.result, told.ok) == ("reached", True)
     assert told.open == [CODES["link-dead"]["title"]]
@@ -91,7 +91,7 @@ def test_a_whole_failover_is_good_news_and_names_what_is_left_in_words():
     assert "link-dead" not in page
 
 
-def test_what_the_end_of_a_run_found_stands_with_its_remedy():
+def test_final_findings_are_shown_with_their_remedies():
     item = {
         "severity": "warning",
         "code": "link-dead",
@@ -103,13 +103,13 @@ def test_what_the_end_of_a_run_found_stands_with_its_remedy():
     assert told.open == ["repair it. Why: link 1 (vrack) is dead"]
 
 
-def test_codes_that_are_no_news_or_stand_twice_are_not_open():
+def test_informational_and_repeated_codes_are_not_open():
     codes = ["link-dead", "link-dead", "network-dead", "a-code-of-tomorrow"]
     told = outage_report.Account(orchestrated(codes=codes))
     assert len(told.open) == 1
 
 
-def test_a_phase_that_failed_is_bad_news_although_the_last_one_went_well():
+def test_a_failed_phase_fails_the_report_although_the_last_one_succeeded():
     text = {"severity": "error", "code": "phase-failed", "text": "pve2: no answer", "remedy": "type it again"}
     broken = phase("services", 1141.0, result="failed", findings=[text], codes=["phase-failed"])
     told = outage_report.Account(orchestrated(*broken, codes=()))
@@ -148,12 +148,12 @@ def test_a_planned_move_was_never_without_quorum():
         assert not told.from_before(node, "quorum")
 
 
-def test_quorum_that_was_lost_on_the_way_is_in_the_account():
+def test_quorum_that_was_lost_during_the_run_is_in_the_report():
     told = outage_report.Account(notes(dead=(), loses={("pve1", 2): 0.2}))
     assert told.without("pve1", "quorum") == pytest.approx(0.2) and told.without("pve2", "quorum") == 0
 
 
-def test_a_run_that_was_killed_is_told_as_such():
+def test_a_killed_run_is_reported_as_killed():
     rows = notes()
     rows = rows[: [row["event"] for row in rows].index("step 1 begun") + 1]
     told = outage_report.Account(rows)
@@ -173,7 +173,7 @@ def test_a_step_that_came_late_counts_as_done():
     assert deed.ok and deed.nodes == {"pve1": "ok", "pve2": "ok"}
 
 
-def test_a_journal_of_the_first_release_has_a_true_account():
+def test_a_journal_of_the_first_release_gives_a_correct_report():
     """It had no state, no diffs, no findings; its nodes told no seconds but those of the quorum."""
     rows = notes()
     for row in rows:
@@ -198,7 +198,7 @@ def test_a_journal_of_the_first_release_has_a_true_account():
     assert outage_report.html(told) and outage_report.markdown(told)
 
 
-def test_the_account_of_a_rebuild_has_its_steps():
+def test_the_report_of_a_rebuild_has_its_steps():
     begun = HEAD | {"event": "begun", "time": 5.0, "at": 0.0, "layout": "nominal", "rebuild": "pve2"}
     text = "take pve2 out of the cluster"
     row = {"number": 1, "text": text, "ok": True, "seconds": 2.0, "nodes": {"pve1": "ok"}}

@@ -85,7 +85,7 @@ def test_a_node_whose_names_do_not_move_fails_the_run_and_is_named(guide, monkey
     assert guide.traffic()["names"] == "public"
 
 
-def test_links_alone_advise_a_command_that_moves_the_names(guide):
+def test_a_run_of_only_the_links_advises_a_command_that_moves_the_names(guide):
     *_, report = (guide.type(f"{DEGRADED} names=False", name) for name in guide.nodes)
     assert report["result"] == "reached" and guide.traffic()["names"] == "private"
     (item,) = [item for item in report["findings"] if item["code"] == "alone-to-follow"]

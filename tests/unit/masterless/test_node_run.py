@@ -85,7 +85,7 @@ def test_neither_the_cut_off_node_nor_a_whole_cluster_has_a_share_of_the_quorate
     assert majority(sim) is None
 
 
-def test_the_key_in_a_file_that_changed_is_not_told(sim):
+def test_the_key_in_a_changed_file_is_not_shown(sim):
     before, after = sim.observed(), sim.observed()
     for seen, version in ((before, 5), (after, 6)):
         text = f"totem {{\n  config_version: {version}\n  key: abcdef\n}}\n"
@@ -93,7 +93,7 @@ def test_the_key_in_a_file_that_changed_is_not_told(sim):
     assert "key: secret" in diff_files(as_cluster(before), as_cluster(after))["pve1"]
 
 
-def test_a_file_that_changed_between_two_looks_is_told_as_it_is(sim):
+def test_a_file_that_changed_between_two_checks_is_reported_as_it_is(sim):
     before = sim.observed()
     sim.take(majority(sim).step)
     found = diff_files(as_cluster(before), as_cluster(sim.observed()))

@@ -102,14 +102,14 @@ def test_a_guest_outside_ha_is_awaited_if_it_starts_with_its_node(onboot, result
     assert site.reboot("pve2", "pve3", force=["reboot-guests"])["result"] == result
 
 
-def test_what_was_broken_before_is_not_demanded():
+def test_a_fault_from_before_the_reboot_does_not_stop_the_run():
     site = RebootingCluster()
     site.inactive.add(("pve3", "tank"))
     site.cards["pve1"]["vmbr1"] = ["vmbr1"]
     assert site.reboot(*site.nodes)["result"] == "done"
 
 
-def test_a_yes_names_what_only_a_run_sees_and_the_storages_that_nobody_checks():
+def test_a_positive_answer_names_what_only_a_run_checks_and_the_unchecked_storages():
     site = RebootingCluster(policy="migrate")
     site.sim.storage_cfg = DRBD
     report = check_readiness(site, "pve1")

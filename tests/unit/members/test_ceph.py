@@ -45,7 +45,7 @@ def test_the_next_node_waits_for_ceph_and_only_our_own_flags_are_removed(backend
 
 @pytest.mark.parametrize("kind", ["osd", "mon"])
 @pytest.mark.parametrize("seconds_ago", [0, 10, 25, 600])
-def test_a_daemon_that_is_down_elsewhere_refuses_it_also_while_ceph_still_says_yes(
+def test_a_daemon_that_is_down_elsewhere_refuses_the_reboot_although_ceph_allows_it(
     backend, kind, seconds_ago
 ):
     backend.ceph.switch(kind, "pve3", False, at=-seconds_ago)
@@ -68,7 +68,7 @@ def test_a_cut_ends_the_wait_for_ceph_with_the_failover(backend, monkeypatch):
 
 
 @pytest.mark.parametrize("kind", ["mgr", "mon"])
-def test_no_answer_is_not_known_and_can_be_forced(backend, kind):
+def test_an_unanswered_ceph_check_is_not_known_and_can_be_forced(backend, kind):
     for node in NODES:
         backend.ceph.switch(kind, node, False)
     assert codes(reboot(backend, "pve2")) == ["reboot-unread"]

@@ -55,7 +55,7 @@ def test_a_deleted_job_that_leaves_a_copy_stops_no_join(why):
     assert any(disk(200) in pool for pool in cluster.pools.values())
 
 
-def test_the_survivor_of_two_nodes_is_told_how_to_get_quorum_for_the_remedy():
+def test_the_survivor_of_two_nodes_is_shown_how_to_get_quorum_for_the_remedy():
     cluster = with_marked_job("no quorum")
     cluster.open = {(address("vrack", 3), 22)}  # the new installation answers
     for report in (cluster.type("rebuild"), cluster.type("recover", "200")):

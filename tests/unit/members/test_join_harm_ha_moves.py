@@ -177,7 +177,7 @@ def test_the_printed_commands_start_a_guest_that_ha_wants_on_a_node_without_its_
     assert cluster.running == {("200", "pve1")} and cluster.resources["vm:200"]["state"] == "started"
 
 
-def test_without_them_the_guest_never_starts():
+def test_without_the_printed_commands_the_guest_never_starts():
     cluster = lose_guest("error")
     prefer(cluster, "vm:200", "pve5")
     cluster.absent.add(("pve5", "tank"))
@@ -242,7 +242,7 @@ def test_a_join_is_refused_only_for_what_the_node_was_seen_to_lack(line, storage
     [("mp0: /mnt/pve/nas/app,mp=/app,shared=1\n", STORAGES), ("", SAN + "\tbase target:nvme-eui.1\n")],
     ids=["mount", "LVM on a base"],
 )
-def test_what_comes_with_the_join_is_not_missed_before_it(line, storages):
+def test_what_the_join_provides_is_not_reported_as_missing_before_it(line, storages):
     cluster = run_container(ON_NAS + line)
     cluster.texts["storage.cfg"] = storages
     assert cluster.type("rebuild", test=True)["result"] == "test"

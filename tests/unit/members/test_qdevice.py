@@ -37,7 +37,7 @@ def text(backend):
     return found.replace("    knet_ping_precision: 64\n", "")
 
 
-def test_a_device_comes_in_the_order_that_loses_no_quorum_and_again_does_nothing():
+def test_a_qdevice_is_added_without_a_loss_of_quorum_and_a_repeat_does_nothing():
     backend = cluster()
     told = carry_out(backend, test=True)
     assert told["result"] == "test" and backend.did == []
@@ -69,7 +69,7 @@ def test_a_device_comes_in_the_order_that_loses_no_quorum_and_again_does_nothing
     assert carry_out(backend, test=True)["summary"] == same
 
 
-def test_a_device_that_changes_is_read_again_by_its_service():
+def test_a_changed_qdevice_is_read_again_by_its_service():
     backend = cluster()
     carry_out(backend)
     assert carry_out(backend, DEVICE | {"prefer": "pve2"})["result"] == "done"
@@ -81,7 +81,7 @@ def test_a_device_that_changes_is_read_again_by_its_service():
 
 
 @pytest.mark.parametrize("lost", ["service", "all"])
-def test_a_node_that_lost_its_part_takes_part_again(lost):
+def test_a_node_that_lost_its_qdevice_certificate_is_connected_again(lost):
     backend = cluster()
     carry_out(backend)
     backend.nodes["pve2"] = dict(NOTHING) if lost == "all" else backend.nodes["pve2"] | {"active": False}
@@ -90,7 +90,7 @@ def test_a_node_that_lost_its_part_takes_part_again(lost):
     assert backend.did[-1] == ("device_start", "pve2")
 
 
-def test_a_device_goes_in_the_order_that_leaves_nothing():
+def test_a_qdevice_is_removed_without_leftovers():
     backend = cluster()
     first = text(backend)
     carry_out(backend)
@@ -113,7 +113,7 @@ def test_a_device_goes_in_the_order_that_leaves_nothing():
     assert carry_out(backend)["result"] == "already" and backend.did == []
 
 
-def test_an_arbiter_that_gives_no_vote_fails_the_run_with_where_to_look():
+def test_an_arbiter_that_gives_no_vote_fails_the_run_with_a_hint():
     backend = cluster()
     backend.arbiter["alive"] = False
     report = carry_out(backend)
@@ -148,7 +148,7 @@ def filtered_after_the_install(backend):
         (namesake, "device-arbiter", {"nodes": []}),
     ],
 )
-def test_what_cannot_work_is_refused_before_a_node_is_touched(breaks, code, data):
+def test_an_impossible_setup_is_refused_before_a_node_is_touched(breaks, code, data):
     backend = cluster()
     backend = breaks(backend) or backend
     before = text(backend)
@@ -173,7 +173,7 @@ def test_a_pillar_that_names_no_usable_arbiter_is_refused(device, code):
 
 
 @pytest.mark.parametrize("alive", [True, False])
-def test_a_dead_arbiter_does_not_fail_a_failover(alive):
+def test_an_offline_arbiter_does_not_fail_a_failover(alive):
     backend = cluster()
     carry_out(backend)
     backend.arbiter["alive"], backend.sim.dead, backend.kept = alive, {"vrack"}, {}

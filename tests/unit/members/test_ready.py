@@ -74,7 +74,7 @@ def test_an_arbiter_counts_if_it_votes(votes, code):
     assert set(against(with_device(observed(2), votes), nodes=2)) == code
 
 
-def test_a_silent_node_makes_the_next_one_too_many():
+def test_an_unreachable_node_makes_the_next_reboot_one_too_many():
     world = observed(3)
     del world["nodes"]["pve3"]
     world["silent"] = ["pve3"]
@@ -84,7 +84,7 @@ def test_a_silent_node_makes_the_next_one_too_many():
     assert item["data"]["away"] == ["pve3"] and "pve3" in item["remedy"]
 
 
-def test_a_member_that_does_not_answer_stands_against_it():
+def test_a_member_that_does_not_answer_forbids_the_reboot():
     """Of two nodes, the other minion is late or stopped: its Corosync is a member all the same."""
     for nodes, codes in ((2, {"reboot-quorum", "reboot-unread"}), (3, {"reboot-unread"})):
         world = observed(nodes)
@@ -164,7 +164,7 @@ def under_ha(count=3, **own):
         ({"disarmed": "freeze", "services": {}}, False, "reboot-ha"),
     ],
 )
-def test_what_becomes_of_the_guests_of_ha(own, maintenance, refuses):
+def test_the_effect_on_the_guests_of_ha_is_reported(own, maintenance, refuses):
     world, facts = under_ha(**own)
     result = answer(world, facts, maintenance=maintenance)
     assert [item["code"] for item in result.find_blockers()] == ([refuses] if refuses else [])
@@ -183,7 +183,9 @@ def test_what_becomes_of_the_guests_of_ha(own, maintenance, refuses):
         ({"unchecked": ["vm:101"]}, "reboot-unread/migration", False),
     ],
 )
-def test_a_doubt_whether_a_guest_leaves_is_no_yes_unless_a_run_sees_it_leave(reported, key, blocks_a_run):
+def test_a_guest_that_may_not_leave_forbids_the_reboot_unless_a_run_sees_it_leave(
+    reported, key, blocks_a_run
+):
     world, facts = under_ha(policy="migrate", **reported)
     (item,) = answer(world, facts).find_blockers()
     guests = list(reported.get("obstacles", ["vm:101"]))
@@ -235,7 +237,7 @@ def test_ha_that_is_in_use_and_not_reported_is_not_known():
     assert found["reboot-unread"]["data"]["members"] == ["pve1"]
 
 
-def test_what_a_later_release_reports_besides_is_left_out():
+def test_unknown_facts_of_a_later_release_are_ignored():
     more = {"new": 1}
     own = {"guests": {"101": WEB | more}, "jobs": {"101-0": JOB | more}, "ha": QUIET["ha"] | more}
     assert set(against(observed(3), own)) == {"reboot-guests"}
@@ -269,13 +271,13 @@ def test_the_commands_around_a_reboot_with_ha_are_in_their_order():
 
 
 @pytest.mark.parametrize("job", [JOB | {"failed": True}, JOB | {"age_s": None}])
-def test_a_replica_that_is_old_stands_against_it(job):
+def test_an_old_replica_forbids_the_reboot(job):
     assert against(observed(3), {"jobs": {"101-0": JOB, "102-0": job}})["reboot-replication"]["data"][
         "jobs"
     ] == ["102-0"]
 
 
-def test_a_file_that_breaks_the_next_start_stands_against_it_and_cannot_be_forced():
+def test_a_file_that_breaks_the_next_start_forbids_the_reboot_and_cannot_be_forced():
     world = observed(3)
     facts = world["nodes"]["pve2"]
     text = facts["local"]["text"].replace("config_version: 5", "config_version: 4")
@@ -325,7 +327,7 @@ NOT_BACK = {
 
 
 @pytest.mark.parametrize("path, value, remedy", NOT_BACK.values(), ids=NOT_BACK)
-def test_what_keeps_a_node_from_coming_back(path, value, remedy):
+def test_a_fault_that_keeps_a_node_from_coming_back_is_named(path, value, remedy):
     world = changed(observed(3), f"nodes.pve2.{path}", value)
     item = against(world)["reboot-start"]
     assert remedy in item["remedy"] and item["forceable"] == (path == "next_boot.interfaces")
@@ -342,7 +344,7 @@ def test_an_address_from_a_dhcp_server_comes_back():
     assert against(world) == {}
 
 
-def test_what_a_node_does_not_report_of_its_next_boot_is_not_known():
+def test_unreported_boot_facts_are_not_known():
     world = observed(3)
     del world["nodes"]["pve2"]["next_boot"]
     item = against(world)["reboot-unread"]
@@ -362,7 +364,7 @@ def test_what_a_node_does_not_report_of_its_next_boot_is_not_known():
         ({"ha": QUIET["ha"] | {"unsettled": {"vm:101": "on pve1"}}}, []),  # it is about to come back
     ],
 )
-def test_other_work_goes_first(own, runs):
+def test_a_running_task_forbids_the_reboot(own, runs):
     assert set(against(observed(3), own, runs=runs)) == {"reboot-busy"}
 
 
@@ -371,7 +373,7 @@ def test_a_console_that_is_open_is_no_work():
 
 
 @pytest.mark.parametrize("part", ["guests", "jobs", "tasks", "packages"])
-def test_what_could_not_be_read_is_no_good_news(part):
+def test_unreadable_facts_do_not_allow_the_reboot(part):
     found = against(observed(3), {part: None, "problems": {part: "qm list: no answer"}})
     assert found["reboot-unread"]["data"]["error"] == "qm list: no answer"
 
@@ -406,7 +408,7 @@ def test_the_details_of_a_node_are_a_command_on_its_cluster():
     assert lines[-1] == "details: salt-run corosync.ready pve1 cluster=a"
 
 
-def test_what_is_forced_does_not_count():
+def test_a_forced_finding_does_not_count():
     answers = {"pve2": answer(observed(2), nodes=2)}
     assert (ready.build_report(answers)["result"], ready.build_report(answers)["retcode"]) == ("not yet", 1)
     assert ready.build_report(answers, ["reboot-quorum"])["result"] == "ready"

@@ -65,7 +65,7 @@ def test_nodes_are_rebooted_in_the_order_given_each_whole_before_the_next(backen
     ]
 
 
-def test_it_stops_at_the_first_node_that_is_not_ready(backend):
+def test_the_run_stops_at_the_first_node_that_is_not_ready(backend):
     backend.tasks["pve2"] = VZDUMP
     report = reboot(backend, "pve1", "pve2", "pve3")
     assert (report["result"], report["retcode"], rebooted(backend)) == ("refused", 1, ["pve1"])
@@ -82,7 +82,7 @@ def test_a_test_shows_the_gate_for_all_nodes_and_does_nothing(backend):
     assert reboot(backend, "pve1", "pve3", test=True)["result"] == "test"
 
 
-def test_a_node_that_does_not_come_back_ends_it(backend):
+def test_a_node_that_does_not_come_back_ends_the_run(backend):
     backend.boots_for = 1e6
     report = reboot(backend, "pve1", "pve2")
     assert (report["result"], rebooted(backend)) == ("failed", ["pve1"])
@@ -103,7 +103,7 @@ def test_the_command_to_repeat_has_all_arguments_on_the_screen_and_in_the_journa
         assert (item["code"], item["remedy"]) == ("reboot-failed", remedy)
 
 
-def test_the_same_command_goes_on_where_it_was_interrupted(backend):
+def test_the_same_command_resumes_an_interrupted_reboot(backend):
     """pve1 was rebooted, pve2 is on its way."""
     backend.earlier = [begun("pve1"), begun("pve2")]
     for name in ("pve1", "pve2"):
@@ -160,7 +160,7 @@ def test_a_node_without_its_network_is_not_back_though_another_one_is_off():
     assert report["result"] == "failed" and "pve2" in report["findings"][0]["text"], report
 
 
-def test_a_network_that_dies_meanwhile_ends_it_with_the_failover():
+def test_a_network_that_fails_meanwhile_ends_the_run_with_the_failover():
     for moment in (lambda backend: None, lambda backend: setattr(backend, "boots_for", 600.0)):
         backend = cluster("nominal", dead=(), nodes=THREE)
         moment(backend)
@@ -177,20 +177,20 @@ def test_the_machine_of_the_master_is_refused_before_anything_is_done(backend):
     assert [item["code"] for item in report["findings"]] == ["reboot-master"]
 
 
-def test_replication_that_failed_while_the_node_was_away_is_made_up_for(backend):
+def test_replication_that_failed_while_the_node_was_offline_is_repeated(backend):
     job = {"enabled": True, "target": "pve2", "state": "cannot connect", "fail_count": 1, "last_sync": "x"}
     backend.jobs = {"pve1": {"100-0": job}}
     assert reboot(backend, "pve2")["result"] == "done"
     assert ("pvesr.run", ["pve1"]) in [call[:2] for call in backend.calls]
 
 
-def test_what_ha_moves_back_is_waited_for(backend):
+def test_guests_that_ha_moves_back_are_waited_for(backend):
     when_it_is_away(backend, lambda: backend.unsettled.update(pve1={"vm:100": "on pve2"}))
     report = reboot(backend, "pve1")
     assert report["result"] == "failed" and "vm:100 on pve2" in report["findings"][0]["text"]
 
 
-def test_what_was_wrong_before_does_not_stop_it(backend):
+def test_an_earlier_fault_does_not_stop_the_run(backend):
     job = {"enabled": True, "target": "pve3", "state": "no such volume", "fail_count": 9, "last_sync": "x"}
     backend.jobs = {"pve2": {"100-0": job}}
     report = reboot(backend, "pve1")
@@ -202,7 +202,7 @@ def test_what_was_wrong_before_does_not_stop_it(backend):
     assert report["result"] == "done" and "replication" in report["summary"], "nor the same command again"
 
 
-def test_what_the_reboot_has_healed_does_not_count_as_failed(backend):
+def test_a_fault_that_the_reboot_has_healed_does_not_count_as_failed(backend):
     job = {"enabled": True, "target": "pve3", "state": "no such volume", "fail_count": 9, "last_sync": "x"}
     backend.jobs = {"pve2": {"100-0": job}}
     when_it_is_away(backend, lambda: backend.jobs.clear())
@@ -298,7 +298,7 @@ def test_ha_that_cannot_be_disarmed_is_left_to_the_run():
     assert does == ["stop_lrm", "stop_crm", "start_crm", "start_lrm"] and backend.kept_free == set()
 
 
-def test_what_came_in_the_way_while_guests_left_stops_it_and_ends_the_maintenance(backend):
+def test_an_obstacle_that_arose_while_guests_left_stops_the_run_and_ends_the_maintenance(backend):
     with_ha(backend)
     change = backend.ha_manager_maintenance
 

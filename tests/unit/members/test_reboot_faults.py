@@ -120,7 +120,7 @@ def check(tmp_path_factory, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", SITES)
-def test_one_fault_in_each_step(check, kind):
+def test_a_reboot_survives_one_fault_in_each_step(check, kind):
     choose = random.Random(kind).choice
     for number in range(len(check(kind))):
         check(kind, choose(FAULTS), number)
@@ -128,7 +128,7 @@ def test_one_fault_in_each_step(check, kind):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", FAULTS)
-def test_each_fault_in_each_step_that_changes_something(check, fault):
+def test_a_reboot_survives_each_fault_in_each_step_that_changes_something(check, fault):
     steps = check("two nodes")
     assert {function for function, _kwarg in steps} >= set(CHANGES)
     for number, (function, _kwarg) in enumerate(steps):
@@ -139,6 +139,6 @@ def test_each_fault_in_each_step_that_changes_something(check, fault):
 @pytest.mark.nightly
 @pytest.mark.parametrize("kind", SITES)
 @pytest.mark.parametrize("fault", FAULTS)
-def test_each_fault_in_each_step(check, kind, fault):
+def test_a_reboot_survives_each_fault_in_each_step(check, kind, fault):
     for number in range(len(check(kind))):
         check(kind, fault, number)

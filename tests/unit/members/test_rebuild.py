@@ -69,7 +69,7 @@ def test_cut_off_at_any_point_the_same_command_brings_the_node_back(kind):
 
 @pytest.mark.parametrize("kind", CLUSTERS)
 @pytest.mark.slow
-def test_at_any_point_an_operators_command_goes_first_and_the_rebuild_is_gone_on_with(kind):
+def test_at_any_point_an_operators_command_goes_first_and_the_rebuild_is_resumed(kind):
     given_way = 0
     for called in range(count(kind)):
         backend = Joining(kind)
@@ -85,7 +85,7 @@ def test_at_any_point_an_operators_command_goes_first_and_the_rebuild_is_gone_on
 
 
 @pytest.mark.parametrize("kind", CLUSTERS)
-def test_what_pvecm_could_not_do_after_the_join_is_done_by_the_same_run(kind):
+def test_the_same_run_finishes_what_pvecm_could_not_do_after_the_join(kind):
     """
     Corosync is quorate before pmxcfs of a member is back in its group: what pvecm writes then is lost.
     """
@@ -134,7 +134,7 @@ def test_a_node_that_would_not_come_back_from_a_reboot_is_rebuilt_with_a_warning
     assert warning["remedy"] == f"salt {minion(backend.node)} service.enable networking"
 
 
-def test_a_join_with_another_id_is_not_gone_on_with():
+def test_a_join_with_another_id_is_not_resumed():
     backend = Joining("quorum")
     backend.complains = "the cluster file gives pve2 the id 9, wanted 4"
     add = backend.pvecm_add
@@ -151,7 +151,7 @@ def test_a_join_with_another_id_is_not_gone_on_with():
     assert report["result"] == "failed" and "pvecm.resume" not in [call[0] for call in backend.calls], report
 
 
-def test_a_rebuild_that_fails_tells_that_a_dead_run_left_ha_released():
+def test_a_failed_rebuild_reports_that_a_killed_run_left_ha_released():
     backend = Joining("quorum")
     entry = {"function": "ha_manager.arm", "nodes": ["pve1"], "kwargs": {}, "text": "arm HA again"}
     backend.undo = {"pve1": {"txn": "7", "since": 1.0, "undo": [entry]}}
@@ -226,7 +226,7 @@ def test_an_id_that_another_node_has_is_refused():
     assert [item["code"] for item in found] == ["rebuild-nodeid"] and "pve5" in found[0]["text"]
 
 
-def test_a_node_that_is_no_node_is_named():
+def test_an_unknown_node_is_named():
     backend = Joining("quorum")
     backend.node = "pve9"
     report = rebuild(backend)
@@ -262,7 +262,7 @@ def test_a_job_that_failed_before_the_join_is_named_without_its_error():
 
 
 @pytest.mark.parametrize("dead", [False, True])
-def test_a_rebuilt_node_takes_part_in_the_quorum_device_and_a_dead_arbiter_undoes_no_join(dead, monkeypatch):
+def test_a_rebuilt_node_uses_the_qdevice_and_an_offline_arbiter_undoes_no_join(dead, monkeypatch):
     asked = []
 
     def equip(_work, node, wanted):

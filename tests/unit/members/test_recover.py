@@ -160,7 +160,7 @@ def test_in_doubt_nothing_moves_unforced(fault, code):
 
 
 @pytest.mark.parametrize("why", ["no replica", "surviving disk", "silent node", "disarmed", "no such guest"])
-def test_what_no_force_overrides(why):
+def test_some_refusals_cannot_be_forced(why):
     cluster = lose_guest(replicas={} if why == "no replica" else None, disks=2, ha="error")
     if why == "surviving disk":
         cluster.pools["pve2"][disk(200)] = {"synced": None, "is_written": True}

@@ -168,6 +168,6 @@ def test_following_the_screens_loses_no_data_and_stops_no_guest():
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("first", range(40, 240, 100))
-def test_more_clusters(first):
+def test_following_the_screens_is_safe_in_more_clusters(first):
     for seed in range(first, first + 100):
         play(seed)

@@ -25,7 +25,7 @@ def edit(backend, old, new):
         daemon.cluster, daemon.runs = text, runs
 
 
-def test_a_node_that_is_off_is_taken_out_and_what_is_left_of_it_is_named():
+def test_an_offline_node_is_removed_and_its_leftovers_are_named():
     backend = leaving()
     assert remove(backend, test=True)["summary"] == format_message(
         "take-out/test", node="pve3", member="pve1"
@@ -41,7 +41,7 @@ def test_a_node_that_is_off_is_taken_out_and_what_is_left_of_it_is_named():
     assert (report["result"], report["retcode"]) == ("already", 0), report
 
 
-def test_what_does_nothing_says_so_once():
+def test_a_removal_without_effect_is_reported_once():
     """The report follows at once; a line of progress would be the same sentence."""
     backend = leaving()
     assert remove(backend, test=True)["result"] == "test"
@@ -50,7 +50,7 @@ def test_what_does_nothing_says_so_once():
     assert remove(backend)["summary"] == backend.said[-1]
 
 
-def test_it_is_asked_until_every_node_runs_the_cluster_without_it():
+def test_the_run_waits_until_every_node_runs_the_cluster_without_the_removed_one():
     backend = leaving()
     backend.lags["pve2"] = 3.0
     assert remove(backend)["result"] == "removed" and backend.clock > 3.0
@@ -76,7 +76,7 @@ def test_the_last_node_stays():
     assert report["findings"][0]["text"] == format_message("remove-not-level/only", node="pve1")
 
 
-def test_what_stands_in_the_way_is_named_all_at_once_and_nothing_is_done():
+def test_all_obstacles_are_named_at_once_and_nothing_is_done():
     living = cluster("nominal", dead=(), nodes=THREE)
     assert codes(remove(living)) == ["remove-alive"]
 
@@ -102,7 +102,7 @@ def test_a_node_that_answers_but_does_not_run_is_taken_out_with_a_warning():
 
 
 @pytest.mark.parametrize("code", ["remove-guests", "remove-replication"])
-def test_guests_and_jobs_are_in_the_way_unless_forced(code):
+def test_guests_and_jobs_block_the_removal_unless_forced(code):
     backend = leaving()
     if code == "remove-guests":
         backend.guests["pve3/qemu-server/100.conf"] = "b"
@@ -114,13 +114,13 @@ def test_guests_and_jobs_are_in_the_way_unless_forced(code):
     assert report["result"] == "removed" and code in codes(report, "warning")
 
 
-def test_the_commands_of_what_is_in_the_way():
+def test_each_obstacle_has_its_command():
     found = in_use("pve3", {"pve3/lxc/7.conf": "a"}, {"9-0": {"target": "pve3"}})
     assert "mv /etc/pve/nodes/pve3/lxc/7.conf /etc/pve/nodes/$(hostname)/lxc/7.conf" in found[0]["remedy"]
     assert found[1]["remedy"].startswith("pvesr delete 9-0;")
 
 
-def test_a_living_run_goes_first_and_the_lock_of_a_dead_one_is_taken_over():
+def test_a_running_run_goes_first_and_the_lock_of_a_killed_one_is_taken_over():
     backend = leaving()
     backend.busy = {"pve2": "7"}
     report = remove(backend)
@@ -132,7 +132,7 @@ def test_a_living_run_goes_first_and_the_lock_of_a_dead_one_is_taken_over():
     assert "run-dead" in codes(report, "warning") + codes(report, "info")
 
 
-def test_a_quorum_device_goes_before_a_node_does():
+def test_a_qdevice_must_be_removed_before_a_node():
     backend = leaving()
     edit(backend, "quorum {\n", "quorum {\n  device {\n    model: net\n  }\n")
     report = remove(backend)
@@ -141,7 +141,7 @@ def test_a_quorum_device_goes_before_a_node_does():
     assert item["data"] == {"nodes": ["pve1", "pve2"]} and "corosync.device" in item["remedy"]
 
 
-def test_of_two_nodes_the_one_that_is_left_gets_quorum_by_force_alone():
+def test_the_last_of_two_nodes_gets_quorum_only_by_force():
     """pvecm delnode needs quorum, and so does the move of a guest: the files change first."""
     backend, how = leaving(nodes=THREE[:2]), {"node": "pve2", "names": THREE[:2]}
     backend.guests = {"pve2/qemu-server/100.conf": "b"}

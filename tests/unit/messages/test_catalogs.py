@@ -42,7 +42,7 @@ def test_a_finding_has_the_words_of_its_case_and_the_rest_of_its_code():
     assert "vrack" in item["text"] and item["data"] == data
 
 
-def test_words_are_no_data():
+def test_message_parameters_are_not_part_of_a_findings_data():
     item = found("address-shared", links=[0, 1], nodes=["pve2"], words={"which": ["pve2 (10.0.0.2)"]})
     assert "pve2 (10.0.0.2)" in item["text"] and item["data"] == {"links": [0, 1], "nodes": ["pve2"]}
 
@@ -55,7 +55,7 @@ def test_a_file_of_a_node_is_quoted_without_its_escape_sequences():
     assert "interface {}" in messages.format_message("wrong", cluster="prod", why=line)
 
 
-def test_what_is_typed_on_the_master_is_a_field():
+def test_a_command_for_the_master_is_a_field_of_its_message():
     """So it names the cluster; an orchestration's short name may be a file of the operator's own."""
     functions = "|".join(commands.CLUSTER_FUNCTIONS)
     texts = [FIELD.sub("", text) for both in messages.MESSAGES.values() for text in both]

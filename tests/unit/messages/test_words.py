@@ -62,7 +62,7 @@ def keep(catalog, found, written):
     assert not missing, "no case shows: " + "\n".join(missing)
 
 
-def test_findings_of_the_rules(written):
+def test_findings_of_the_rules_match_the_golden_file(written):
     found = {}
     for case, (breaker, _expected, arguments, name, nodes, _data) in every_case().items():
         goal, world = layout(name, nodes), observed(nodes)
@@ -71,7 +71,7 @@ def test_findings_of_the_rules(written):
     keep(messages.rules, found, written)
 
 
-def test_findings_of_a_test_of_ports(written):
+def test_findings_of_a_port_test_match_the_golden_file(written):
     both, links = [("0 public", *NODES), ("0 public", *reversed(NODES))], fresh()
     good, own = told(links), {"port": 5412, "own": 5405}
     late = {"seconds": 1.0}
@@ -101,7 +101,7 @@ def test_findings_of_a_test_of_ports(written):
     keep(messages.probe, found, written)
 
 
-def test_findings_on_a_quorum_device(written):
+def test_findings_on_a_qdevice_match_the_golden_file(written):
     found = {}
     for name in ("odd", "silent", "cut", "two_node", "votes", "filtered", "namesake"):
         backend = devices.cluster()
@@ -129,7 +129,7 @@ def test_findings_on_a_quorum_device(written):
     keep(members_device, found, written)
 
 
-def test_findings_on_a_pillar(written):
+def test_findings_on_a_pillar_match_the_golden_file(written):
     link = (*pillars.LINKS, 0)
     given = {case: row[0] for case, row in pillars.CASES.items()} | {
         "watch": rules_world.pillar() | {"watch": {"failover": "degarded", "hold": 0}},

@@ -53,13 +53,13 @@ def test_a_black_hole_is_a_limit_and_no_loss(mtu, limit, largest):
     assert (row["lost"], row["limit"]) == (0, largest)
 
 
-def test_a_black_hole_and_loss_are_told_apart():
+def test_a_black_hole_is_distinguished_from_loss():
     row = measure(lose(0.2, 1, limit=1000))
     assert row["limit"] == 1000 and estimate_loss([row]) == pytest.approx(0.2, abs=0.09)
 
 
 @pytest.mark.parametrize("every", [2, 5, 20])
-def test_random_loss_is_told_from_a_rate_limit(every):
+def test_random_loss_is_distinguished_from_a_rate_limit(every):
     assert "scattered" not in measure(lambda number, size: number < 10 or number % every == 0)
     assert sum("scattered" in measure(lose(0.2, 100 * every + seed)) for seed in range(50)) >= 45
 

@@ -38,7 +38,7 @@ def test_nothing_is_read_from_a_bare_mount_point(base, name):
         etc_pve_client.read([name], 30)
 
 
-def test_what_cannot_be_read_is_not_absent(base):
+def test_an_unreadable_file_is_not_reported_as_absent(base):
     with pytest.raises(etc_pve_client.NoAnswer):
         etc_pve_client.read(["nodes"], 30)
 

@@ -11,7 +11,7 @@ def let_ssh_answer(monkeypatch, rc, out=""):
     monkeypatch.setattr(subprocesses, "run", lambda *_call: subprocesses.Result(rc, out, "", 0.0))
 
 
-def test_a_port_that_ssh_does_not_tell_is_not_known_unless_there_is_no_ssh(monkeypatch):
+def test_a_port_that_ssh_does_not_print_is_not_known_unless_there_is_no_ssh(monkeypatch):
     let_ssh_answer(monkeypatch, None)
     assert ssh_ports.find_ports({"127.0.0.2": "pve2"}) == {"127.0.0.2": None}
     assert ssh_ports.find_port("pve2", "127.0.0.2") == 22

@@ -43,7 +43,7 @@ def test_a_program_that_is_not_there_is_an_answer():
     assert told["a"].complaint == "no-such-tool: No such file or directory"
 
 
-def test_a_late_child_is_killed_and_told():
+def test_a_late_child_is_killed_and_reported():
     told = subprocesses.run_all(
         {"a": ["sh", "-c", "echo begun; exec sleep 600"], "b": ["echo", "x"]}, timeout=patient(0.3)
     )
@@ -70,7 +70,7 @@ def test_the_system_directories_are_always_searched(tmp_path, monkeypatch):
     assert subprocesses.environment()["PATH"].startswith("/usr/local/sbin")
 
 
-def test_what_a_child_said_at_the_last_moment_is_taken(monkeypatch):
+def test_the_last_output_of_a_child_is_kept(monkeypatch):
     """It was an exit code of 0 without a text: /etc/pve was then called unmounted."""
     monkeypatch.setattr(subprocesses, "LAST_S", patient(5))
     result = subprocesses.run(["echo", "x"], timeout=0)

@@ -41,7 +41,7 @@ assert again is findings
 """)
 
 
-def test_after_an_upgrade_everything_is_the_new_one(process):
+def test_after_an_upgrade_all_modules_are_the_new_ones(process):
     process("""
 open("here/utils/pve_corosync/texts.py", "a").write("NEW = True")
 os.unlink("here/utils/pve_corosync/render/progress.py")
@@ -62,7 +62,7 @@ assert "old" not in salts and "__file__" in salts
 """)
 
 
-def test_a_file_that_is_synced_before_the_core_says_so_until_that_has_come(process):
+def test_a_file_synced_before_the_core_reports_the_upgrade_until_the_core_arrives(process):
     """And so does the rest of the same module: of one that is there in part, Salt says other things."""
     process("""
 from pve_corosync.node.upgrade import UNDER_WAY

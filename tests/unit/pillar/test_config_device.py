@@ -20,7 +20,7 @@ def with_device(**more):
     return pillar() | {"device": {"host": HOST, "minion": "arbiter"} | more}
 
 
-def test_what_the_pillar_says_of_a_device():
+def test_the_device_of_the_pillar_is_parsed():
     assert load_config(pillar()).device is None
     assert load_config(pillar() | {"device": False}).device is False
     assert load_config(with_device(prefer="pve2")).device == QuorumDevice(HOST, "arbiter", "pve2")
@@ -74,7 +74,7 @@ def test_the_planner_sets_and_drops_a_device_in_one_live_step():
 @pytest.mark.parametrize(
     ("line", "prefer"), [("", None), ("tie_breaker: highest", "pve2"), ("tie_breaker: 1", "pve1")]
 )
-def test_the_pillar_of_a_living_cluster_has_its_device(line, prefer):
+def test_the_pillar_of_a_running_cluster_has_its_device(line, prefer):
     net = f"    net {{\n      host: {HOST}\n      {line}\n    }}\n"
     text = conf().replace("quorum {\n", f"quorum {{\n  device {{\n    model: net\n{net}  }}\n")
     notes = []

@@ -26,11 +26,11 @@ def test_without_the_key_nothing_is_watched(off):
     assert load_policy(off) is None and load_config(pillar()).watch is None
 
 
-def test_an_empty_one_only_tells():
+def test_an_empty_watch_only_reports():
     assert load_policy({}) == WatchPolicy(**DEFAULTS)
 
 
-def test_what_is_given_is_taken():
+def test_given_values_replace_the_defaults():
     given = {"failover": "degraded", "home": "auto", "hold": "7", "at_most": 1}
     assert load_policy(given) == WatchPolicy(**DEFAULTS | given | {"hold": 7})
 
@@ -57,6 +57,6 @@ def test_a_problem_has_its_place(watch, place, code, allowed):
     assert code == "pillar-unknown-key" or repr(watch[place] if place else watch) in item["text"]
 
 
-def test_every_problem_is_told_at_once():
+def test_every_problem_is_reported_at_once():
     found = problems(pillar() | {"watch": {"hold": 99, "home": "no", "at_most": 0}})
     assert [item["data"]["place"].rpartition(":")[2] for item in found] == ["home", "hold", "at_most"]

@@ -10,7 +10,7 @@ from tests.support.builders.rules_world import codes, pillar, problems
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_each_problem(case):
+def test_each_problem_is_reported_with_its_place_and_value(case):
     data, expected, place, said = CASES[case]
     found = problems(data)
     assert codes(found) == expected
@@ -30,7 +30,7 @@ def test_a_good_pillar_has_no_finding():
         assert problems(pillar(nodes)) == []
 
 
-def test_all_problems_at_once():
+def test_all_problems_are_reported_at_once():
     data = pillar()
     data["nodes"]["pve2"] = {"nodeid": 1, "addresses": {"vrack": "10.66.0.1", "public": "x.example"}}
     data["layouts"]["nominal"]["links"]["0"] = {"network": "nope", "priority": 999}
@@ -54,6 +54,6 @@ def test_a_network_of_unusable_addresses_is_no_unknown_network():
     assert codes(problems(data)) == ["address-unusable"]
 
 
-def test_the_same_missing_address_is_told_once():
+def test_the_same_missing_address_is_reported_once():
     data = put(("nodes", "pve2", "addresses", "vrack"), GONE)
     assert [item["code"] for item in problems(data)] == ["address-missing"]

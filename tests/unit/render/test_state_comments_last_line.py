@@ -53,13 +53,13 @@ VERDICT = {"kind": "no-quorum", "text": "prod has NO QUORUM. Way out:", "command
         ({"do": "apply", "retcode": 1, "summary": "x", "verdict": VERDICT}, [VERDICT["text"], f"  {AGAIN}"]),
     ],
 )
-def test_the_last_line(report, lines):
+def test_the_last_line_names_the_state_of_the_cluster(report, lines):
     told = HEAD | {"result": "done", "summary": ""} | report
     assert state_comments.format_ending(told) == lines
     assert max(map(len, lines)) <= wrapping.WIDTH
 
 
-def test_it_comes_behind_all_that_the_process_prints():
+def test_the_last_line_follows_all_other_output_of_the_process():
     pytest.importorskip("salt")
     code = """
 import logging
@@ -92,7 +92,9 @@ print("Summary for master")
     "output, stderr, count",
     [(None, "screen", 0), ("json", "screen", 1), (None, "log", 1)],
 )
-def test_the_comment_repeats_it_only_for_another_reader(output, stderr, count, tmp_path, monkeypatch):
+def test_the_comment_repeats_the_last_line_only_for_another_reader(
+    output, stderr, count, tmp_path, monkeypatch
+):
     pytest.importorskip("salt")
     from _states import corosync_orch as state
 

@@ -205,6 +205,6 @@ def test_the_commands_of_an_outage_reach_their_function_whole(tmp_path):
     assert len({line for _pillar, _cluster, line in rows}) > CASES / 2
 
 
-def test_the_test_finds_what_is_wrong():
+def test_the_scan_finds_a_wrong_argument():
     assert in_sentence("salt pve2 pve_node.units") and not in_sentence("salt pve2 pve_node.units corosync")
     assert in_sentence("see salt pve1 pvesr.run") and not in_sentence("salt-run corosync.status shows it")

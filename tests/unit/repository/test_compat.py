@@ -98,13 +98,13 @@ def test_each_file_that_salt_loads_looks_for_an_upgrade_first():
         assert not used or path.parent.name in SHORT_LIVED or "\nrenew(globals())\n" in path.read_text()
 
 
-def test_the_page_of_what_is_promised_is_that_of_the_code():
+def test_the_page_of_the_promised_interface_matches_the_code():
     pages = interface.loaded(interface.REPO / "scripts/make_reference.py")
     page = pages.PAGE.read_text()
     assert page == pages.promise(page), "run: python3 scripts/make_reference.py"
 
 
-def test_what_is_not_given_is_as_it_was():
+def test_defaults_are_unchanged():
     assert {name: TODAY["defaults"].get(name) for name in PROMISED["defaults"]} == PROMISED["defaults"]
 
 
@@ -129,19 +129,19 @@ def test_every_tag_is_still_sent(tag):
         (arguments.Flag, 0, False),
     ],
 )
-def test_what_was_given_for_nothing_and_for_yes_still_is(kind, given, taken):
+def test_earlier_spellings_of_none_and_true_are_still_accepted(kind, given, taken):
     assert arguments.get_argument_type(kind)[0].parse(given) == taken
 
 
 @pytest.mark.parametrize("function", ["rebuild", "remove"])
-def test_what_needs_a_node_says_so_with_exit_code_2(function):
+def test_a_command_without_its_node_ends_with_exit_code_2(function):
     runner = interface.loaded(interface.REPO / "_runners/corosync_members.py")
     runner.__context__, runner.__opts__ = {}, {}
     report = getattr(runner, function)()
     assert (report["retcode"], report["findings"][0]["code"]) == (2, "argument-bad")
 
 
-def test_a_confirmation_of_none_is_none():
+def test_a_confirm_of_none_arms_no_rollback():
     runner = interface.loaded(interface.REPO / "_runners/corosync.py")
     kind, none = arguments.get_argument_type(runner.apply.__annotations__["confirm"])
     assert none and kind.parse(0) == 0

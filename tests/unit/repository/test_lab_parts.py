@@ -54,7 +54,7 @@ def test_a_machine_that_can_run_no_lab_says_why(machine, monkeypatch, tmp_path):
         host.prepare()
 
 
-def test_what_a_folder_of_proxmox_ve_lacks_stands_in(tmp_path):
+def test_stand_ins_replace_the_programs_that_a_proxmox_folder_lacks(tmp_path):
     assert pve.describe(None).startswith("real: none; stand-ins: pmxcfs, ")
     (tmp_path / "usr/sbin").mkdir(parents=True)
     (tmp_path / "usr/sbin/ha-manager").touch()

@@ -45,7 +45,7 @@ def test_quorum_follows_the_links():
     assert world.quorate(state(PUBLIC, PUBLIC, cut=[VRACK]), "pve2")
 
 
-def test_what_a_killed_process_has_started_ends(tmp_path):
+def test_the_children_of_a_killed_process_end(tmp_path):
     folder = tmp_path / "kept"
     folder.mkdir()
     command = [sys.executable, "-c", PROGRAM, str(folder)]

@@ -47,7 +47,7 @@ def test_no_fault_of_a_copy_that_is_replaced_stops_the_plan(name, text, cut):
 
 
 @pytest.mark.parametrize("text", BLANK.values(), ids=BLANK)
-def test_a_file_without_a_word_counts_like_a_missing_one(text):
+def test_a_blank_file_counts_like_a_missing_one(text):
     for kinds in (["local"], ["cluster_file"]):
         world = rewrite(observed(), text, which=kinds)
         found = {item["code"]: item for item in all_rules.check(as_cluster(world, layout()))}
@@ -75,7 +75,7 @@ def test_the_name_of_another_cluster_counts_where_nothing_runs():
     assert "cluster-other" in [item["code"] for item in errors(found)]
 
 
-def test_an_empty_file_does_not_hide_the_way_out():
+def test_an_empty_file_does_not_hide_the_failover():
     seen = simulation.Sim({0: "vrack"}, simulated_cluster.NODES, dead={"vrack"}).observed()
     seen["nodes"]["pve1"]["local"] = {"version": None, "sha256": "e3b0", "text": ""}
     told = status.build_status("prod", parse_pillar(simulated_cluster.pillar()), as_cluster(seen), [])[

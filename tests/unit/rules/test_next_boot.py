@@ -40,7 +40,7 @@ def told(world, goal=None):
     return {", ".join(item["data"]["nodes"]): item["data"]["reason"] for item in rows}
 
 
-def test_an_address_that_was_replaced_in_place():
+def test_an_address_that_was_replaced_in_place_is_reported():
     """The reload was refused, and both daemons run the old file."""
     world = rewrite(observed(), conf(links=links(ELSEWHERE), version=6))
     assert told(world) == {"pve1, pve2": "no-link"}
@@ -74,14 +74,14 @@ def test_a_cluster_on_another_layout_stays_there():
     ],
     ids=["missing", "empty", "half", "older", "other links", "other id"],
 )
-def test_the_file_of_one_node(text, why):
+def test_a_differing_file_on_one_node_is_reported(text, why):
     world = observed(3)
     world["nodes"]["pve2"]["local"] = None if text is None else file_facts(text)
     assert told(world) == {"pve2": why}
     assert status.build_status("prod", parse_pillar(pillar(3)), as_cluster(world), [])["retcode"] == 1
 
 
-def test_what_corosync_itself_says_of_the_file():
+def test_the_error_of_corosync_on_the_file_is_reported():
     """``corosync -t`` knows more than any rule: a typing error in a timer, a key that it cannot read."""
     world = rewrite(observed(), conf(version=6))
     world["nodes"]["pve1"]["refused"] = "parse error in config: No interfaces defined"
@@ -93,11 +93,11 @@ def test_what_corosync_itself_says_of_the_file():
     [conf(version=6), conf(links=links(VRACK, PUBLIC), version=6), conf(nodes=3, version=6)],
     ids=["a higher version", "one more link", "one more node"],
 )
-def test_files_with_which_all_meet_again(text):
+def test_files_with_which_all_nodes_meet_again_are_accepted(text):
     assert told(rewrite(observed(), text)) == {}
 
 
-def test_a_link_that_is_dead_joins_nobody():
+def test_a_link_that_is_down_connects_no_nodes_after_the_boot():
     """Link 0 was replaced, link 1 stayed, and that one is cut."""
     world = observed(text=conf(links=links(VRACK, PUBLIC)))
     rewrite(world, conf(links=links(ELSEWHERE, PUBLIC), version=6))
@@ -111,7 +111,7 @@ def test_one_node_is_a_cluster_by_itself():
     assert told(rewrite(world, conf(links=links(ELSEWHERE, nodes=1), nodes=1, version=6))) == {}
 
 
-def test_who_sees_nobody_now_loses_nobody():
+def test_an_isolated_node_loses_no_peer_at_its_boot():
     world = reported.cut(observed())
     assert told(rewrite(world, conf(links=links(ELSEWHERE), version=6))) == {}
 
@@ -124,7 +124,7 @@ def open_links(encrypts=True):
     return world
 
 
-def test_a_corosync_that_demands_encryption():
+def test_a_corosync_that_demands_encryption_is_reported():
     """What runs is the one before the upgrade; a reload and a restart are refused (totem_get_crypto)."""
     assert told(open_links()) == {"pve1, pve2": "encryption"}
     found = status.build_status("prod", parse_pillar(pillar()), as_cluster(open_links()), [])
@@ -133,7 +133,7 @@ def test_a_corosync_that_demands_encryption():
     assert told(open_links(encrypts=False)) == {}, "one that is built to allow it"
 
 
-def test_without_quorum_open_links_are_no_reason_to_stay_without():
+def test_without_quorum_unencrypted_links_do_not_stop_the_failover():
     """The daemons that run take the reload; it can be cured by day."""
     made = plan_to(layout("degraded"), reported.cut(open_links()))
     assert made.steps and "crypto-off" in [item["code"] for item in made.findings]
@@ -148,7 +148,7 @@ def test_without_quorum_open_links_are_no_reason_to_stay_without():
     ["  token: 300\n  version: 2", "  version: 2\n}\n\nsystem {\n  priority: high"],
     ids=["token", "priority"],
 )
-def test_what_the_cluster_runs_with_keeps_no_failover_from_it(line):
+def test_a_setting_that_the_cluster_already_runs_stops_no_failover(line):
     """The layout has more links than the one that runs; the fault is the same."""
     world = reported.cut(rewrite(observed(), conf().replace("  version: 2", line, 1)))
     made = plan_to(layout("degraded"), world)

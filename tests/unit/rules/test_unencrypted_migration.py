@@ -36,7 +36,7 @@ def told(findings):
         ("", None),
     ],
 )
-def test_the_way_to_a_public_primary_network_tells_it(text, who):
+def test_a_move_to_a_public_primary_network_warns_of_unencrypted_migration(text, who):
     made = plan_to(layout("degraded"), having(text))
     found = told(made.findings)
     assert [item["severity"] for item in found] == ([] if who is None else ["info"]) and made.steps
@@ -49,14 +49,14 @@ def test_the_way_to_a_public_primary_network_tells_it(text, who):
     assert told(plan_to(layout(), having(text)).findings) == []
 
 
-def test_the_status_tells_it_by_day_and_stays_well():
+def test_status_warns_of_unencrypted_migration_beforehand_and_stays_healthy():
     found = status.build_status("prod", parse_pillar(pillar()), as_cluster(having("migration: insecure")), [])
     assert (found["retcode"], found["verdict"]["kind"]) == (0, "healthy")
     (item,) = told(found["findings"])
     assert item["severity"] == "info" and item["data"]["layout"] == "degraded"
 
 
-def test_after_the_failover_it_is_a_warning():
+def test_after_the_failover_unencrypted_migration_is_a_warning():
     world = having("migration: insecure")
     for row in world["nodes"].values():
         for name, entry in row["pmxcfs"]["members"]["nodelist"].items():
@@ -65,7 +65,7 @@ def test_after_the_failover_it_is_a_warning():
     assert item["severity"] == "warning" and errors([item]) == []
 
 
-def test_private_addresses_and_old_nodes_say_nothing():
+def test_private_addresses_and_old_nodes_cause_no_warning():
     """Nodes of an earlier release do not tell datacenter.cfg."""
     assert told(plan_to(layout("degraded"), observed()).findings) == []
     goal = layout("degraded")
@@ -77,7 +77,7 @@ def test_private_addresses_and_old_nodes_say_nothing():
 PINNED = "replication: secure,network=10.66.0.0/24"
 
 
-def test_replication_that_is_still_on_the_network_of_before_is_a_warning_with_its_command():
+def test_replication_that_is_still_on_the_old_network_is_a_warning_with_its_command():
     names = ("pve1", "pve2")
     links = {
         number: {"addresses": {name: addresses[name] for name in names}, "options": {}}

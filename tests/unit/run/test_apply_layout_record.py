@@ -66,13 +66,13 @@ def test_a_node_that_was_away_does_not_bring_the_failover_back():
     assert held(back) == "nominal"
 
 
-def test_a_skipped_node_gets_no_note_and_the_cluster_stays_all_the_same():
+def test_a_skipped_node_gets_no_record_and_the_layout_is_still_pinned():
     backend = cluster(nodes=("pve1", "pve2", "pve3"), silent=["pve3"], skip=["pve3"])
     assert run(backend)["result"] == "reached"
     assert sorted(backend.reached) == ["pve1", "pve2"] and held(backend) == "degraded"
 
 
-def test_a_failover_that_stops_half_way_is_gone_on_with():
+def test_a_failover_that_stops_half_way_is_resumed():
     """Highstate has the same direction as the command that corosync.status names."""
     backend = cluster()
     backend.fails["pve2", 2] = "disk full"
@@ -108,7 +108,7 @@ def test_a_run_that_was_undone_leaves_the_cluster_as_it_was_noted_before():
     assert undone
 
 
-def test_a_failover_that_was_undone_leaves_none():
+def test_a_failover_that_was_undone_leaves_no_record():
     """The public network dies in the last step, when it has the only link."""
     given = pillar()
     del given["layouts"]["degraded"]["links"][1]

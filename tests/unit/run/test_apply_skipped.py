@@ -52,7 +52,7 @@ def test_a_node_that_does_not_take_the_file_is_named(fault):
     assert version_of(sim.daemons["pve3"].local) == 5
 
 
-def test_a_silent_node_is_named_with_what_to_type_when_it_is_back():
+def test_an_unreachable_node_is_named_with_the_command_for_its_return():
     sim = cut("the minion is silent")
     (item,) = [item for item in run(sim)[1]["findings"] if item["code"] == "file-older"]
     assert item["data"] == {"nodes": ["pve3"]}

@@ -65,7 +65,7 @@ def test_a_failback_that_keeps_quorum_announces_none():
     assert report["verdict"]["kind"] == "healthy" and "quorum" not in report["seconds"]
 
 
-def test_replication_that_is_pinned_to_the_failed_network_follows_there_and_back():
+def test_replication_that_is_pinned_to_the_failed_network_follows_failover_and_failback():
     pinned = "migration: insecure,network=10.66.0.0/24\nreplication: secure,network=10.66.0.0/24\n"
     backend = cluster()
     backend.datacenter_cfg = pinned
@@ -116,7 +116,7 @@ def test_certificates_that_failed_stop_neither_replication_nor_the_checklist():
     assert [row["phase"] for row in report["phases"] if row["retcode"]] == ["certificates", "exit checklist"]
 
 
-def test_a_node_without_etc_pve_keeps_nobody_from_what_follows_and_is_named():
+def test_a_node_without_etc_pve_is_named_and_blocks_no_later_phase():
     """Its pve-cluster is dead: someone has stopped it, or it does not start."""
     backend = cluster(nodes=THREE)
     backend.sim.daemons["pve3"].mounted = False
@@ -228,7 +228,7 @@ def test_a_terminal_shows_the_running_phase_until_its_result_covers_it():
     assert written == ["   3 s  services:\r", "   9 s  services: ok\n"]
 
 
-def test_what_takes_long_shows_what_it_waits_for():
+def test_a_slow_phase_shows_what_it_waits_for():
     written = []
     clock = iter(range(11, 200, 11))
     screen = ProgressScreen(written.append, lambda: next(clock))
@@ -242,7 +242,7 @@ def test_what_takes_long_shows_what_it_waits_for():
 
 
 @pytest.mark.parametrize("works", [True, False])
-def test_a_phase_that_takes_long_has_its_result_all_the_same(works):
+def test_a_slow_phase_still_shows_its_result(works):
     backend = cluster()
     backend.settings = backend.settings | {"phase_timeout": 60}
     backend.takes["pve_certs.facts"] = 30.0
@@ -262,7 +262,7 @@ def test_a_phase_that_takes_long_has_its_result_all_the_same(works):
     ), shown
 
 
-def test_slow_nodes_are_named_at_once_and_once_and_no_result_is_lost():
+def test_slow_nodes_are_named_promptly_and_once_and_no_result_is_lost():
     backend = cluster()
     gather, slow = backend.gather, format_message("no-answer-yet/slow", nodes=["pve2"])
     backend.gather = lambda: backend.warn(slow) or gather()

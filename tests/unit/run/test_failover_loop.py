@@ -40,7 +40,7 @@ ORIGIN = RollbackTarget(None, "degraded", True)
         ("services", 1, {"has_relapsed": True, "origin": ORIGIN, "alternative": OTHER}, ORIGIN),
     ],
 )
-def test_the_decision_after_a_phase(title, retcode, found, decision):
+def test_the_decision_after_a_phase_follows_its_outcome(title, retcode, found, decision):
     assert decide_next(PhaseOutcome(BY_TITLE[title], {"retcode": retcode}, **found)) is decision
 
 

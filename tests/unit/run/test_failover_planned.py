@@ -58,7 +58,7 @@ EVENING = "2026-12-22 22:50"
         (" 1d ", "2026-12-23 22:50"),
     ],
 )
-def test_a_time_as_people_type_it(typed, time_):
+def test_until_accepts_times_as_people_type_them(typed, time_):
     found = timespec.parse(typed, at(EVENING))
     assert found == at(time_)
     assert timespec.parse(timespec.format_argument(found), at(EVENING)) == found
@@ -69,12 +69,12 @@ def test_a_time_as_people_type_it(typed, time_):
     ["", "soon", "25:00", "12:60", "0m", "90", 90, 7200, 1.5, True, None, [], "-5m", "2026-12-22 22:49"]
     + ["2026-02-30 10:00", "2028-01-01 00:00", "999999d", "01:30 or so", "٠١:٣٠", "2026-12-22 22:50"],
 )
-def test_what_is_no_time_to_come_is_refused(typed):
+def test_until_refuses_what_is_not_a_future_time(typed):
     with pytest.raises(ValueError):
         timespec.parse(typed, at(EVENING))
 
 
-def test_the_hour_that_comes_twice():
+def test_until_handles_the_repeated_hour_of_a_clock_change():
     first, second = at("2026-10-25 02:30"), at("2026-10-25 02:30", fold=1)
     assert second - first == 3600
     assert timespec.parse("02:30", first - 60) == first
@@ -98,7 +98,7 @@ def test_a_reason_is_one_clean_line_and_can_be_typed_again(typed, reason):
 
 
 @pytest.mark.parametrize("typed", ["", " \n", "x" * 201, True, [], {}])
-def test_what_is_no_reason_is_refused(typed):
+def test_an_invalid_reason_is_refused(typed):
     kind, _ = arguments.get_argument_type(arguments.Reason)
     with pytest.raises((TypeError, ValueError)):
         kind.parse(typed)
@@ -143,7 +143,7 @@ def test_another_time_replaces_the_first_and_keeps_the_reason():
     assert run(same)["result"] == "already" and same.calls == [], "the same command again changes nothing"
 
 
-def test_a_typed_failback_ends_it():
+def test_a_typed_failback_ends_a_planned_failover():
     backend, _ = failed_over()
     home = again(backend, build_request(load_config(pillar())))
     assert run(home)["result"] == "reached"
@@ -157,7 +157,7 @@ def test_the_pillars_layout_needs_no_end():
     assert caught.value.retcode == exit_codes.USAGE
 
 
-def test_a_command_that_goes_on_has_time_and_reason_and_the_way_back_has_not():
+def test_the_command_to_resume_has_time_and_reason_and_the_rollback_has_not():
     request = planned(at("2026-12-23 01:30"))
     words = "until=2026-12-23T01:30 why='OVH ticket 4711'"
     assert format_master_command(request) == f"salt-run corosync.failover {words}"
@@ -167,7 +167,7 @@ def test_a_command_that_goes_on_has_time_and_reason_and_the_way_back_has_not():
     assert words in on and back == "go back: salt-run corosync.apply nominal"
 
 
-def test_the_report_of_the_run_has_both():
+def test_the_report_of_the_run_has_time_and_reason():
     backend, _ = failed_over(until=at("2026-12-23 01:30"))
     lines = [note | {"time": 1.8e9, "at": 0.0, "jid": "1", "cluster": "prod"} for note in backend.notes]
     text = outage_report.markdown(outage_report.Account(lines))
@@ -182,7 +182,7 @@ def look(backend, now=None):
     return verdict.of_request(backend.request, as_cluster(observed), now=now), config, observed
 
 
-def test_the_verdict_says_until_when_and_why_and_afterwards_how_to_go_back():
+def test_the_verdict_shows_until_when_and_why_and_afterwards_the_failback():
     backend, _ = failed_over()
     until = backend.request.purpose["until"]
     told = look(backend, until - 60)[0]
@@ -210,7 +210,7 @@ def test_a_network_that_is_down_during_the_work_is_reported_with_the_plan():
     assert told["kind"] == "dead-link" and any(WHY in text for text in told["also"])
 
 
-def test_status_and_metrics():
+def test_status_and_metrics_show_a_planned_failover():
     backend, _ = failed_over(why='a "b"')
     until = backend.request.purpose["until"]
     observed = backend.gather()[0]
@@ -231,7 +231,7 @@ def test_status_and_metrics():
     assert line in text(until - 1) and "planned_until" not in text(until)
 
 
-def test_highstate_shows_both():
+def test_highstate_shows_time_and_reason():
     backend, _ = failed_over()
     away = pinned_layout.find_pin(backend.request.config, as_cluster(backend.gather()[0]))
     lines = " ".join(state_comments.format_pinned_layout(away.to_dict() | {"command": "x"}))
@@ -261,7 +261,7 @@ def test_a_time_that_was_brought_forward_is_noticed_within_a_minute():
         assert watch.look(at_work(watch, left=left)())["again_in"] == due
 
 
-def test_afterwards_the_usual_rule_counts():
+def test_after_the_planned_end_the_usual_failback_rule_applies():
     for home, code in (("auto", "watch-home"), ("ask", "watch-home-ready")):
         watch = Watch()
         watch.policy["home"] = home
@@ -274,7 +274,7 @@ def test_afterwards_the_usual_rule_counts():
         assert watch.code(look_(), 600) == code
 
 
-def test_the_watch_forgets_a_way_home_that_it_had_begun():
+def test_the_watch_forgets_a_failback_that_it_had_begun():
     watch = Watch()
     watch.state["goal"] = {"layout": "nominal", "kind": "home", "tries": 1, "next": 0.0}
     assert watch.code(at_work(watch)()) == "watch-planned" and watch.state["goal"] is None
@@ -289,6 +289,6 @@ def test_the_watch_brings_quorum_back_if_the_planned_layout_loses_its_only_netwo
     assert watch.code(look_(dead=("vrack",)), 6) == "watch-failover"
 
 
-def test_a_dead_failover_layout_is_reported():
+def test_a_failover_layout_that_is_down_is_reported():
     watch = Watch()
     assert watch.code(at_work(watch)(dead=("vrack", "public"))) == "watch-nothing-left"

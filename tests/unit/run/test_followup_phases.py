@@ -45,7 +45,7 @@ FAILING = {
 
 
 @pytest.mark.parametrize("do", FAILING)
-def test_a_phase_that_fails_tells_that_a_dead_run_left_ha_released(do):
+def test_a_failed_phase_reports_that_a_killed_run_left_ha_released(do):
     backend = moved()
     backend.certified["pve1"] = "10.9.9.9"
     backend.returns = {(FAILING[do], "pve1"): "disk full"}
@@ -128,7 +128,7 @@ def test_certificates_wait_for_an_etc_pve_that_answers_again():
 
 
 @pytest.mark.parametrize("do", ["update_certs", "replicate"])
-def test_what_was_forced_does_not_fail_the_phases_after_the_links(do, monkeypatch):
+def test_a_forced_finding_does_not_fail_the_phases_after_the_links(do, monkeypatch):
     backend = moved()
     move(backend)
     seen, found = backend.gather()
@@ -172,7 +172,7 @@ def test_names_first_then_one_node_after_the_other_behind_a_gate_then_services()
     ]
 
 
-def test_where_nothing_is_to_do_nothing_is_restarted():
+def test_nothing_is_restarted_without_a_change():
     backend = moved("nominal")
     assert move(backend)["result"] == "already"
     assert not [row for row in names(backend) if row[0].startswith("restart")]
@@ -186,7 +186,7 @@ def test_services_that_were_left_open_are_refreshed_by_the_next_run():
     assert report["result"] == "done" and not backend.due
 
 
-def test_a_test_run_tells_the_change_and_makes_none():
+def test_a_test_run_reports_the_change_and_makes_none():
     backend = moved()
     report = move(backend, test=True)
     assert (report["result"], report["changes"]["restart"]) == ("test", ["pve1", "pve2"])
@@ -321,7 +321,7 @@ def test_a_datacenter_cfg_that_cannot_be_written_fails_the_phase_and_the_next_ru
     assert move(backend)["result"] == "done" and backend.datacenter_cfg != PINNED
 
 
-def test_a_node_that_does_not_tell_of_datacenter_cfg_is_named():
+def test_a_node_that_does_not_report_datacenter_cfg_is_named():
     backend = moved()
     backend.datacenter_cfg = PINNED
     backend.returns["pve_node.migration_network", "pve2"] = "ERROR: /etc/pve is not mounted"
@@ -355,7 +355,7 @@ def replicate(told):
     return followup_phases.replicate(backend.request, backend)
 
 
-def test_a_job_is_done():
+def test_a_successful_job_is_reported_as_done():
     report = replicate({"jobs": {"100-0": job()}})
     assert (report["result"], report["findings"]) == ("done", [])
     assert report["jobs"][0]["data"] == PUBLIC["pve2"]
@@ -396,7 +396,7 @@ def test_a_job_that_would_fail_again_gets_the_remedy_for_its_cause(error, remedy
     assert remedy in row["remedy"]
 
 
-def test_a_job_at_work_is_no_failure_and_said_so():
+def test_a_running_job_is_reported_and_is_no_failure():
     told = job(ok=False, running=True, error="still running after 150 s, as process 7")
     report = replicate({"jobs": {"100-0": told}, "running": {"100-0": told["error"]}})
     assert (report["result"], report["retcode"]) == ("done", 0)

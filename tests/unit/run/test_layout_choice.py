@@ -67,7 +67,7 @@ def test_one_run_ends_the_outage_and_a_second_changes_nothing(design, down):
         assert site.state() == state and (was_working or again["result"] == "already"), again
 
 
-def test_both_rings_lost_says_first_which_layout_and_why(capsys):
+def test_after_the_loss_of_both_rings_the_first_line_names_the_layout_and_the_reason(capsys):
     with build_site(DESIGNS["recommended"]) as site:
         site.sim.dead = {"ring0", "ring1"}
         named = site.status()["verdict"]["command"].split()[-1]
@@ -131,7 +131,7 @@ def test_pings_that_came_with_the_facts_spare_the_call_before_quorum():
         assert site.world.called[:3] == ["corosync.facts", "corosync.stage", "corosync.step"]
 
 
-def test_a_dead_substitute_is_passed_over_or_refused_before_any_step():
+def test_a_substitute_that_is_down_is_passed_over_or_refused_before_any_step():
     with build_site(Design(("private",), "private", unused=("lan", "public"))) as site:
         substitute = site.pillar["layouts"]["degraded"]["primary"]
         site.sim.dead = {"private", substitute}
@@ -200,7 +200,7 @@ def test_the_same_command_resumes_a_run_that_stopped(step):
         assert (report["retcode"], report["layout"]) == (0, "avoid-ring0+ring1-via-lan")
 
 
-def test_the_locks_of_a_dead_run_do_not_spoil_the_choice():
+def test_the_locks_of_a_killed_run_do_not_spoil_the_choice():
     with build_site(DESIGNS["recommended"]) as site:
         site.sim.dead = {"ring0", "ring1"}
         stage = site.backend.corosync_stage
@@ -223,7 +223,7 @@ def test_a_master_that_reaches_no_node_does_not_call_a_failover_needless():
         assert (report["result"], report["verdict"]["kind"]) == ("refused", "unreachable")
 
 
-def test_the_verdict_is_of_the_last_look():
+def test_the_verdict_is_that_of_the_last_check():
     """The links have moved, and the names have not."""
     with build_site(DESIGNS["guide"]) as site:
         site.type("salt-call --local corosync.apply degraded", "pve1")

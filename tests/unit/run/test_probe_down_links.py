@@ -24,14 +24,14 @@ def probe(backend):
     return report, {item["code"]: item for item in report["findings"]}
 
 
-def test_a_living_layout_has_nothing_to_test():
+def test_a_layout_whose_links_are_up_has_nothing_to_test():
     backend = cluster("nominal", dead=())
     report, _ = probe(backend)
     assert (report["result"], backend.calls) == ("already", [])
     assert format_message("test-links/none") in report["summary"]
 
 
-def test_dead_links_of_the_layout_are_tested_beside_corosync():
+def test_links_that_are_down_are_tested_beside_corosync():
     backend = dead()
     report, told = probe(backend)
     _function, nodes, call = backend.calls[0]
@@ -52,7 +52,7 @@ def test_a_network_through_which_nothing_comes_is_named():
 
 
 @pytest.mark.parametrize("arrives", [True, False])
-def test_a_route_that_leaves_by_another_card_is_told(arrives):
+def test_a_route_that_leaves_by_another_card_is_reported(arrives):
     """An overlay network took the way with a rule of its own: repairing the network is no help then."""
     _, told = probe(dead(arrives=arrives, routes=[WAY | {"dev": "tailscale0"}]))
     item = told["route-elsewhere"]
@@ -61,7 +61,7 @@ def test_a_route_that_leaves_by_another_card_is_told(arrives):
     assert "route-elsewhere" not in probe(dead(arrives=arrives, routes=[WAY | {"dev": "eth0"}]))[1]
 
 
-def test_a_route_of_a_dead_link_is_told_where_another_layout_is_tested():
+def test_the_route_of_a_link_that_is_down_is_reported_while_another_layout_is_tested():
     backend = dead(routes=[WAY | {"dev": "tailscale0"}], layout="degraded")
     _, told = probe(backend)
     assert (

@@ -52,7 +52,7 @@ def test_a_filtered_port_refuses_before_anything_is_written_and_can_be_forced():
     assert [item["data"].get("forced") for item in report["before"] if item["severity"] == "error"] == [True]
 
 
-def test_nodes_that_do_not_tell_do_not_hold_up_the_run():
+def test_nodes_that_do_not_report_do_not_hold_up_the_run():
     backend = cluster(dead=())
     backend.pve_probe_links = lambda name, txn, links: "'pve_probe.links' is not available."
     report = run(backend)
@@ -76,7 +76,7 @@ def test_a_network_that_dies_meanwhile_is_no_filter_and_the_run_goes_on():
 
 
 @pytest.mark.parametrize(("nodes", "testers"), [(3, {"pve1", "pve2"}), (2, set())])
-def test_nobody_waits_for_a_node_whose_corosync_has_the_port(nodes, testers):
+def test_a_node_whose_corosync_has_the_port_is_not_waited_for(nodes, testers):
     """As after a step that only some nodes have reloaded."""
     names = [f"pve{number}" for number in range(1, nodes + 1)]
     backend = cluster(dead=(), nodes=names)

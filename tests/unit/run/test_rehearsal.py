@@ -23,7 +23,7 @@ def past(backend):
     )
 
 
-def test_a_cluster_that_can_fail_over():
+def test_a_cluster_that_can_fail_over_passes():
     backend = cluster(dead=())
     report, wrong = probe(backend)
     assert (report["result"], report["retcode"], wrong) == ("done", 0, [])
@@ -41,7 +41,7 @@ def test_a_cluster_that_can_fail_over():
         ("file", "stage-failed"),
     ],
 )
-def test_what_would_stop_it_is_named_and_the_nodes_note_it(fault, code):
+def test_an_obstacle_to_the_failover_is_named_and_recorded_on_the_nodes(fault, code):
     backend = cluster(dead=())
     if fault == "port":
         backend.shut.add(("0 public", "pve1", "pve2"))
@@ -56,7 +56,7 @@ def test_what_would_stop_it_is_named_and_the_nodes_note_it(fault, code):
     assert backend.rehearsed == dict.fromkeys(NODES, {"layout": "degraded", "ok": False})
 
 
-def test_what_status_knows_is_no_good_rehearsal_either():
+def test_a_fault_that_status_knows_fails_the_rehearsal_too():
     """The keys differ: each port is open, and a reload would disconnect the nodes."""
     backend = cluster(dead=())
     backend.sim.harm("pve2", "the key is another one")

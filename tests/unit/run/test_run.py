@@ -53,7 +53,7 @@ def test_once_the_last_outcome_is_there_nothing_is_waited_for():
     assert backend.clock == SILENCE_S + 0.3
 
 
-def test_a_node_that_is_still_at_work_is_said_to_be():
+def test_a_node_that_is_still_at_work_is_reported_as_busy():
     """To say that it does not answer would send someone to look for a broken network."""
     backend = nodes(
         {("pve1", "corosync.step"): outcome(True), ("pve2", "corosync.outcome"): {"under_way": True}}
@@ -68,7 +68,7 @@ def test_a_node_that_is_still_at_work_is_said_to_be():
 
 @pytest.mark.parametrize("act", ["cluster", "publish"])
 @pytest.mark.parametrize("told", [outcome(False, "EBUSY"), "Traceback: boom"])
-def test_nobody_is_waited_for_once_the_writer_has_failed(act, told):
+def test_no_node_is_waited_for_once_the_writer_has_failed(act, told):
     """The others wait for a file that does not come, up to the deadline of the step."""
     answers = {("pve1", "corosync.step"): told, ("pve2", "corosync.outcome"): {"under_way": True}}
     found, seconds = trip(answers, act)
@@ -79,7 +79,7 @@ def test_nobody_is_waited_for_once_the_writer_has_failed(act, told):
 
 
 @pytest.mark.parametrize("told", [outcome(False, "a\x1b[2Jb"), "a\x1b[2Jb"])
-def test_what_a_node_says_is_kept_and_told_without_control_characters(told):
+def test_a_nodes_message_is_kept_and_shown_without_control_characters(told):
     found, _ = trip({(name, "corosync.step"): told for name in NODES}, "local")
     assert [row.text if isinstance(row, StepError) else row["error"] for row in found.values()] == [
         "ab",
@@ -104,7 +104,7 @@ def value_of(value):
     return Procedure("rebuild", build_request(load_config(pillar())), backend).query_node("pve1", "x.y")
 
 
-def test_what_a_node_returns_has_no_control_characters():
+def test_a_nodes_return_has_no_control_characters():
     assert value_of({"log": ["a\x1b[2Jb"], 1: None}) == {"log": ["ab"], 1: None}
     assert value_of(True) is True
 
@@ -117,6 +117,6 @@ def test_what_a_node_returns_has_no_control_characters():
         (None, format_message("no-answer", value=None)),
     ],
 )
-def test_an_error_has_none_either(value, text):
+def test_a_nodes_error_has_no_control_characters(value, text):
     with pytest.raises(Stopped, match=f"^pve1: {text}$"):
         value_of(value)

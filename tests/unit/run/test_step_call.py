@@ -46,7 +46,7 @@ class Backend:
         pytest.param([RUNNING, RUNNING, None], True, [], id="a lost call is repeated first"),
     ],
 )
-def test_a_step_ends_everywhere_once_anybody_gives_it_up(answers, is_hopeless, ended_on):
+def test_a_step_ends_everywhere_once_one_node_gives_it_up(answers, is_hopeless, ended_on):
     backend = Backend(dict(zip(NODES, answers)))
     StepCall(backend, "run", Step("cluster", 6, "", ""), "pve1", "", NODES).execute(lambda: is_hopeless)
     assert backend.ended_on == ended_on

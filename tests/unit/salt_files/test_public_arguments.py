@@ -84,7 +84,7 @@ def refusal(folder, function, given):
 @pytest.mark.parametrize(
     "folder, function", FUNCTIONS, ids=lambda row: row if isinstance(row, str) else row.__name__
 )
-def test_junk_is_refused_with_what_is_allowed(folder, function):
+def test_an_invalid_value_is_refused_with_what_is_allowed(folder, function):
     known = kinds(function)
     shown = {
         name for name, row in inspect.signature(function).parameters.items() if row.kind != row.VAR_KEYWORD
@@ -97,7 +97,7 @@ def test_junk_is_refused_with_what_is_allowed(folder, function):
             assert f"{name}=" in said and "allowed: " in said, (name, value, said)
 
 
-def test_there_are_functions():
+def test_the_scan_finds_the_public_functions():
     assert len(FUNCTIONS) > 80
 
 
@@ -118,7 +118,7 @@ def test_a_function_gets_what_it_was_given_in_one_form():
     assert read((), {}).args == (None, False, None)
 
 
-def test_all_that_is_wrong_is_told_at_once():
+def test_all_invalid_arguments_are_reported_at_once():
     with pytest.raises(RunError) as caught:
         PublicFunction(example).parse_arguments(([], "x", ""), {})
     assert [item["data"]["argument"] for item in caught.value.findings] == ["layout", "test"]

@@ -30,7 +30,7 @@ def runner(name):
     return module
 
 
-def test_an_unknown_argument_is_told_the_known_ones():
+def test_an_unknown_argument_is_refused_with_the_known_ones():
     module = runner("corosync")
     module.__context__ = {}
     told = module.confirm(skp="pve3", __pub_jid="1", brief=False)
@@ -52,7 +52,7 @@ def report(tmp_path):
     return module.report
 
 
-def test_the_account_is_shown_or_written_as_a_page(report, tmp_path):
+def test_the_report_is_shown_or_written_as_a_page(report, tmp_path):
     assert "Run 20261126." in report(None, None)["text"]
     page = tmp_path / "night.html"
     told = report("20261126", str(page))
@@ -60,7 +60,7 @@ def test_the_account_is_shown_or_written_as_a_page(report, tmp_path):
     assert page.read_text().startswith("<!doctype html>") and "20261126" in page.read_text()
 
 
-def test_the_runs_that_the_watch_makes_of_one_outage_are_one_account(report, tmp_path):
+def test_the_runs_of_the_watch_in_one_outage_are_one_report(report, tmp_path):
     """It moves the links, and an orchestration does the rest: that one alone never saw the quorum lost."""
     folder = tmp_path / "pve-corosync/prod"
     links = notes()
@@ -79,7 +79,7 @@ def test_the_runs_that_the_watch_makes_of_one_outage_are_one_account(report, tmp
 @pytest.mark.parametrize(
     "run, out", [("nosuch", None), (None, "/nowhere/x.html"), (None, "x.pdf"), (None, "/proc/x.html")]
 )
-def test_a_run_or_a_file_that_cannot_be_is_refused_with_what_to_do(report, run, out):
+def test_an_unknown_run_or_an_unwritable_file_is_refused_with_a_remedy(report, run, out):
     told = report(run, out)
     (item,) = told["findings"]
     assert told["retcode"] == 2
@@ -136,7 +136,7 @@ def test_without_quorum_the_first_line_says_so_and_how_to_bring_it_back():
     assert "  salt-run corosync.failover" in lines
 
 
-def test_where_nobody_answers_nothing_is_said_of_files():
+def test_files_are_not_mentioned_if_no_node_answers():
     report, lines = verified({"nodes": {}, "silent": ["pve1", "pve2"]})
     text = "\n".join(lines)
     assert (report["retcode"], report["verdict"]["kind"]) == (1, "unreachable")
@@ -144,7 +144,7 @@ def test_where_nobody_answers_nothing_is_said_of_files():
     assert "missing" not in text and "?     pve1, pve2 could not be asked: " in text
 
 
-def test_away_from_the_wanted_layout_the_last_line_checks_the_one_in_force():
+def test_on_another_layout_the_last_line_verifies_the_active_one():
     world = simulation.Sim({0: "public", 1: "vrack"}, ("pve1", "pve2")).observed()
     report, lines = verified(world)
     assert report["retcode"] == 1
@@ -155,7 +155,7 @@ def test_away_from_the_wanted_layout_the_last_line_checks_the_one_in_force():
     assert "active layout" not in "\n".join(verified(world, "degraded")[1])
 
 
-def test_what_was_forced_is_shown_and_does_not_fail_a_checklist_that_is_true(monkeypatch):
+def test_a_forced_finding_is_shown_and_does_not_fail_a_passed_checklist(monkeypatch):
     monkeypatch.setattr(checks.checklist, "passed", lambda items: True)
     world = simulation.Sim({0: "vrack"}, ("pve1", "pve2")).observed()
     other = [finding("code-differs", "pve2 has other code", data={"node": "pve2"})]

@@ -65,7 +65,7 @@ def test_the_firewall_state_lists_no_address_twice_and_keeps_its_own_after_the_f
     assert firewall_access.find_uncovered(release_both(during), ["10.66.0.1", LAN]) == [LAN]
 
 
-def test_what_the_administrator_accepts_or_excludes_gets_no_entry():
+def test_an_address_that_the_administrator_accepts_or_excludes_gets_no_entry():
     data = ON + b"[IPSET management]\n10.0.0.0/8\n!192.0.2.0/24\nfd00::/64\n"
     sources = [LAN, "192.0.2.0/24", "198.51.100.0/24", "fd00::1", "fd01::/64"]
     assert firewall_access.find_uncovered(data, sources) == ["198.51.100.0/24", "fd01::/64"]

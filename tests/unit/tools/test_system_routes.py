@@ -6,7 +6,7 @@ from pve_corosync.tools import system
 from tests.support.builders.rules_world import facts
 
 
-def test_only_dead_links_are_asked():
+def test_only_links_that_are_down_are_asked_for_their_routes():
     told = facts("pve1")
     assert system.dead_links(told["runtime"], told["links"]) == []
     told["links"]["pve2"][0]["connected"] = False
@@ -27,7 +27,7 @@ def test_only_dead_links_are_asked():
         ("RTNETLINK answers: Network is unreachable", None),
     ],
 )
-def test_the_interface_of_a_route(text, wanted):
+def test_the_interface_of_a_route_is_read(text, wanted):
     assert system.route_device(text) == wanted
 
 
@@ -49,7 +49,7 @@ def test_the_default_route_that_counts_has_the_lowest_metric():
     assert system.default_interface(head + other) == system.default_interface("") == ""
 
 
-def test_who_has_received_what_was_sent():
+def test_the_receivers_of_a_packet_are_found():
     """Read on a master with two minions, one of which was unplugged; the last line is of another port."""
     head = (
         "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n"

@@ -9,7 +9,7 @@ from tests.support.builders.clusters import with_link
 from tests.support.builders.watch_world import CUT, Watch, failed_over, failing_over, seen
 
 
-def test_only_so_many_failovers_in_a_day():
+def test_the_failovers_of_one_day_are_limited():
     made = Watch(at_most=2)
     for _ in range(2):
         failed_over(made)
@@ -21,7 +21,7 @@ def test_only_so_many_failovers_in_a_day():
     assert made.look(seen(**CUT), 5)["do"] == "failover"
 
 
-def test_home_by_itself_only_after_a_time_without_a_flap():
+def test_an_automatic_failback_needs_a_time_without_a_flap():
     made = failed_over()
     assert made.code(seen(layout="degraded", dead=["vrack"]), 10) == "watch-healing"
     assert made.look(seen(layout="degraded"), 10)["again_in"] == 600
@@ -35,7 +35,7 @@ def test_home_by_itself_only_after_a_time_without_a_flap():
 
 
 @pytest.mark.parametrize("why", ["pause", "silent", "run", "hung"])
-def test_what_stands_in_the_way_home_for_a_moment_does_not_end_it(why):
+def test_a_brief_obstacle_does_not_end_the_failback(why):
     """A healthy cluster sends signs of life only, and these start a look where one is due."""
     made, found = failed_over(), seen(layout="degraded")
     assert made.look(found)["again_in"] == 600
@@ -50,7 +50,7 @@ def test_what_stands_in_the_way_home_for_a_moment_does_not_end_it(why):
     assert made.look(seen(layout="degraded"), 900)["do"] == "home"
 
 
-def test_where_nothing_may_be_done_it_looks_rarely_and_says_the_same():
+def test_if_no_action_is_allowed_the_watch_checks_rarely_and_repeats_its_decision():
     made = Watch(at_most=0)
     made.look(seen(**CUT))
     told = [made.look(seen(**CUT), 5)]
@@ -60,7 +60,7 @@ def test_where_nothing_may_be_done_it_looks_rarely_and_says_the_same():
     assert {decision["code"] for decision in told} == {"watch-too-many"}, "one event in 5 minutes"
 
 
-def test_a_cluster_that_nothing_is_to_be_done_for_is_looked_at_once_a_day():
+def test_a_cluster_that_needs_no_action_is_checked_once_a_day():
     made = Watch()
     made.look(seen())
     assert made.due() == 86400
@@ -71,7 +71,7 @@ def test_a_cluster_that_nothing_is_to_be_done_for_is_looked_at_once_a_day():
     assert made.due() == 86400, "it was told, and waits for someone"
 
 
-def test_home_may_be_asked_for_with_the_command():
+def test_with_home_ask_the_watch_names_the_failback_command():
     made = failed_over()
     made.policy["home"] = "ask"
     made.look(seen(layout="degraded"))
@@ -88,7 +88,7 @@ def test_a_layout_without_the_network_shows_nothing_of_it():
     assert made.code(seen(layout="degraded", links={0: "public"})) == "watch-unseen"
 
 
-def test_a_link_that_may_be_down_is_no_warning_and_keeps_nobody_from_home():
+def test_an_optional_link_that_is_down_is_no_warning_and_blocks_no_failback():
     made = Watch(home="double")
     made.layouts["double"] = with_link(made.layouts["double"], 1, optional=True)
     assert made.code(seen(layout="double", dead=["public"])) == "watch-healthy"
@@ -100,20 +100,20 @@ def test_a_link_that_may_be_down_is_no_warning_and_keeps_nobody_from_home():
     assert "public" not in decision["text"]
 
 
-def test_what_is_named_as_dead_is_dead_and_what_is_not_seen_is_not():
+def test_only_a_network_that_was_seen_down_is_named_as_down():
     made = failed_over(Watch(home="double"))
     assert made.look(seen(layout="degraded", dead=["vrack"]))["text"].startswith("vrack is ")
     assert "public and vrack are " in made.look(seen(layout="degraded"))["text"]
     assert "public" not in made.look(seen(layout="degraded", links={0: "public"}))["text"]
 
 
-def test_a_layout_that_somebody_else_chose_stays():
+def test_a_layout_that_an_operator_chose_stays():
     made = Watch()
     assert made.code(seen(layout="degraded")) == "watch-by-hand"
     assert made.code(seen(layout="degraded"), 6000) == "watch-by-hand"
 
 
-def test_a_move_that_ended_half_way_is_gone_on_with_and_backs_off():
+def test_a_move_that_ended_half_way_is_resumed_and_backs_off():
     made = failing_over()
     made.after(ok=False)
     between = seen(layout=None, links={0: "vrack", 2: "public"}, dead=["vrack"])
@@ -140,7 +140,7 @@ def test_a_fault_that_returns_after_a_failed_move_does_not_wait_for_the_pause():
     assert made.code(seen(**CUT), 5) == "watch-go-on"
 
 
-def test_what_follows_the_links_is_tried_some_times_only():
+def test_the_phases_after_the_links_have_limited_tries():
     made = failing_over()
     for _ in range(decisions.REST_TRIES):
         made.after(ok=False, links_ok=True)
@@ -148,7 +148,7 @@ def test_what_follows_the_links_is_tried_some_times_only():
     assert decision["code"] == "watch-healing" and made.state["away"]
 
 
-def test_what_follows_the_links_has_tries_of_its_own():
+def test_the_phases_after_the_links_have_tries_of_their_own():
     """The public network was dead, too, for some minutes: five tries of the links had failed by then."""
     made = failing_over()
     for _ in range(decisions.REST_TRIES):
@@ -163,7 +163,7 @@ def test_a_refused_failover_is_forgotten_when_the_network_is_back():
     assert made.code(seen()) == "watch-healthy" and made.state["goal"] is None
 
 
-def test_a_failover_of_which_nothing_came_is_not_counted():
+def test_a_failover_without_effect_is_not_counted():
     """Three that HA refused, each healed by itself, must not take the night's last one."""
     made = Watch(at_most=1)
     for _ in range(3):
@@ -191,7 +191,7 @@ def test_a_failover_that_brought_the_links_stays_counted():
     assert made.code(seen(), 60) == "watch-healthy" and len(made.state["failovers"]) == 1
 
 
-def test_what_it_brought_and_something_half_undid_is_brought_again():
+def test_a_failover_that_was_half_undone_is_applied_again():
     """A node that was fenced comes back with its old file: no layout is in force, and no number is used."""
     made = failed_over(Watch(at_most=1))
     between = seen(layout=None, links={0: "vrack"}, dead=["vrack"])
@@ -199,7 +199,7 @@ def test_what_it_brought_and_something_half_undid_is_brought_again():
     assert made.look(between, 5)["do"] == "failover" and len(made.state["failovers"]) == 1
 
 
-def test_the_network_dies_again_on_the_way_home():
+def test_the_network_fails_again_during_the_failback():
     made = failed_over(Watch(at_most=1))
     made.look(seen(layout="degraded"))
     decision = made.look(seen(layout="degraded"), 600)
@@ -210,14 +210,14 @@ def test_the_network_dies_again_on_the_way_home():
     assert (decision["do"], decision["layout"]) == ("failover", "degraded"), "its own way home is not counted"
 
 
-def test_a_process_that_died_in_an_act_leaves_a_goal():
+def test_a_process_that_died_during_a_move_leaves_its_goal():
     made = failing_over()  # nothing is told to `after`: the master lost its power
     between = seen(layout=None, links={0: "vrack", 2: "public"}, dead=["vrack"])
     assert made.look(between, 60)["do"] == "go-on"
 
 
 @pytest.mark.parametrize("policy", [{"failover": None}, {"failover": "double"}])
-def test_a_move_to_a_layout_that_the_pillar_no_longer_wants_is_not_gone_on_with(policy):
+def test_a_move_to_a_layout_that_the_pillar_has_dropped_is_not_resumed(policy):
     """The layout may not even be there any more: each look would end in an error that nobody reads."""
     made = failing_over()
     made.after(ok=False)
@@ -226,7 +226,7 @@ def test_a_move_to_a_layout_that_the_pillar_no_longer_wants_is_not_gone_on_with(
     assert made.code(between, 60) == "watch-between" and made.state["goal"] is None
 
 
-def test_a_way_home_that_failed_leads_to_the_layout_that_is_home_now():
+def test_a_failed_failback_is_resumed_to_the_pillars_current_layout():
     made = failed_over()
     made.look(seen(layout="degraded"))
     made.look(seen(layout="degraded"), 600)

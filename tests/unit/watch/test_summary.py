@@ -34,7 +34,7 @@ def status_of(known, world=None, policy=POLICY):
     return report, found.get("watch-unheard")
 
 
-def test_a_watch_that_hears_its_nodes():
+def test_a_watch_that_receives_its_beacons_has_no_finding():
     report, item = status_of(kept(50, 110))
     assert (report["watch"]["state"], item) == ("armed", None)
     assert status_of(kept(50, 110), policy={})[0]["watch"]["state"] == "reports"
@@ -42,7 +42,7 @@ def test_a_watch_that_hears_its_nodes():
     assert status_of(kept(9999, 9999), policy=None)[0]["watch"]["state"] == "off"
 
 
-def test_a_watch_that_hears_nobody_is_a_warning_on_top_and_no_error():
+def test_a_watch_that_receives_no_beacon_is_a_warning_on_top_and_no_error():
     report, item = status_of(kept(4000, 9000, paused_until=NOW + 60))
     assert (report["watch"]["state"], item["severity"], report["retcode"]) == ("silent", "warning", 0)
     assert item["data"] == {"nodes": ["pve1", "pve2"], "since": NOW - 4000}
@@ -52,7 +52,7 @@ def test_a_watch_that_hears_nobody_is_a_warning_on_top_and_no_error():
     assert next(at for at, line in enumerate(lines) if line.startswith("watch: ")) < 8
 
 
-def test_one_beacon_that_is_missing_is_advice():
+def test_one_missing_beacon_is_a_recommendation():
     report, item = status_of(kept(50, 9000))
     assert (report["watch"]["state"], item["severity"]) == ("armed", "info")
     assert item["remedy"].endswith(" salt -L pve2 state.apply corosync.watch")
@@ -65,7 +65,7 @@ def test_nodes_that_do_not_answer_say_nothing_of_the_reactor():
     assert status_of(kept(50, 9000), world)[0]["watch"]["state"] == "armed"
 
 
-def test_in_the_night_the_line_says_it_and_no_finding_does():
+def test_in_an_outage_only_the_watch_line_reports_missing_beacons():
     world = observed()
     for row in world["nodes"].values():
         row["quorum"] |= {"quorate": False, "total": 1}
@@ -82,7 +82,7 @@ def test_in_the_night_the_line_says_it_and_no_finding_does():
         (None, None),
     ],
 )
-def test_the_fleet_has_a_column_for_it(known, cell):
+def test_the_fleet_has_a_column_for_the_watch(known, cell):
     given = json.loads(json.dumps(pillar() | {"watch": POLICY}))
     answers = {
         name: {"return": {"facts": facts, "pillar": given}, "retcode": 0, "success": True}

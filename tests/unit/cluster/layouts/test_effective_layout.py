@@ -39,7 +39,7 @@ def test_a_node_that_has_not_joined_is_in_no_plan(facts):
     assert plan.complete and list(simulated_daemon.votes_of(plan.steps[-1].conf)[0]) == THREE
 
 
-def test_nobody_is_taken_out_of_the_nodelist():
+def test_no_node_is_removed_from_the_nodelist():
     """pve1 was cut down to itself, to have quorum in an emergency: that is no smaller cluster."""
     sim = Sim({0: "vrack"}, THREE, dead={"vrack"})
     alone = simulation.conf({0: "vrack"}, ["pve1"], 9)
@@ -82,7 +82,7 @@ def test_a_link_that_is_down_stays_while_a_skipped_node_may_wait_for_it():
         lambda sim: sim.dead.clear(),  # the others meet: pve3 is off, or has a fault of its own
     ],
 )
-def test_if_nobody_waits_for_it_the_layout_is_reached_whole(change):
+def test_the_whole_layout_is_reached_if_no_node_waits_for_the_link(change):
     sim = Sim({0: "vrack"}, THREE, dead={"vrack"}, silent={"pve3"})
     change(sim)
     skip = ["pve3"] if sim.silent else []
@@ -107,7 +107,7 @@ def test_the_node_that_waited_meets_the_others_and_the_next_run_does_the_rest():
     assert {n: sim.nets[a["pve3"]] for n, a in sim.daemons["pve3"].links.items()} == {0: "public", 1: "vrack"}
 
 
-def test_a_node_with_most_votes_that_reaches_nobody_keeps_its_link_for_them():
+def test_an_isolated_node_with_most_votes_keeps_its_link_for_the_others():
     sim = Sim({0: "vrack"}, THREE, dead={"vrack"}, silent={"pve2", "pve3"})
     for daemon in sim.daemons.values():
         daemon.start(daemon.local.replace("nodeid: 7\n    quorum_votes: 1", "nodeid: 7\n    quorum_votes: 3"))

@@ -57,11 +57,11 @@ NONE = {
 
 
 @pytest.mark.parametrize("note", NONE)
-def test_without_a_note_that_holds_it_is_the_pillars_layout(note):
+def test_without_a_valid_record_the_pillars_layout_applies(note):
     assert held(NONE[note]) is None
 
 
-def test_one_note_is_enough():
+def test_the_record_of_one_node_pins_the_layout():
     """A node that was skipped, unreachable or reinstalled has an older note, or none."""
     older = changed(layout="nominal", version=3, time=900.0)
     for name in NODES:
@@ -77,7 +77,7 @@ def test_of_two_notes_the_newer_version_counts_then_the_later_one():
     assert held(world(pve1=changed(time=300.0), pve2=back)) == "degraded"
 
 
-def test_a_changed_layout_in_the_pillar_is_gone_to():
+def test_a_changed_layout_in_the_pillar_ends_the_pin():
     seen, layouts = world(pve1=MOVED), pillar(NODES)["layouts"]
     more = layouts | {
         "spare": {"links": {0: {"network": "vrack"}, 1: {"network": "public"}}, "primary": "vrack"}
@@ -87,12 +87,12 @@ def test_a_changed_layout_in_the_pillar_is_gone_to():
     assert held(seen, layout="degraded") is None
 
 
-def test_drift_does_not_end_the_stay():
+def test_drift_does_not_end_the_pin():
     """No layout is active then, and the one of the note is repaired."""
     assert held(world({0: "public"}, pve1=MOVED)) == "degraded"
 
 
-def test_a_note_has_room_for_a_reason_and_an_end():
+def test_a_record_holds_a_reason_and_an_end():
     planned = changed(why="OVH ticket 4711", until=5000.0)
     assert LayoutRecord.read(planned.to_dict()) == planned
     assert LayoutRecord.read(planned.to_dict() | {"later": "key"}) == planned, (
@@ -119,7 +119,7 @@ def test_a_run_notes_where_it_took_the_cluster_and_what_the_pillar_wanted():
     }
 
 
-def test_who_moved_the_cluster_and_when_outlives_later_work_on_the_same_layout():
+def test_the_user_and_time_of_a_move_outlive_later_work_on_the_same_layout():
     told = noted("degraded", changed(why="ticket", until=7.0))
     assert (told["since"], told["by"], told["run"], told["version"]) == (100.0, "root", "r1", 9)
     assert (told["why"], told["until"]) == ("ticket", 7.0)

@@ -35,7 +35,7 @@ PAUSES = [{"ago": 2.0, "seconds": 6.0}, {"ago": 100.0, "seconds": 3.1}]
         ({}, Culprit.NODES),
     ],
 )
-def test_the_culprit(evidence, culprit):
+def test_the_evidence_blames_the_network_or_a_node(evidence, culprit):
     assert blame.find_culprit(Evidence(**evidence)) is culprit
 
 

@@ -184,7 +184,7 @@ def test_nodes_that_cannot_ping_raise_no_alarm():
     assert failed(pinged(backend)) == {}
 
 
-def test_silence_behind_a_router_counts_only_where_ssh_is_needed():
+def test_a_missing_answer_behind_a_router_counts_only_if_ssh_is_needed():
     silence = {f"192.0.2.{n}": None for n in (1, 2, 3)}
     assert [*failed(seen(site(MIGRATION), pings=silence))] == ["third"]
     assert failed(seen(site(ceph_conf=CEPH), pings=silence)) == {}

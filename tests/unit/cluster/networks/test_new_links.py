@@ -26,7 +26,7 @@ def make_node(name, peer, counters):
         pytest.param((20, 9), (18, 11), "lossy", id="loss"),
     ],
 )
-def test_what_the_counters_of_both_ends_prove(one, two, state):
+def test_a_new_link_is_judged_by_the_counters_of_both_ends(one, two, state):
     cluster = Cluster({"pve1": make_node("pve1", "pve2", one), "pve2": make_node("pve2", "pve1", two)})
     lost = new_links.find_lost_pings(cluster, 1, ADDRESSES)
     measured = quality.measure_path(new_links.record_lost_pings(cluster, ADDRESSES, lost), ADDRESSES)

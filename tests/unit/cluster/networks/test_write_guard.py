@@ -113,7 +113,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_the_state_after(case):
+def test_a_guard_moves_to_the_state_that_its_samples_call_for(case):
     state, *periods = CASES[case]
     assert play((3, False, {}), *periods) == state
 
