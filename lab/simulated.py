@@ -356,8 +356,8 @@ def python_with_salt() -> str:
         variables = [f"{name}={value}" for name, value in requirements.build_pip_variables().items()]
         pip = ["env", *variables, python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
         run([*pip, "--no-deps", salt], timeout=300)
-        told = run([python, "-c", "import importlib.metadata as m; print(*m.requires('salt'), sep='\\n')"])
-        needs = [line for line in told.stdout.splitlines() if LEFT_OUT not in line]
+        result = run([python, "-c", "import importlib.metadata as m; print(*m.requires('salt'), sep='\\n')"])
+        needs = [line for line in result.stdout.splitlines() if LEFT_OUT not in line]
         run([*pip, *needs], timeout=300)
         ready.write_text(key)
     return str(python)

@@ -52,8 +52,8 @@ def cfgtool(node: Node, words: list[str]) -> int:
         print(f"LINK ID {number} udp\n\taddr\t= {address}\n\tstatus:")
         for name, row in rows.items():
             up = name == node.name or links[name].get(number)
-            told = "localhost" if name == node.name else "connected" if up else "disconnected"
-            print(f"\t\tnodeid: {row['nodeid']:>10}:\t{told}")
+            text = "localhost" if name == node.name else "connected" if up else "disconnected"
+            print(f"\t\tnodeid: {row['nodeid']:>10}:\t{text}")
     return 0
 
 

@@ -39,10 +39,10 @@ def mount(node: Node) -> None:
     rename, utime, rmdir = os.rename, os.utime, os.rmdir
 
     def shown(path, **how):
-        told = lstat(path, **how)
+        status = lstat(path, **how)
         if path != f"{base}/local" or cluster.quorate(node.world.read(), node.name):
-            return told
-        return os.stat_result([told.st_mode & ~0o222, *told[1:]])
+            return status
+        return os.stat_result([status.st_mode & ~0o222, *status[1:]])
 
     def renamed(old, new):
         rename(old, realpath(new) if str(new).startswith(base) else new)

@@ -68,8 +68,8 @@ class World:
         import json
 
         for node in state["nodes"]:
-            told = json.dumps(members_file(state, node), indent=1)
-            replace(f"{self.root(node)}/etc/pve/.members", told.encode())
+            text = json.dumps(members_file(state, node), indent=1)
+            replace(f"{self.root(node)}/etc/pve/.members", text.encode())
         replace(f"{self.folder}/state", marshal.dumps(state))
 
     def local(self, node: str) -> bytes:

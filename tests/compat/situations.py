@@ -414,9 +414,9 @@ class Cluster:
 
         def end():
             with os.fdopen(out) as file:
-                told = file.read()
+                text = file.read()
             os.waitpid(pid, 0)
-            return json.loads(told)
+            return json.loads(text)
 
         return end
 

@@ -67,8 +67,8 @@ def test_the_key_of_a_configuration_stays_on_its_nodes(site):
             assert ret.returncode == 0, ret
             printed += (ret.stdout + ret.stderr).encode()
         printed += site.run("corosync.report").stdout.encode()
-        told = site.salt("*", "pmxcfs.files", "corosync.conf"), site.salt("*", "state.apply", "corosync")
-        printed += b"".join((ret.stdout + ret.stderr).encode() for ret in told)
+        result = site.salt("*", "pmxcfs.files", "corosync.conf"), site.salt("*", "state.apply", "corosync")
+        printed += b"".join((ret.stdout + ret.stderr).encode() for ret in result)
     copies = set(site.files().values())
     assert len(copies) == 1 and KEY in copies.pop(), "each node has put its own back"
     assert b"corosync.step" in heard.data and b"secret-" in heard.data, "the steps were heard"

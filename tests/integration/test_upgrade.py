@@ -50,8 +50,10 @@ def watched(tmp_path, forking, tree):
         naming=ORDINARY,
     )
     with lab:
-        told = lab.exec("master", ["salt", "--out=json", "--static", "pve*", "state.apply", "corosync.watch"])
-        assert told.stdout.count('"result": true') == 2, told
+        result = lab.exec(
+            "master", ["salt", "--out=json", "--static", "pve*", "state.apply", "corosync.watch"]
+        )
+        assert result.stdout.count('"result": true') == 2, result
         heard = lab.folder / "master/salt/var/cache/salt/master/pve-corosync/prod/watch.json"
         wait_for(heard.exists, 30, what="a check of the watch")
         yield lab

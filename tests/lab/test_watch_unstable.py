@@ -59,14 +59,14 @@ def test_with_ha_armed_a_loss_of_30_percent_fences_no_node_and_ends_stable(lab):
     with StabilityMonitor(lab) as monitor:
         fault = time.time()
         lab.lose_packets("vrack", 30)
-        told = acted(lab, "failover")
+        result = acted(lab, "failover")
         assert monitor.observe(30) == []
         # the stand-in's watchdog knows only quorum; the real one is fed after a write
         gaps = {node: monitor.find_longest_gap(node, fault) for node in lab.nodes}
     print(f"longest time without a write: {gaps}")
     assert max(gaps.values()) < SAFE_LOSS, gaps
     assert ha_touched(lab) == touched and watchdog_open(lab)
-    assert told["failovers"] == 1 and PUBLIC["pve1"] in addresses(lab)[0], "healthy_for has passed twice"
+    assert result["failovers"] == 1 and PUBLIC["pve1"] in addresses(lab)[0], "healthy_for has passed twice"
 
 
 @pytest.mark.weekly

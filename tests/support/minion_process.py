@@ -79,7 +79,7 @@ def tools(folder):
     os.environ["PATH"] += f":{folder}"
 
 
-def told(loader):
+def describe_functions(loader):
     """``{function: [file, digest of its help]}`` of this project's."""
     return {
         name: [function.__module__, hashlib.sha256((function.__doc__ or "").encode()).hexdigest()[:8]]
@@ -94,7 +94,7 @@ def main(folder, *trees):
     for number, tree in enumerate(trees, 1):
         sync(tree, folder, age=(len(trees) - number) * SYNC_INTERVAL_S)
         functions, states = loaders(folder)
-        rows = {"modules": told(functions), "states": told(states)}
+        rows = {"modules": describe_functions(functions), "states": describe_functions(states)}
     shutil.rmtree(folder / "bin")
     rows["works"] = functions["corosync.check"]("totem {")["ok"], functions["corosync.backups"]()
     print(f"TOLD{json.dumps(rows)}")

@@ -160,11 +160,11 @@ def test_the_watch_goes_on_with_what_an_earlier_release_knew(master):
     now, failovers, paused, goal, code = WATCHED.get(master.release, (1.8e9, 0, 0, None, None))
     master.world.nodes.sleep(now - master.world.now - COMMAND_S)
     index = lookup.read(master.state)
-    told = master.world.run("corosync.watch")["watch"]
-    assert (told["failovers"], told["paused_s"]) == (failovers, paused)
-    assert (told["goal"] or {}).get("layout") == goal and (told["said"] or {}).get("code") == code
+    result = master.world.run("corosync.watch")["watch"]
+    assert (result["failovers"], result["paused_s"]) == (failovers, paused)
+    assert (result["goal"] or {}).get("layout") == goal and (result["said"] or {}).get("code") == code
     if master.release in WATCHED:
-        assert told["last"]["do"] in ("failover", "go-on") and told["last"]["time"] < now
+        assert result["last"]["do"] in ("failover", "go-on") and result["last"]["time"] < now
         assert index == {"pve1": "prod", "pve2": "prod"}
     if (master.state / lookup.FLEET).exists() and master.release in WATCHED:
         assert (
@@ -265,8 +265,8 @@ def test_a_lock_that_a_process_left_before_the_upgrade_is_taken_over(pair):
 def test_a_rollback_pending_from_before_the_upgrade_is_reported_and_can_be_confirmed(pair):
     lay(pair.one, "cbbb383")
     pair.one.tool("systemctl", "exit 0")
-    told = pair.call("corosync.facts")["back"]
-    assert (told["txn"], told["layout"]) == ("run1", "nominal")
+    facts = pair.call("corosync.facts")["back"]
+    assert (facts["txn"], facts["layout"]) == ("run1", "nominal")
     assert "back-awaited" in [item["code"] for item in pair.call("corosync.status")["findings"]]
     assert pair.call("corosync.disarm_back") == "nominal"
     assert pair.one.calls("systemctl stop pve-corosync-back.timer")
@@ -276,8 +276,8 @@ def test_a_rollback_pending_from_before_the_upgrade_is_reported_and_can_be_confi
 def test_a_rollback_pending_from_before_the_upgrade_is_carried_out(pair):
     """The timer of before starts today's code."""
     lay(pair.one, "cbbb383")
-    told = pair.call("corosync.go_back", "run1")
-    assert (told["result"], told["layout"]) == ("already", "nominal"), told
+    ret = pair.call("corosync.go_back", "run1")
+    assert (ret["result"], ret["layout"]) == ("already", "nominal"), ret
     assert pair.call("corosync.go_back", "run1") is None
 
 
@@ -292,8 +292,8 @@ def test_a_killed_run_with_a_pending_rollback_is_rolled_back_after_the_upgrade(p
     path = pair.one.root / "run/pve-corosync/back.json"
     path.write_text(json.dumps(json.loads(path.read_text()) | {"due": time.time() - 1}))
     pair.pillar = None  # what the timer starts compiles none
-    told = pair.call("corosync.go_back", run)
-    assert (told["result"], told["layout"]) == ("already", "nominal"), told
+    ret = pair.call("corosync.go_back", run)
+    assert (ret["result"], ret["layout"]) == ("already", "nominal"), ret
 
 
 def test_a_rollback_whose_timer_a_reboot_has_ended_is_not_pending(pair):

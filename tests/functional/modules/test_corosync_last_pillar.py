@@ -86,8 +86,8 @@ def test_a_node_without_a_master_works_with_the_copy_and_says_how_old_it_is(mini
     minion.client, minion.pillar, minion.more = "local", None, {}
     day = time.strftime("%Y-%m-%d", time.localtime(time.time() - 3 * 86400))
     for function in ("status", "plan", "apply"):
-        told = minion.call(f"corosync.{function}")
-        (item,) = [item for item in told["findings"] if item["code"] == "pillar-last"]
+        ret = minion.call(f"corosync.{function}")
+        (item,) = [item for item in ret["findings"] if item["code"] == "pillar-last"]
         assert item["severity"] == "warning" and day in item["text"] and "3 days" in item["text"]
     assert minion.call("corosync.status")["wanted"] == "nominal"
     assert day in " ".join(render.format_report(minion.call("corosync.status")))
@@ -96,9 +96,9 @@ def test_a_node_without_a_master_works_with_the_copy_and_says_how_old_it_is(mini
 def test_a_pillar_that_does_not_compile_is_named_and_the_copy_is_used(minion):
     asked(minion)
     minion.pillar, minion.more = None, ERRORS
-    told = minion.call("corosync.status")
-    assert told["wanted"] == "nominal"
-    (item,) = [item for item in told["findings"] if item["code"] == "pillar-render"]
+    ret = minion.call("corosync.status")
+    assert ret["wanted"] == "nominal"
+    (item,) = [item for item in ret["findings"] if item["code"] == "pillar-render"]
     assert item["severity"] == "warning" and "line 5" in item["text"] and "last good one" in item["text"]
 
 
@@ -123,8 +123,8 @@ def test_the_copy_is_removed_with_the_pillar(minion):
 def test_a_local_pillar_goes_before_the_copy(minion):
     asked(minion)
     minion.client, minion.pillar["layout"] = "local", "degraded"
-    told = minion.call("corosync.status")
-    assert told["wanted"] == "degraded" and "pillar-last" not in [item["code"] for item in told["findings"]]
+    ret = minion.call("corosync.status")
+    assert ret["wanted"] == "degraded" and "pillar-last" not in [item["code"] for item in ret["findings"]]
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", '{"format": 2}', '{"format": 1, "pillar": 5, "since": 1}'])
@@ -140,13 +140,13 @@ def test_an_unreadable_copy_counts_as_missing(minion, text):
 def test_a_master_gets_the_last_good_pillar_and_the_identity_of_the_node(minion):
     asked(minion)
     since = kept(minion)["since"]
-    told = {"node": "pve1", "cluster": "prod", "pillar": kept(minion)["pillar"], "since": since}
-    told["is_good"] = True
-    assert json.loads(json.dumps(minion.call("corosync.fleet_facts", brief=True))) == told
+    result = {"node": "pve1", "cluster": "prod", "pillar": kept(minion)["pillar"], "since": since}
+    result["is_good"] = True
+    assert json.loads(json.dumps(minion.call("corosync.fleet_facts", brief=True))) == result
     minion.pillar, minion.more = None, ERRORS  # the minion was refreshed since
-    assert minion.call("corosync.fleet_facts", brief=True) == told
+    assert minion.call("corosync.fleet_facts", brief=True) == result
     (minion.one.root / PLACE).unlink()
-    told["is_good"] = False
-    assert minion.call("corosync.fleet_facts", brief=True) == told | {"pillar": None, "since": None}
-    minion.pillar = json.loads(json.dumps(told["pillar"]))  # an error in a file of something else
-    assert minion.call("corosync.fleet_facts", brief=True) == told | {"since": None}
+    result["is_good"] = False
+    assert minion.call("corosync.fleet_facts", brief=True) == result | {"pillar": None, "since": None}
+    minion.pillar = json.loads(json.dumps(result["pillar"]))  # an error in a file of something else
+    assert minion.call("corosync.fleet_facts", brief=True) == result | {"since": None}

@@ -40,15 +40,17 @@ def test_ports_are_tested_by_all_nodes_at_once_each_with_its_own_salt(pair):
     functions = look_with(pair) | {"pve_probe.links": links}
     backend = LocalBackend(request, functions, (), "run1")
     backend.gather()
-    told = backend.call_nodes(
+    responses = backend.call_nodes(
         ["pve1", "pve2"],
         "pve_probe.links",
         {"txn": "run1", "links": LINKS},
         9,
         on_response=lambda *a: heard.append(a[0]),
     )
-    assert sorted(heard) == sorted(told) == ["pve1", "pve2"] and told["pve1"]["return"] == {"links": {}}
-    given = json.loads(bytes.fromhex(told["pve2"]["return"]["asked"]))
+    assert sorted(heard) == sorted(responses) == ["pve1", "pve2"] and responses["pve1"]["return"] == {
+        "links": {}
+    }
+    given = json.loads(bytes.fromhex(responses["pve2"]["return"]["asked"]))
     assert [given] == asked and given["links"] == LINKS
     (line,) = pair.two.calls("salt-call ")
     assert line.startswith("salt-call --local") and "pve_probe.answer" in line
@@ -60,8 +62,8 @@ def test_a_node_that_cannot_test_ports_reports_that(pair, says):
     request = node_request.build_node_request(pair.pillar, "pve1", "pve1", "degraded")
     backend = LocalBackend(request, look_with(pair), (), "run1")
     backend.gather()
-    told = backend.call_nodes(["pve2"], "pve_probe.links", {"txn": "run1", "links": LINKS}, 9)
-    assert told["pve2"]["success"] is False and told["pve2"]["return"]
+    responses = backend.call_nodes(["pve2"], "pve_probe.links", {"txn": "run1", "links": LINKS}, 9)
+    assert responses["pve2"]["success"] is False and responses["pve2"]["return"]
 
 
 def test_a_peer_is_asked_to_follow_with_this_nodes_pillar(pair):
@@ -111,8 +113,8 @@ class Gone(io.StringIO):
 @pytest.mark.nightly
 def test_the_run_goes_on_when_its_terminal_is_closed(pair, monkeypatch):
     """The operator's ssh may die of what the run does: it came over the network that is left."""
-    told, idle = [], LocalBackend.gather_when_idle
-    before = signal.signal(signal.SIGHUP, lambda *_: told.append("hangup"))
+    collected, idle = [], LocalBackend.gather_when_idle
+    before = signal.signal(signal.SIGHUP, lambda *_: collected.append("hangup"))
 
     def hung_up(self):
         os.kill(os.getpid(), signal.SIGHUP)
@@ -125,7 +127,7 @@ def test_the_run_goes_on_when_its_terminal_is_closed(pair, monkeypatch):
             report = pair.call("corosync.apply", "degraded", progress=True)
     finally:
         signal.signal(signal.SIGHUP, before)
-    assert (report["result"], told) == ("reached", []), report
+    assert (report["result"], collected) == ("reached", []), report
 
 
 @pytest.mark.parametrize("request_", ["7b7d", "zz", b"[]".hex(), "00"])

@@ -52,9 +52,9 @@ def test_a_minion_id_that_the_pillar_does_not_know_stops_no_work_on_the_node(pai
     pair.quorum(False, dead=[0, 2])
     pair.deaf.touch()
     pair.pillar["nodes"]["pve1"]["minion"] = "pve1.example.com"
-    told = pair.call("corosync.apply", "degraded", degraded=True, patience=0.2)
-    assert told["result"] == "waiting" and told["done"][0]["ok"], told
-    (item,) = [item for item in told["findings"] if item["code"] == "minion-other"]
+    ret = pair.call("corosync.apply", "degraded", degraded=True, patience=0.2)
+    assert ret["result"] == "waiting" and ret["done"][0]["ok"], ret
+    (item,) = [item for item in ret["findings"] if item["code"] == "minion-other"]
     assert item["severity"] == "warning" and "set corosync:nodes:pve1:minion to pve1" in item["remedy"]
 
 

@@ -65,8 +65,8 @@ def test_a_node_gets_a_certificate_and_a_new_one_in_its_place(node):
         False,
     )
     for _ in range(2):
-        told = node.salt["corosync.device_request"](f"Certificate:\n{PEM}\n", "prod")
-        assert base64.b64decode(told["request"]) == b"request of prod"
+        ret = node.salt["corosync.device_request"](f"Certificate:\n{PEM}\n", "prod")
+        assert base64.b64decode(ret["request"]) == b"request of prod"
         assert node.salt["corosync.device"]()["cluster"] == ""
         signed = base64.b64encode(b"prod").decode()
         assert node.salt["corosync.device_certificate"](signed, "prod") == {"cluster": "prod"}
@@ -76,8 +76,8 @@ def test_a_node_gets_a_certificate_and_a_new_one_in_its_place(node):
 
 def test_the_arbiter_and_the_tie_breaker_are_read_from_the_running_service(node):
     node.tool("corosync-qdevice-tool", WORKS)
-    told = node.salt["corosync.device"]()
-    assert (told["arbiter"], told["tie_breaker"]) == ("192.0.2.7", "2")
+    ret = node.salt["corosync.device"]()
+    assert (ret["arbiter"], ret["tie_breaker"]) == ("192.0.2.7", "2")
 
 
 def test_a_certificate_for_another_cluster_is_no_success(node):

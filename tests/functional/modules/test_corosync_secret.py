@@ -25,13 +25,13 @@ def node(tmp_path, monkeypatch):
 
 
 def test_facts_have_the_digest_of_the_file_and_not_its_key(node):
-    told = node.salt["corosync.facts"]()
-    assert told["local"]["text"] == corosync_conf.hide(text(5)) and "Marker" not in repr(told)
-    assert told["local"]["sha256"] == told["cluster_file"]["sha256"] == node.salt["pmxcfs.conf"]()["sha256"]
+    facts = node.salt["corosync.facts"]()
+    assert facts["local"]["text"] == corosync_conf.hide(text(5)) and "Marker" not in repr(facts)
+    assert facts["local"]["sha256"] == facts["cluster_file"]["sha256"] == node.salt["pmxcfs.conf"]()["sha256"]
     assert "Marker" not in repr([node.salt["pmxcfs.conf"](), node.salt["pmxcfs.files"]("corosync.conf")])
     node.local.write_text(text(5, key=KEY[::-1]))
     other = node.salt["corosync.facts"]()["local"]
-    assert other["sha256"] != told["local"]["sha256"] and other["text"] != told["local"]["text"]
+    assert other["sha256"] != facts["local"]["sha256"] and other["text"] != facts["local"]["text"]
 
 
 @pytest.mark.slow
@@ -74,7 +74,7 @@ def test_a_run_without_a_master_shows_no_key_and_keeps_it(pair, quorate):
     if not quorate:
         pair.quorum(False, dead=[0])
     with pair.pmxcfs():
-        told = pair.call("corosync.apply", "degraded", degraded=not quorate)
-    assert "Marker" not in repr(told)
+        ret = pair.call("corosync.apply", "degraded", degraded=not quorate)
+    assert "Marker" not in repr(ret)
     written = pair.one.local.read_text()
-    assert corosync_conf.parse(written).version > 5 and f"  key: {KEY}\n" in written, told
+    assert corosync_conf.parse(written).version > 5 and f"  key: {KEY}\n" in written, ret

@@ -15,8 +15,8 @@ pytestmark = pytest.mark.slow
 
 def test_stage_checks_each_file_once_and_takes_the_lock(node):
     steps = [step(1, "local", BOTH, 6), step(2, "publish", BOTH, 6), step(3, "cluster", conf(7), 7)]
-    told = node.salt["corosync.stage"]("run1", steps, by="admin")
-    assert told["ok"] and [check["version"] for check in told["checks"]] == [6, 7]
+    ret = node.salt["corosync.stage"]("run1", steps, by="admin")
+    assert ret["ok"] and [check["version"] for check in ret["checks"]] == [6, 7]
     assert len(node.calls("corosync -t")) == 2
     assert node.salt["corosync.facts"]()["busy"]["txn"] == "run1"
     assert node.salt["corosync.busy"]()["by"] == "admin"
@@ -27,9 +27,9 @@ def test_stage_checks_each_file_once_and_takes_the_lock(node):
 
 
 def test_finish_returns_the_facts_from_after_the_run_on_request(staged):
-    told = staged.salt["corosync.finish"]("run1", facts={"quick": True})
-    assert told["held"] is True and told["facts"]["busy"] is None
-    assert told["facts"].keys() == staged.salt["corosync.facts"]().keys()
+    facts = staged.salt["corosync.finish"]("run1", facts={"quick": True})
+    assert facts["held"] is True and facts["facts"]["busy"] is None
+    assert facts["facts"].keys() == staged.salt["corosync.facts"]().keys()
 
 
 def test_finish_releases_the_lock_although_the_facts_fail(staged):
@@ -38,9 +38,9 @@ def test_finish_releases_the_lock_although_the_facts_fail(staged):
 
 
 def test_stage_checks_the_daemon_on_request(node):
-    told = node.salt["corosync.stage"]("run1", [local()], look=True)
-    assert told["ok"] and told["look"] == node.salt["corosync_look.look"](counts=True)
-    assert told["look"]["state"] == "stopped", "this machine's own: there is none"
+    ret = node.salt["corosync.stage"]("run1", [local()], look=True)
+    assert ret["ok"] and ret["look"] == node.salt["corosync_look.look"](counts=True)
+    assert ret["look"]["state"] == "stopped", "this machine's own: there is none"
     assert "look" not in node.salt["corosync.stage"]("run1", [local()])
 
 
@@ -51,19 +51,19 @@ def test_a_rehearsal_only_checks_the_files_and_connects(node):
     nodes = '{"pve2": {"id": 2, "online": 1, "ip": "10.66.0.2"}}'
     node.file("etc/pve/.members", f'{{"nodename": "pve1", "version": 4, "nodelist": {nodes}}}')
     addresses = {"pve1": "198.51.100.10", "pve2": "198.51.100.20"}
-    told = node.salt["corosync.stage"]("run1", [local()], rehearsal=addresses)
-    assert told["ok"] and told["ssh"] == {"pve2": ""} and told["checks"][0]["version"] == 6
+    ret = node.salt["corosync.stage"]("run1", [local()], rehearsal=addresses)
+    assert ret["ok"] and ret["ssh"] == {"pve2": ""} and ret["checks"][0]["version"] == 6
     assert node.salt["corosync.busy"]() is None and node.local.read_text() == conf(5)
     refused = [local(text=conf(6, extra="  x: REFUSED\n"))]
-    told = node.salt["corosync.stage"]("run1", refused, rehearsal={"pve2": "198.51.100.21"})
-    assert not told["ok"] and told["ssh"]["pve2"]
+    ret = node.salt["corosync.stage"]("run1", refused, rehearsal={"pve2": "198.51.100.21"})
+    assert not ret["ok"] and ret["ssh"]["pve2"]
 
 
 def test_stage_takes_no_lock_for_a_file_that_corosync_refuses(node):
-    told = node.salt["corosync.stage"]("run1", [local(), local(2, conf(7, extra="  x: REFUSED\n"), 7)])
-    assert told["ok"] is False
-    assert [check["ok"] for check in told["checks"]] == [True, False]
-    assert "Missing closing brace" in told["checks"][1]["text"]
+    ret = node.salt["corosync.stage"]("run1", [local(), local(2, conf(7, extra="  x: REFUSED\n"), 7)])
+    assert ret["ok"] is False
+    assert [check["ok"] for check in ret["checks"]] == [True, False]
+    assert "Missing closing brace" in ret["checks"][1]["text"]
     assert node.salt["corosync.busy"]() is None
 
 
@@ -100,8 +100,8 @@ def test_a_killed_run_is_ended_without_a_step(staged):
 
 def test_a_step_of_a_killed_run_is_waited_for_before_its_lock_is_taken(staged):
     staged.daemon(dead_links=[2])
-    told = []
-    thread = threading.Thread(target=lambda: told.append(staged.salt["corosync.step"]("run1", local())))
+    collected = []
+    thread = threading.Thread(target=lambda: collected.append(staged.salt["corosync.step"]("run1", local())))
     staged.salt["corosync.busy"]()
     thread.start()
     while not staged.calls("corosync-cfgtool"):
@@ -111,7 +111,7 @@ def test_a_step_of_a_killed_run_is_waited_for_before_its_lock_is_taken(staged):
     assert staged.salt["corosync.stage"]("run2", [local(2)], takes_over=["run1"])["ok"]
     thread.join(patient(10))
     timer.join(patient(10))
-    assert told and told[0]["ok"], "it ended, and wrote no more after the lock was taken"
+    assert collected and collected[0]["ok"], "it ended, and wrote no more after the lock was taken"
 
 
 @pytest.mark.parametrize(

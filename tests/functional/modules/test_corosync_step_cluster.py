@@ -33,11 +33,11 @@ def write_later(node):
 
 def test_the_writer_of_a_cluster_step_replaces_the_cluster_file(staged):
     done = staged.distribute(reload=True)
-    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve1")
+    outcome = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve1")
     done()
-    assert told["ok"] and told["notes"] == [], told
+    assert outcome["ok"] and outcome["notes"] == [], outcome
     assert staged.cluster.read_text() == BOTH == staged.local.read_text()
-    assert [path.rsplit("/", 1)[1].split(".2")[0] for path in told["backups"]] == [
+    assert [path.rsplit("/", 1)[1].split(".2")[0] for path in outcome["backups"]] == [
         "corosync.conf.local",
         "corosync.conf.cluster",
     ]
@@ -60,15 +60,15 @@ def test_a_late_cluster_step_is_reported_before_the_runner_gives_up(staged):
 
     with open(staged.root / "var/lock/pvecm.lock", "ab") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        told = staged.salt["corosync.step"]("run1", step(1, "publish", BOTH, 6, deadline_s=1), "pve1")
-    assert told["ok"] is False and "pvecm.lock is held" in told["error"], told
+        outcome = staged.salt["corosync.step"]("run1", step(1, "publish", BOTH, 6, deadline_s=1), "pve1")
+    assert outcome["ok"] is False and "pvecm.lock is held" in outcome["error"], outcome
 
     staged.local.write_text(BOTH)
     staged.tool("systemctl", 'if [ "$1" = restart ]; then exec sleep 60; fi; echo ActiveState=active')
-    told = staged.salt["corosync.step"](
+    outcome = staged.salt["corosync.step"](
         "run1", step(2, "restart", BOTH, 6, deadline_s=1), "pve1", phase="restart"
     )
-    assert told["ok"] is False and "did not end within 4 s, and goes on" in told["error"], told
+    assert outcome["ok"] is False and "did not end within 4 s, and goes on" in outcome["error"], outcome
 
 
 @pytest.mark.parametrize(("is_armed", "limit_s"), [(False, 45), (True, 32)])
@@ -89,9 +89,9 @@ def test_a_hanging_write_leaves_time_for_a_failover_while_ha_is_armed(staged, mo
 def test_the_other_nodes_wait_for_the_file_of_a_cluster_step(staged):
     done = staged.distribute(reload=True)
     written = write_later(staged)
-    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")
+    outcome = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")
     done()
-    assert told["ok"] and told["started"] + told["seconds"]["version"] >= written(), told
+    assert outcome["ok"] and outcome["started"] + outcome["seconds"]["version"] >= written(), outcome
 
 
 def test_a_cluster_step_hardly_polls_the_daemon_before_the_reload_is_due(staged):
@@ -100,9 +100,9 @@ def test_a_cluster_step_hardly_polls_the_daemon_before_the_reload_is_due(staged)
     put(staged.local, BOTH)
     reload = threading.Timer(1.0, staged.salt["corosync.reload"])
     reload.start()
-    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")
+    outcome = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")
     reload.join(patient(10))
-    assert told["ok"], told
+    assert outcome["ok"], outcome
     before_reload = itertools.takewhile(lambda line: "cfgtool" not in line, staged.calls("corosync-c"))
     assert 1 <= [*before_reload].count("corosync-cmapctl totem.config_version") <= 8
 
@@ -111,40 +111,40 @@ def test_a_cluster_step_waits_while_an_edit_in_place_leaves_the_file_empty(stage
     done = staged.distribute(reload=True)
     staged.cluster.write_text("")
     written = write_later(staged)
-    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")
+    outcome = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")
     done()
     written()
-    assert told["ok"] and staged.local.read_text() == BOTH, told
+    assert outcome["ok"] and staged.local.read_text() == BOTH, outcome
 
 
 def test_a_cluster_step_repeats_a_missed_reload(staged):
     done = staged.distribute(reload=False)
-    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=8), "pve1")
+    outcome = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=8), "pve1")
     done()
-    assert told["ok"], told
-    assert told["notes"] == ["pmxcfs wrote the local file but no reload came: reloaded here"]
-    assert told["seconds"]["reload"] >= 2.5 and len(staged.calls("corosync-cfgtool")) == 1
+    assert outcome["ok"], outcome
+    assert outcome["notes"] == ["pmxcfs wrote the local file but no reload came: reloaded here"]
+    assert outcome["seconds"]["reload"] >= 2.5 and len(staged.calls("corosync-cfgtool")) == 1
 
 
 def test_a_cluster_file_that_never_arrives_is_reported(staged):
-    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=1), "pve2")
-    assert told["ok"] is False
-    assert told["missing"][0] == "runtime at version 5, version 6 wanted"
+    outcome = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=1), "pve2")
+    assert outcome["ok"] is False
+    assert outcome["missing"][0] == "runtime at version 5, version 6 wanted"
     assert staged.local.read_text() == conf(5)
 
 
 def test_a_cluster_step_without_quorum_writes_nothing(staged):
     staged.mount(writable=False)
-    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=1), "pve1")
-    assert told["ok"] is False and "not quorate" in told["error"]
+    outcome = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=1), "pve1")
+    assert outcome["ok"] is False and "not quorate" in outcome["error"]
     assert staged.cluster.read_text() == conf(5)
 
 
 def test_publish_gives_the_cluster_file_the_content_of_the_local_files(staged):
     assert staged.salt["corosync.step"]("run1", local())["ok"]
     reloads = len(staged.calls("corosync-cfgtool"))
-    told = staged.salt["corosync.step"]("run1", step(2, "publish", BOTH, 6, [0, 2]), "pve1")
-    assert told["ok"], told
+    outcome = staged.salt["corosync.step"]("run1", step(2, "publish", BOTH, 6, [0, 2]), "pve1")
+    assert outcome["ok"], outcome
     assert staged.cluster.read_text() == BOTH
     assert len(staged.calls("corosync-cfgtool")) == reloads, "nothing reloads"
 
@@ -152,19 +152,19 @@ def test_publish_gives_the_cluster_file_the_content_of_the_local_files(staged):
 def test_in_a_publish_step_the_other_nodes_wait_for_the_new_content(staged):
     assert staged.salt["corosync.step"]("run1", local())["ok"]
     written = write_later(staged)
-    told = staged.salt["corosync.step"]("run1", step(2, "publish", BOTH, 6), "pve2")
-    assert told["ok"] and told["started"] + told["seconds"]["publish"] >= written(), told
+    outcome = staged.salt["corosync.step"]("run1", step(2, "publish", BOTH, 6), "pve2")
+    assert outcome["ok"] and outcome["started"] + outcome["seconds"]["publish"] >= written(), outcome
     staged.cluster.write_text(conf(7))
-    told = staged.salt["corosync.step"]("run1", step(3, "publish", BOTH, 6, deadline_s=1), "pve2")
-    assert told["missing"] == ["/etc/pve/corosync.conf has version 7, version 6 wanted"]
+    outcome = staged.salt["corosync.step"]("run1", step(3, "publish", BOTH, 6, deadline_s=1), "pve2")
+    assert outcome["missing"] == ["/etc/pve/corosync.conf has version 7, version 6 wanted"]
 
 
 def test_a_hand_edit_between_plan_and_stage_is_found_before_anything_is_changed(node):
     entry = local(starts_from=[digest(conf(5))])
     node.local.write_text(conf(5) + "# by hand\n")
-    told = node.salt["corosync.stage"]("run1", [entry])
-    assert told["ok"] is False and told["checks"][-1]["code"] == "file-edited"
-    assert "changed by someone else since the plan was made" in told["checks"][-1]["text"]
+    ret = node.salt["corosync.stage"]("run1", [entry])
+    assert ret["ok"] is False and ret["checks"][-1]["code"] == "file-edited"
+    assert "changed by someone else since the plan was made" in ret["checks"][-1]["text"]
     assert node.salt["corosync.busy"]() is None
     node.local.write_text(conf(5))
     assert node.salt["corosync.stage"]("run1", [entry])["ok"]
@@ -173,20 +173,22 @@ def test_a_hand_edit_between_plan_and_stage_is_found_before_anything_is_changed(
 def test_a_hand_edit_between_stage_and_step_is_not_overwritten(staged):
     entry = local(starts_from=[digest(conf(5))])
     staged.local.write_text(conf(5) + "# by hand\n")
-    told = staged.salt["corosync.step"]("run1", entry)
-    assert told["ok"] is False and told["code"] == "file-edited" and "by hand" in staged.local.read_text()
+    outcome = staged.salt["corosync.step"]("run1", entry)
+    assert (
+        outcome["ok"] is False and outcome["code"] == "file-edited" and "by hand" in staged.local.read_text()
+    )
     staged.cluster.write_text(conf(5) + "# by hand\n")
     entry = step(2, "publish", BOTH, 6, starts_from=[digest(conf(5))])
-    told = staged.salt["corosync.step"]("run1", entry, "pve1")
-    assert told["code"] == "file-edited" and "/etc/pve/corosync.conf was changed" in told["error"]
+    outcome = staged.salt["corosync.step"]("run1", entry, "pve1")
+    assert outcome["code"] == "file-edited" and "/etc/pve/corosync.conf was changed" in outcome["error"]
     assert "by hand" in staged.cluster.read_text()
 
 
 def test_what_the_run_itself_wrote_is_no_hand_edit(staged):
     assert staged.salt["corosync.step"]("run1", local(starts_from=[digest(conf(5))]))["ok"]
     seven = conf(7, {0: VRACK})
-    told = staged.salt["corosync.step"]("run1", local(2, seven, 7, [0], starts_from=[digest(conf(5))]))
-    assert told["ok"], told
+    outcome = staged.salt["corosync.step"]("run1", local(2, seven, 7, [0], starts_from=[digest(conf(5))]))
+    assert outcome["ok"], outcome
 
 
 @pytest.mark.nightly
@@ -194,16 +196,16 @@ def test_a_pmxcfs_that_stands_still_for_some_seconds_does_not_fail_a_step(staged
     """Reads had 3 s, whatever time the step had."""
     staged.before_the_program(monkeypatch, "time.sleep(4)")
     timer = threading.Timer(5, monkeypatch.undo)  # after its first request it answers as ever
-    told = []
+    collected = []
     thread = threading.Thread(
-        target=lambda: told.append(staged.salt["pmxcfs.write_conf"](BOTH, wait=30, timeout=60))
+        target=lambda: collected.append(staged.salt["pmxcfs.write_conf"](BOTH, wait=30, timeout=60))
     )
     staged.salt["corosync.busy"]()
     thread.start()
     timer.start()
     thread.join(patient(30))
     timer.join()
-    assert told and told[0]["changed"] and staged.cluster.read_text() == BOTH
+    assert collected and collected[0]["changed"] and staged.cluster.read_text() == BOTH
 
 
 def test_a_file_that_may_still_arrive_is_reported_until_a_later_one_has(staged):
@@ -215,8 +217,8 @@ def test_a_file_that_may_still_arrive_is_reported_until_a_later_one_has(staged):
     left_by_killed_writer.mkdir(parents=True)
     done = staged.distribute(reload=True)
     written = write_later(staged)
-    told = staged.salt["corosync.step"]("run1", step(2, "cluster", BOTH, 6, [2]), "pve2")
+    outcome = staged.salt["corosync.step"]("run1", step(2, "cluster", BOTH, 6, [2]), "pve2")
     done()
     written()
-    assert told["ok"] and not left_by_killed_writer.exists(), "the writer is another node now"
+    assert outcome["ok"] and not left_by_killed_writer.exists(), "the writer is another node now"
     assert "sent" not in staged.salt["corosync.facts"]()

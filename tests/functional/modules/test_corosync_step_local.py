@@ -27,10 +27,15 @@ def test_a_file_that_was_not_staged_is_checked_before_it_is_written(staged):
 
 
 def test_local_writes_reloads_and_reads_back(staged):
-    told = staged.salt["corosync.step"]("run1", local(), "pve2")
-    assert told["ok"] is True and told["error"] == "" and told["missing"] == [], told
-    assert (told["node"], told["txn"], told["number"], told["act"]) == ("pve1", "run1", 1, "local")
-    assert told["seen"] == {
+    outcome = staged.salt["corosync.step"]("run1", local(), "pve2")
+    assert outcome["ok"] is True and outcome["error"] == "" and outcome["missing"] == [], outcome
+    assert (outcome["node"], outcome["txn"], outcome["number"], outcome["act"]) == (
+        "pve1",
+        "run1",
+        1,
+        "local",
+    )
+    assert outcome["seen"] == {
         "version": 6,
         "connected": {0: {"pve2": True}, 2: {"pve2": True}},
         "quorate": True,
@@ -40,8 +45,8 @@ def test_local_writes_reloads_and_reads_back(staged):
     assert staged.local.read_text() == BOTH
     assert stat.S_IMODE(staged.local.stat().st_mode) == 0o644
     assert [backup.read_text() for backup in staged.backups] == [conf(5)]
-    assert told["backups"] == [str(staged.backups[0])]
-    seconds = told["seconds"]
+    assert outcome["backups"] == [str(staged.backups[0])]
+    seconds = outcome["seconds"]
     assert (
         seconds["write"]
         <= seconds["reload"]
@@ -67,9 +72,9 @@ def test_a_repeated_step_returns_the_stored_outcome_and_acts_no_more(staged):
 
 
 def test_a_call_that_comes_twice_at_once_acts_once(staged):
-    told = []
+    collected = []
     threads = [
-        threading.Thread(target=lambda: told.append(staged.salt["corosync.step"]("run1", local())))
+        threading.Thread(target=lambda: collected.append(staged.salt["corosync.step"]("run1", local())))
         for _ in range(2)
     ]
     staged.salt["corosync.busy"]()
@@ -77,7 +82,7 @@ def test_a_call_that_comes_twice_at_once_acts_once(staged):
         thread.start()
     for thread in threads:
         thread.join(patient(20))
-    assert told[0] == told[1] and len(staged.calls("corosync-cfgtool")) == 1
+    assert collected[0] == collected[1] and len(staged.calls("corosync-cfgtool")) == 1
 
 
 def test_the_outcome_shows_whether_a_step_is_under_way(staged):
@@ -90,10 +95,10 @@ def test_the_outcome_shows_whether_a_step_is_under_way(staged):
         while outcome("run1", 1, wait=0.1) is None:
             time.sleep(0.05)
         assert outcome("run1", 1, wait=0.1) == {"under_way": True} and outcome("run1", 1) is None
-        told = outcome("run1", 1, wait=30)
+        result = outcome("run1", 1, wait=30)
     finally:
         work.join()
-    assert told["missing"] and not told["ok"]
+    assert result["missing"] and not result["ok"]
 
 
 def test_a_step_ends_when_the_master_gives_up_this_one_and_its_file_stays(staged):
@@ -115,23 +120,24 @@ def test_a_step_ends_when_the_master_gives_up_this_one_and_its_file_stays(staged
 
 def test_a_missed_reload_is_repeated(staged):
     staged.daemon(lost_reloads=1)
-    told = staged.salt["corosync.step"]("run1", local(deadline_s=6))
-    assert told["ok"], told
+    outcome = staged.salt["corosync.step"]("run1", local(deadline_s=6))
+    assert outcome["ok"], outcome
     assert len(staged.calls("corosync-cfgtool")) == 2
 
 
 @pytest.mark.parametrize("quiet", [False, True])
 def test_a_refused_file_is_taken_back(staged, quiet):
     staged.daemon(refusals=2, quiet_refusal=quiet)
-    told = staged.salt["corosync.step"]("run1", local())
-    assert told["ok"] is False
+    outcome = staged.salt["corosync.step"]("run1", local())
+    assert outcome["ok"] is False
     assert (
-        "corosync refused version 6" in told["error"] and "version 5, is back and reloaded" in told["error"]
+        "corosync refused version 6" in outcome["error"]
+        and "version 5, is back and reloaded" in outcome["error"]
     )
     assert staged.local.read_text() == conf(5)
-    assert told["seen"]["version"] == 5
+    assert outcome["seen"]["version"] == 5
     assert len(staged.calls("corosync-cfgtool")) == 3, "the last one repairs cmap"
-    assert staged.salt["corosync.outcome"]("run1", 1) == told
+    assert staged.salt["corosync.outcome"]("run1", 1) == outcome
 
 
 def test_one_refusal_is_not_final(staged):
@@ -142,39 +148,39 @@ def test_one_refusal_is_not_final(staged):
 def test_a_deferred_reload_is_no_refusal(staged):
     """After a cut Corosync waits for the vote of a quorum device, and says "try again" (exec/ipc_glue.c)."""
     staged.daemon(syncs_until=time.time() + 1.5)
-    told = staged.salt["corosync.step"]("run1", local())
-    assert told["ok"] and staged.local.read_text() == BOTH, told["error"]
+    outcome = staged.salt["corosync.step"]("run1", local())
+    assert outcome["ok"] and staged.local.read_text() == BOTH, outcome["error"]
 
 
 def test_a_reload_deferred_until_the_deadline_restores_no_file(staged):
     staged.daemon(syncs_until=time.time() + 60)
-    told = staged.salt["corosync.step"]("run1", local(deadline_s=1))
-    assert not told["ok"] and "CS_ERR_TRY_AGAIN" in told["error"] and "refused" not in told["error"]
+    outcome = staged.salt["corosync.step"]("run1", local(deadline_s=1))
+    assert not outcome["ok"] and "CS_ERR_TRY_AGAIN" in outcome["error"] and "refused" not in outcome["error"]
     assert staged.local.read_text() == BOTH
 
 
 def test_a_stopped_daemon_gets_the_file_and_is_reported(staged):
     staged.daemon(running=False)
-    told = staged.salt["corosync.step"]("run1", local())
-    assert told["ok"] is False and "systemctl start corosync" in told["error"]
+    outcome = staged.salt["corosync.step"]("run1", local())
+    assert outcome["ok"] is False and "systemctl start corosync" in outcome["error"]
     assert staged.local.read_text() == BOTH, "it must not start with the older file"
 
 
 def test_a_missing_effect_is_named_at_the_deadline(staged):
     staged.daemon(dead_links=[2], quorate=False)
     staged.mount(writable=False)
-    told = staged.salt["corosync.step"]("run1", local(deadline_s=1, remove=[0]))
-    assert told["ok"] is False
-    assert told["missing"] == [
+    outcome = staged.salt["corosync.step"]("run1", local(deadline_s=1, remove=[0]))
+    assert outcome["ok"] is False
+    assert outcome["missing"] == [
         "link 2 to pve2 not connected",
         "link 0 is still configured in the running daemon",
         "not quorate",
         "/etc/pve is read-only: this partition is not quorate",
     ]
-    assert told["error"].startswith("not seen within 1 s: link 2 to pve2")
-    assert told["code"] == "timed-out"
-    assert 1 <= told["seconds"]["total"] < 6
-    assert "connected" not in told["seconds"] and told["seconds"]["version"] < 3
+    assert outcome["error"].startswith("not seen within 1 s: link 2 to pve2")
+    assert outcome["code"] == "timed-out"
+    assert 1 <= outcome["seconds"]["total"] < 6
+    assert "connected" not in outcome["seconds"] and outcome["seconds"]["version"] < 3
     assert staged.local.read_text() == BOTH, "the daemon runs it: it stays"
 
 
@@ -188,8 +194,8 @@ def test_pairs_of_others_and_links_that_are_not_asked_for_do_not_count(staged):
 @pytest.mark.parametrize("version", [6, 9])
 def test_a_version_that_is_not_above_the_local_file_is_refused(staged, version):
     staged.local.write_text(conf(version))
-    told = staged.salt["corosync.step"]("run1", local())
-    assert told["ok"] is False and f"has version {version}" in told["error"]
+    outcome = staged.salt["corosync.step"]("run1", local())
+    assert outcome["ok"] is False and f"has version {version}" in outcome["error"]
     assert staged.local.read_text() == conf(version) and staged.calls("corosync-cfgtool") == []
 
 

@@ -13,13 +13,13 @@ def test_restart_writes_files_first_then_restarts(staged):
     entry = step(1, "restart", BOTH, 6, [0, 2])
     with pytest.raises(SaltInvocationError, match="phase 'files' or 'restart'"):
         staged.salt["corosync.step"]("run1", entry, "pve1")
-    told = staged.salt["corosync.step"]("run1", entry, "pve1", phase="files")
-    assert told["ok"] and told["phase"] == "files" and told["seen"] == {"file_version": 6}
+    outcome = staged.salt["corosync.step"]("run1", entry, "pve1", phase="files")
+    assert outcome["ok"] and outcome["phase"] == "files" and outcome["seen"] == {"file_version": 6}
     assert staged.local.read_text() == BOTH and staged.daemon()["version"] == 5
     assert not any("restart" in call for call in staged.calls("systemctl"))
-    told = staged.salt["corosync.step"]("run1", entry | {"phase": "restart"}, "pve1")
-    assert told["ok"] and told["seen"]["version"] == 6, told
-    assert told["seconds"]["restart"] <= told["seconds"]["version"]
+    outcome = staged.salt["corosync.step"]("run1", entry | {"phase": "restart"}, "pve1")
+    assert outcome["ok"] and outcome["seen"]["version"] == 6, outcome
+    assert outcome["seconds"]["restart"] <= outcome["seconds"]["version"]
     assert staged.salt["corosync.outcome"]("run1", 1, "files")["phase"] == "files"
     assert staged.salt["corosync.outcome"]("run1", 1)["phase"] == "restart"
 
@@ -48,8 +48,8 @@ def test_a_restart_starts_an_enabled_quorum_device(staged, enabled):
 
 
 def test_restart_is_refused_without_the_file(staged):
-    told = staged.salt["corosync.step"]("run1", step(1, "restart", BOTH, 6), "pve1", phase="restart")
-    assert told["ok"] is False and "run phase files on every node first" in told["error"]
+    outcome = staged.salt["corosync.step"]("run1", step(1, "restart", BOTH, 6), "pve1", phase="restart")
+    assert outcome["ok"] is False and "run phase files on every node first" in outcome["error"]
     assert not any("restart" in call for call in staged.calls("systemctl"))
 
 
@@ -62,15 +62,15 @@ def test_a_start_that_fails_quotes_corosync(staged):
     staged.tool("journalctl", f'case "$*" in *" -n "*|*--lines*) n=200;; esac; ({log}) | head -"${{n:-999}}"')
     entry = step(1, "restart", BOTH, 6, [0, 2])
     staged.salt["corosync.step"]("run1", entry | {"phase": "files"}, "pve1")
-    told = staged.salt["corosync.step"]("run1", entry | {"phase": "restart"}, "pve1")
-    assert told["error"].endswith("Job failed; Corosync: error: no such address")
+    outcome = staged.salt["corosync.step"]("run1", entry | {"phase": "restart"}, "pve1")
+    assert outcome["error"].endswith("Job failed; Corosync: error: no such address")
 
 
 def test_a_daemon_that_exits_after_the_restart_is_found(staged):
     staged.local.write_text(BOTH)
     staged.daemon(exits=True)
-    told = staged.salt["corosync.step"](
+    outcome = staged.salt["corosync.step"](
         "run1", step(1, "restart", BOTH, 6, deadline_s=1), "pve1", phase="restart"
     )
-    assert told["ok"] is False and "corosync is inactive after the restart" in told["error"]
-    assert told["missing"][0] == "runtime not running, version 6 wanted"
+    assert outcome["ok"] is False and "corosync is inactive after the restart" in outcome["error"]
+    assert outcome["missing"][0] == "runtime not running, version 6 wanted"

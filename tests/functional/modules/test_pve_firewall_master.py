@@ -156,8 +156,8 @@ def test_the_rollback_of_the_first_table_removes_it(mastered):
     with pytest.raises(CommandExecutionError):
         apply(mastered)
     mastered.salt["pve_firewall.undo_change"]()
-    told = mastered.salt["pve_firewall.state"]()
-    assert told["nft"] is None and not told["persistent"] and kept_text(mastered) is None
+    ret = mastered.salt["pve_firewall.state"]()
+    assert ret["nft"] is None and not ret["persistent"] and kept_text(mastered) is None
 
 
 def test_a_removal_that_failed_is_tried_again_by_the_next_undo(mastered):
@@ -193,8 +193,8 @@ def test_a_table_loaded_with_confirm_needs_a_confirmation(mastered):
     assert mastered.salt["pve_firewall.confirm"]() is True and not armed(mastered)
     assert mastered.salt["pve_firewall.undo_change"]() is False and kept_text(mastered)
     assert mastered.salt["pve_firewall.confirm"]() is False
-    told = mastered.salt["pve_firewall.state"]()
-    assert told["persistent"] and apply(mastered)["changed"] is False
+    ret = mastered.salt["pve_firewall.state"]()
+    assert ret["persistent"] and apply(mastered)["changed"] is False
 
 
 def test_a_table_pending_from_before_the_upgrade_is_rolled_back_permanently(mastered):

@@ -52,12 +52,12 @@ def test_a_run_that_ends_leaves_its_note_on_the_node_and_the_facts_have_it(pair)
     begun = time.time()
     pair.call("corosync.stage", "run1", [])
     assert pair.call("corosync.finish", "run1", reached=NOTE) is True
-    told = noted(pair.one)
-    assert begun <= told["since"] == told["time"] <= time.time()
-    assert NOTE | {"since": told["since"], "time": told["time"]} == told
+    record = noted(pair.one)
+    assert begun <= record["since"] == record["time"] <= time.time()
+    assert NOTE | {"since": record["since"], "time": record["time"]} == record
     assert (pair.one.root / PLACE).stat().st_mode & 0o777 == 0o600
-    assert pair.call("corosync.facts")["reached"] == told
-    pair.two.file(PLACE, json.dumps(told | {"version": 4}))
+    assert pair.call("corosync.facts")["reached"] == record
+    pair.two.file(PLACE, json.dumps(record | {"version": 4}))
     assert pair.call("corosync.observe")["nodes"]["pve2"]["reached"]["version"] == 4, "over ssh, too"
 
 
@@ -131,22 +131,22 @@ def test_highstate_leaves_the_cluster_where_a_failover_took_it(moved):
 
 def test_a_node_without_a_layout_record_adopts_that_of_a_peer(moved):
     """It was reinstalled, or did its part before the others finished the failover."""
-    told = noted(moved.one)
-    moved.two.file(PLACE, json.dumps(told))
+    record = noted(moved.one)
+    moved.two.file(PLACE, json.dumps(record))
     (moved.one.root / PLACE).unlink()
     ret = highstate(moved)
     assert (ret["result"], ret["changes"]) == (True, {}) and "stays on degraded" in ret["comment"], ret
-    assert noted(moved.one) | {"time": 0} == told | {"time": 0}
+    assert noted(moved.one) | {"time": 0} == record | {"time": 0}
 
 
 @pytest.mark.nightly
 def test_a_damaged_note_ends_no_failover(moved):
-    told = noted(moved.one)
+    record = noted(moved.one)
     moved.one.file(PLACE, '{"format": 1, "lay')
     for ret in (highstate(moved), moved.state("pve_node.primary", "names", test=True)):
         assert ret["changes"] == {}, ret
     assert highstate(moved)["result"] is False and links(moved) == {0: PUBLIC, 1: VRACK}
-    moved.two.file(PLACE, json.dumps(told))
+    moved.two.file(PLACE, json.dumps(record))
     assert highstate(moved)["result"] is True and noted(moved.one)["layout"] == "degraded"
 
 
@@ -215,17 +215,17 @@ def test_a_planned_failover_lasts_in_spite_of_what_each_highstate_repeats(moved)
 @pytest.mark.nightly
 def test_a_typed_apply_means_the_pillars_layout(moved):
     with moved.pmxcfs():
-        told = moved.call("corosync.apply")
-    assert (told["result"], told["layout"]) == ("reached", "nominal")
+        ret = moved.call("corosync.apply")
+    assert (ret["result"], ret["layout"]) == ("reached", "nominal")
     assert links(moved) == {0: VRACK} and noted(moved.one)["layout"] == "nominal"
 
 
 def test_a_rejoin_leaves_a_node_with_quorum_where_it_is(moved):
-    told = moved.call("corosync.apply", rejoin=True)
-    assert (told["result"], told["layout"]) == ("already", "degraded") and len(links(moved)) == 2
-    assert "degraded" in render.format_report(told)[0]
-    told = moved.call("corosync.apply", "nominal", rejoin=True)
-    assert (told["retcode"], told["findings"][0]["code"]) == (2, "argument-bad")
+    ret = moved.call("corosync.apply", rejoin=True)
+    assert (ret["result"], ret["layout"]) == ("already", "degraded") and len(links(moved)) == 2
+    assert "degraded" in render.format_report(ret)[0]
+    ret = moved.call("corosync.apply", "nominal", rejoin=True)
+    assert (ret["retcode"], ret["findings"][0]["code"]) == (2, "argument-bad")
 
 
 @pytest.fixture
@@ -255,10 +255,10 @@ def test_a_node_records_that_the_pillar_names_the_failover_layout(known):
 
 def test_after_one_check_of_all_nodes_highstate_keeps_the_failover_without_asking_peers(known):
     moved = known
-    told = [highstate(moved)["comment"]]
+    entries = [highstate(moved)["comment"]]
     asked = len(moved.one.calls("ssh "))
-    told.append(highstate(moved)["comment"])
-    assert told[0] == told[1] and "stays on degraded" in told[0]
+    entries.append(highstate(moved)["comment"])
+    assert entries[0] == entries[1] and "stays on degraded" in entries[0]
     assert len(moved.one.calls("ssh ")) == asked
     assert moved.call("corosync.proved", hold=True)["away"]["layout"] == "degraded"
     assert moved.call("corosync.proved")["unproved"], "typed, it is about the pillar's layout"

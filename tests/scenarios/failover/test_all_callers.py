@@ -79,8 +79,8 @@ def the_orchestration(world, given):
 
 def states_that_only_show(world, given):
     rows = run_states(load_states(world, given), "shows")
-    told = next((row for row in rows if not row["result"]), rows[-1])
-    return all(row["result"] for row in rows), told["comment"]
+    result = next((row for row in rows if not row["result"]), rows[-1])
+    return all(row["result"] for row in rows), result["comment"]
 
 
 def the_watch(world, given):

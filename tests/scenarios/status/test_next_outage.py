@@ -31,7 +31,7 @@ def _cut_network(world, day):
     said = world.ask_status().get("next")
     if not said or day.sim.unknown:  # of a node that the pillar lacks nothing is known
         return ""
-    day.told.append(str(said))
+    day.transcript.append(str(said))
     day.promised = said["ok"]
     had = set(majority(day.sim)) - day.sim.silent
     day.sim.dead = {said["network"]}

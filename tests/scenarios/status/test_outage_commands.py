@@ -26,16 +26,16 @@ def fault(outage):
 def _follow_status(world, outage):
     sim, had = outage.sim, majority(outage.sim)
     reload, start = possible(outage), possible(outage, starts=True)
-    told = []
-    while len(told) < MOST:
+    collected = []
+    while len(collected) < MOST:
         verdict = world.ask_status()
         command = verdict["command"]
-        outage.told.append(f"{verdict['text']} $ {command}")
-        if not command or command in told:
+        outage.transcript.append(f"{verdict['text']} $ {command}")
+        if not command or command in collected:
             break
-        if reload and not had and not told and "corosync.restart" in command:
+        if reload and not had and not collected and "corosync.restart" in command:
             return "restarts all daemons where a reload is enough"
-        told.append(command)
+        collected.append(command)
         stopped = {name for name, daemon in sim.daemons.items() if not daemon.runs}
         try:
             report = world.follow(command)
@@ -46,7 +46,9 @@ def _follow_status(world, outage):
         nothing_done = report is None and " service." not in command
         if nothing_done or len(majority(sim)) > len(had):
             break
-    return _missed(outage, had, reload or start, told) or _promised(told, had, command, majority(sim))
+    return _missed(outage, had, reload or start, collected) or _promised(
+        collected, had, command, majority(sim)
+    )
 
 
 def _took_a_place(stopped, had, now):
@@ -55,19 +57,19 @@ def _took_a_place(stopped, had, now):
     return len(now) == len(had) and set(now) - set(had) <= stopped
 
 
-def _missed(outage, had, could, told):
+def _missed(outage, had, could, reported):
     """What status has missed, if there was something to gain."""
     now = majority(outage.sim)
     if len(could) <= len(had) or len(now) > len(had):
         return ""
     if had:
         return "a node that is cut off does not come back"
-    return "the command does not help" if told else "no command"
+    return "the command does not help" if reported else "no command"
 
 
-def _promised(told, had, command, now):
+def _promised(reported, had, command, now):
     """Whether a run is still offered that has changed nothing."""
-    again = command in told and "corosync.failover" in command
+    again = command in reported and "corosync.failover" in command
     return "promises what is impossible" if again and not had and not now else ""
 
 

@@ -64,7 +64,7 @@ class Game(Outage):
         rng.shuffle(self.events)
         if rng.random() < 0.15:
             self._port()
-        self.told = []
+        self.transcript = []
         self.later = {}  # skipped node -> the command that was named for when it is back
 
     def _dead(self):
@@ -77,7 +77,7 @@ class Game(Outage):
 
     def happens(self, what, subject):
         """Boot a node, have its minion answer again, or repair a network, in both clusters."""
-        self.told.append(f"({what} {subject})")
+        self.transcript.append(f"({what} {subject})")
         for sim in (self.sim, self.twin):
             if what == "boot" and sim.daemons[subject].off:
                 boot(sim, subject)
@@ -93,7 +93,7 @@ class Game(Outage):
 
     def types_later(self, command):
         """Type what was named for a skipped node, also if it has come back by itself."""
-        self.told.append(f"$ {command}")
+        self.transcript.append(f"$ {command}")
         ran = {name: self.sim.daemons[name].version for name in majority(self.sim)}
         self.world.follow(command)
         self.sim.settle()
@@ -112,7 +112,7 @@ class Game(Outage):
         others = shown + [item["command"] for item in report["findings"] if item.get("command")]
         if others and self.rng.random() < 0.2:
             command = self.rng.choice(others)
-        self.told.append(f"{own}# {verdict['text']} $ {command}")
+        self.transcript.append(f"{own}# {verdict['text']} $ {command}")
         for line in shown:
             if "skip=" in command and "corosync.apply" in line:
                 self.later |= {name: line for name in self.nodes if name in line}

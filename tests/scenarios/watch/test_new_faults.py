@@ -134,9 +134,9 @@ def test_the_last_check_is_not_the_last_event(world):
     look(world)
     look(world, 200)
     state = store.WatchStore(Master(world, ""), "prod").load()
-    told = summary.build_watch_status(load_config(world.pillar).watch, state, world.now)
-    assert world.now - told["said"]["time"] > 200
-    assert int(told["last_check"].split()[0]) < 10 and " s " in told["last_check"]
+    result = summary.build_watch_status(load_config(world.pillar).watch, state, world.now)
+    assert world.now - result["said"]["time"] > 200
+    assert int(result["last_check"].split()[0]) < 10 and " s " in result["last_check"]
 
 
 def test_the_watch_names_no_failover_if_none_would_help(world, monkeypatch):

@@ -20,7 +20,7 @@ def fresh(layout="degraded", nodes=2, **kwargs):
     return probe.fresh(as_layout(world.layout(layout, nodes)), as_cluster(observed(nodes=nodes)), **kwargs)
 
 
-def told(links, shut=(), silent=(), nodes=NODES):
+def build_responses(links, shut=(), silent=(), nodes=NODES):
     """Answers of all nodes; ``shut``: (link, from, to) where nothing arrives; ``silent``: (link, node)."""
     results = {}
     for key in links:

@@ -60,10 +60,10 @@ def edit_all(sim, what, reload):
 
 
 class Outage:
-    """A random cluster; what is wrong with it is in ``faults``, what status said of it in ``told``."""
+    """A random cluster; what is wrong with it is in ``faults``, what status said of it in ``transcript``."""
 
     def __init__(self, number):
-        self.number, self.faults, self.told = number, [], []
+        self.number, self.faults, self.transcript = number, [], []
         rng = self.rng = random.Random(number)
         count = rng.choice((2, 2, 3, 3, 3, 3, 4, 5))
         self.nodes = [f"pve{n}" for n in range(1, count + 1)]
@@ -157,7 +157,7 @@ def wrong_answers(outages, fault):
         about = str(outage)
         if wrong := fault(outage):
             numbers[wrong].append(outage.number)
-            first.setdefault(wrong, "\n    ".join([about, *outage.told]))
+            first.setdefault(wrong, "\n    ".join([about, *outage.transcript]))
     return "\n".join(
         f"{len(rows)} x {wrong}: {rows[:12]}\n  {first[wrong]}" for wrong, rows in numbers.items()
     )

@@ -438,8 +438,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             self.locks.add(name)
             self.goals[name] = steps and steps[-1]["conf"]
             self.ready[name] = back
-        told = {"ok": not said, "checks": [{"ok": not said, "text": said}]}
-        return told | {"back": self.back_says.get(name, "")}
+        result = {"ok": not said, "checks": [{"ok": not said, "text": said}]}
+        return result | {"back": self.back_says.get(name, "")}
 
     def ssh(self, name, addresses):
         """Why each other node cannot be reached at its address."""

@@ -68,29 +68,29 @@ def test_a_pillar_file_that_failed_to_render_is_reported_before_the_invalid_key(
 
 
 def test_a_hangup_does_not_end_a_run(tmp_path):
-    told = []
-    before = signal.signal(signal.SIGHUP, lambda *_: told.append("hangup"))
+    collected = []
+    before = signal.signal(signal.SIGHUP, lambda *_: collected.append("hangup"))
     try:
         with site(tmp_path).lock():
             os.kill(os.getpid(), signal.SIGHUP)
-        assert told == []
+        assert collected == []
         os.kill(os.getpid(), signal.SIGHUP)
-        assert told == ["hangup"], "the handler is back"
+        assert collected == ["hangup"], "the handler is back"
     finally:
         signal.signal(signal.SIGHUP, before)
 
 
 def test_the_lock_is_taken_in_a_thread_too(tmp_path):
-    told = []
+    collected = []
 
     def work():
         with site(tmp_path).lock():
-            told.append("locked")
+            collected.append("locked")
 
     thread = threading.Thread(target=work)
     thread.start()
     thread.join(patient(10))
-    assert told == ["locked"]
+    assert collected == ["locked"]
 
 
 def test_only_the_lock_of_a_running_process_is_reported(tmp_path):
@@ -118,8 +118,8 @@ def test_only_the_lock_of_a_running_process_is_reported(tmp_path):
 
 
 def answered(state="active", **facts):
-    told = simulation.Sim({0: "vrack"}, ["pve1", "pve2"]).observed()["nodes"]["pve1"]
-    return {"pve1": {"return": told | {"corosync": {"state": state}} | facts, "success": True}}
+    reported = simulation.Sim({0: "vrack"}, ["pve1", "pve2"]).observed()["nodes"]["pve1"]
+    return {"pve1": {"return": reported | {"corosync": {"state": state}} | facts, "success": True}}
 
 
 @pytest.mark.parametrize(

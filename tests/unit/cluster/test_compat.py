@@ -26,11 +26,11 @@ BACK = {"layout": "nominal"}
 )
 def test_nodes_are_given_the_arguments_that_their_code_takes(function, kwarg, nodes, expected):
     reported = {name: keys for name, keys in nodes.items() if keys}
-    told = [
+    entries = [
         (list(names), set(taken))
         for names, taken in compat.split_call(function, kwarg, list(nodes), reported)
     ]
-    assert told == (expected or [(["a"], {"number"}), (["b"], {"wait", "number"})])
+    assert entries == (expected or [(["a"], {"number"}), (["b"], {"wait", "number"})])
 
 
 @pytest.mark.parametrize(

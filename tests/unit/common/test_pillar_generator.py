@@ -22,20 +22,20 @@ from tests.support.builders.rules_world import PUBLIC, VRACK, changed, conf, obs
 
 
 @pytest.fixture
-def told():
+def responses():
     return answers(copy.deepcopy(observed()))
 
 
-def refusal(told, target="*"):
+def refusal(responses, target="*"):
     """``{code: finding}`` of an adoption that is refused."""
     with pytest.raises(RunError) as error:
-        pillar_generator.adopt(told, target)
+        pillar_generator.adopt(responses, target)
     return {item["code"]: item for item in error.value.findings}
 
 
-def test_a_whole_cluster_gives_a_pillar(told):
-    pillar, head, *_ = pillar_generator.adopt(told, "pve*")
-    assert set(pillar["nodes"]) == {facts["node"] for facts in told.values()}
+def test_a_whole_cluster_gives_a_pillar(responses):
+    pillar, head, *_ = pillar_generator.adopt(responses, "pve*")
+    assert set(pillar["nodes"]) == {facts["node"] for facts in responses.values()}
     assert pillar["layout"] == "nominal"
     assert f"# {format_message('first-plan/empty')}" in head and all(line.startswith("# ") for line in head)
 
@@ -136,28 +136,30 @@ def test_a_host_name_in_the_active_layout_is_reported():
     assert format_message("ring-host-name", where="corosync.conf", link=0, node="pve1", value="pve1") in said
 
 
-def test_a_node_that_is_missing_is_named(told):
-    del told["pve2"]
-    assert refusal(told)["adopt-silent"]["data"] == {"node": "pve2"}
+def test_a_node_that_is_missing_is_named(responses):
+    del responses["pve2"]
+    assert refusal(responses)["adopt-silent"]["data"] == {"node": "pve2"}
 
 
-def test_nodes_that_are_in_no_cluster_have_nothing_to_look_for_in_its_service(told):
+def test_nodes_that_are_in_no_cluster_have_nothing_to_look_for_in_its_service(responses):
     nothing = dict.fromkeys(("runtime", "quorum", "links", "local", "cluster_file", "authkey"))
-    told = {name: facts | nothing | {"corosync": {"state": "inactive"}} for name, facts in told.items()}
-    (item,) = refusal(told).values()
+    responses = {
+        name: facts | nothing | {"corosync": {"state": "inactive"}} for name, facts in responses.items()
+    }
+    (item,) = refusal(responses).values()
     assert (
         item["text"] == format_message("adopt-stopped/fresh", node="pve2")
         and "pvecm create" in item["remedy"]
     )
 
 
-def test_all_obstacles_are_reported_at_once(told):
-    stopped = {name: dict(facts, runtime=None) for name, facts in told.items()}
+def test_all_obstacles_are_reported_at_once(responses):
+    stopped = {name: dict(facts, runtime=None) for name, facts in responses.items()}
     assert [*refusal(stopped)] == ["adopt-stopped"]
-    told["web1"] = "'corosync.facts' is not available."
-    told["copy"] = dict(told["pve1"], minion="copy")
-    told["pve2"]["runtime"]["cluster_name"] = "other"
-    assert [*refusal(told)] == ["adopt-error", "adopt-twice", "adopt-several"]
+    responses["web1"] = "'corosync.facts' is not available."
+    responses["copy"] = dict(responses["pve1"], minion="copy")
+    responses["pve2"]["runtime"]["cluster_name"] = "other"
+    assert [*refusal(responses)] == ["adopt-error", "adopt-twice", "adopt-several"]
     assert "salt 'xx*' saltutil.sync_all" in refusal({}, "xx*")["adopt-none"]["remedy"]
 
 
@@ -184,16 +186,16 @@ def test_two_clusters_with_one_name_are_not_merged(addresses):
     assert len(set(item["data"]["clusters"])) == 1
 
 
-def test_a_key_that_differs_makes_no_second_cluster(told):
+def test_a_key_that_differs_makes_no_second_cluster(responses):
     """One node's key was replaced on the disk; its daemon is still a member."""
-    told[sorted(told)[0]]["authkey"] = {"sha256": "cd" * 32}
-    pillar_generator.adopt(told, "*")
+    responses[sorted(responses)[0]]["authkey"] = {"sha256": "cd" * 32}
+    pillar_generator.adopt(responses, "*")
 
 
-def test_nodes_that_are_cut_off_are_one_cluster(told):
-    for number, facts in enumerate(told.values(), 1):
+def test_nodes_that_are_cut_off_are_one_cluster(responses):
+    for number, facts in enumerate(responses.values(), 1):
         facts["quorum"] |= {"ring_id": f"{number}.9", "members": [number], "quorate": False}
-    pillar_generator.adopt(told, "*")
+    pillar_generator.adopt(responses, "*")
 
 
 # ---- clusters that people have: their first plan is no refusal ---------------------------------------------
@@ -275,16 +277,16 @@ STEP = 7
 @pytest.mark.parametrize("part", [None, *sorted(door.world()["pve2"])])
 @pytest.mark.slow
 def test_no_changed_value_causes_a_traceback(part):
-    told = door.world()
+    responses = door.world()
     tries = [
         (path, value)
-        for path in door.places(told["pve2"])
+        for path in door.places(responses["pve2"])
         for value in door.VALUES
         if (path[0] if path else None) == part
     ]
     for path, value in tries[:: 1 if len(tries) < 60 else STEP]:
         try:
-            pillar_generator.adopt(told | {"pve2": door.changed(told["pve2"], path, value)}, "*")
+            pillar_generator.adopt(responses | {"pve2": door.changed(responses["pve2"], path, value)}, "*")
         except (RunError, reader.LayoutError) as exc:
             assert exc.findings, (path, value)
 
@@ -300,9 +302,9 @@ def test_no_changed_value_causes_a_traceback(part):
     ],
 )
 def test_malformed_facts_are_reported_with_the_place(bad, text):
-    told = door.world()
-    told["pve2"] |= bad
-    (item,) = refusal(told).values()
+    responses = door.world()
+    responses["pve2"] |= bad
+    (item,) = refusal(responses).values()
     assert (item["code"], item["data"]["minion"]) == ("adopt-error", "pve2") and item["text"].endswith(text)
 
 

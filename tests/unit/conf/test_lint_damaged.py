@@ -66,5 +66,5 @@ def test_a_file_that_pmxcfs_would_not_take_is_not_read():
 
 
 def test_the_difference_of_a_copy_is_reported_briefly():
-    told = conf_copies.difference(ODD["values of two words"], GOOD)
-    assert len(told) == 11 and told[-1] == "19990 more"
+    text = conf_copies.difference(ODD["values of two words"], GOOD)
+    assert len(text) == 11 and text[-1] == "19990 more"

@@ -74,11 +74,11 @@ def test_only_as_many_files_are_read_as_are_needed():
 
 @pytest.mark.parametrize("value", [KEY, "two words", "a#comment", "a{brace", "x" * 600])
 def test_parsers_report_the_same_problems_for_the_masked_file_and_the_real_one(value):
-    def told(text):
+    def list_problems(text):
         return [(item["line"], item["reader"]) for item in conf.lint(text)]
 
     text = TEXT % f"key: {value}"
-    assert told(secret.hide(text)) == told(text)
+    assert list_problems(secret.hide(text)) == list_problems(text)
 
 
 def test_corosync_refuses_a_stand_in_as_the_key(tmp_path):

@@ -36,7 +36,7 @@ def run(days, layout="degraded", phase="links", result="reached"):
     }
 
 
-def told(given=None, world=None, past=(run(1),)):
+def recommend(given=None, world=None, past=(run(1),)):
     report = status.build_status(
         "prod", parse_pillar(given or pillar()), as_cluster(world or observed()), [], past=past
     )
@@ -57,13 +57,13 @@ def careful():
 
 
 def test_a_well_protected_cluster_gets_no_recommendation():
-    report, found = told(*careful())
+    report, found = recommend(*careful())
     assert (report["verdict"]["kind"], report["retcode"], found) == ("healthy", 0, {})
     assert [line for line in render.format_report({"do": "status"} | report) if "INFO" in line] == []
 
 
 def test_the_guides_cluster_gets_recommendations_and_stays_healthy():
-    report, found = told()
+    report, found = recommend()
     assert list(found) == ["link-alone", "arbiter-none", "latency-hidden"] and report["retcode"] == 0
     assert "`1: {network: public}`" in found["link-alone"]["remedy"]
     assert "corosync:layouts:nominal:links" in found["link-alone"]["remedy"]
@@ -74,11 +74,11 @@ def test_a_recommended_second_link_causes_no_warning():
     world = observed()
     for name, row in world["nodes"].items():
         row["addresses"] = {"eno1": [f"{PUBLIC[name]}/24"], "eno1.7": [f"{VRACK[name]}/24"]}
-    assert "link-alone" not in told(world=world)[1]
+    assert "link-alone" not in recommend(world=world)[1]
     given = pillar()
     del given["nodes"]["pve2"]["addresses"]["public"]
     given["layouts"] = {"nominal": given["layouts"]["nominal"]}
-    assert "link-alone" not in told(given)[1], "a network that one node is not on"
+    assert "link-alone" not in recommend(given)[1], "a network that one node is not on"
 
 
 def test_the_lans_of_two_sites_are_no_second_link():
@@ -87,7 +87,7 @@ def test_the_lans_of_two_sites_are_no_second_link():
     for number, (name, row) in enumerate(world["nodes"].items(), 1):
         given["nodes"][name]["addresses"]["public"] = lan = f"192.168.{number}.1"
         row["addresses"]["eno1"] = [f"{lan}/24"]
-    assert "link-alone" not in told(given, world)[1]
+    assert "link-alone" not in recommend(given, world)[1]
 
 
 @pytest.mark.parametrize(
@@ -95,10 +95,10 @@ def test_the_lans_of_two_sites_are_no_second_link():
 )
 def test_one_of_two_that_keeps_quorum_by_itself_needs_no_arbiter(key, on):
     text = conf().replace("quorum {\n", f"quorum {{\n  {key}\n", 1)
-    assert ("arbiter-none" not in told(world=observed(text=text))[1]) == on
-    assert "arbiter-none" not in told(pillar(3), observed(3))[1]
+    assert ("arbiter-none" not in recommend(world=observed(text=text))[1]) == on
+    assert "arbiter-none" not in recommend(pillar(3), observed(3))[1]
     off = text.replace(key, key.replace("1", "0"))
-    assert "arbiter-none" in told(world=observed(text=off))[1]
+    assert "arbiter-none" in recommend(world=observed(text=off))[1]
 
 
 @pytest.mark.parametrize("dead", ["quorum", "silent", "link"])
@@ -106,7 +106,7 @@ def test_no_recommendation_is_shown_during_an_outage(dead):
     world = observed()
     for row in world["nodes"].values():
         row["datacenter"] = datacenter.settings("migration: insecure")
-    assert "migration-clear" in told(world=world)[1]
+    assert "migration-clear" in recommend(world=world)[1]
     if dead == "quorum":
         for row in world["nodes"].values():
             row["quorum"] |= {"quorate": False, "total": 1}
@@ -116,7 +116,7 @@ def test_no_recommendation_is_shown_during_an_outage(dead):
         for row in world["nodes"].values():
             for links in row["links"].values():
                 links[0]["connected"] = False
-    report, found = told(world=world, past=())
+    report, found = recommend(world=world, past=())
     assert not report["verdict"]["ok"] and found == {}
 
 
@@ -137,7 +137,7 @@ def test_no_recommendation_is_shown_during_an_outage(dead):
 def test_a_known_fault_is_reported_if_the_release_has_a_fixed_package(version, release, faulty):
     world = observed()
     world["nodes"]["pve2"]["package"] = {"version": version, "release": release}
-    item = told(world=world)[1].get("package-fault")
+    item = recommend(world=world)[1].get("package-fault")
     assert bool(item) == faulty
     assert not item or (item["data"]["nodes"] == ["pve2"] and "salt pve2 pkg.install" in item["remedy"])
 
@@ -155,7 +155,7 @@ def test_a_known_fault_is_reported_if_the_release_has_a_fixed_package(version, r
     ids=["never", "failover", "probe", "certificates", "failed", "another layout"],
 )
 def test_ports_of_the_failover_layout_without_a_recent_test_are_named(past, due):
-    item = told(past=past)[1].get("ports-untested")
+    item = recommend(past=past)[1].get("ports-untested")
     assert bool(item) == due
     assert not item or item["command"] == "salt-run corosync.probe degraded"
 
@@ -163,18 +163,18 @@ def test_ports_of_the_failover_layout_without_a_recent_test_are_named(past, due)
 def test_a_test_that_failed_is_the_verdict_until_one_passes():
     failed = run(0.25, phase="probe", result="failed")
     failed["phases"][0]["summary"] = "0 public: nothing arrives from pve1 to pve2"
-    report = told(past=[failed, run(40)])[0]
+    report = recommend(past=[failed, run(40)])[0]
     verdict = report["verdict"]
     assert (verdict["kind"], verdict["next"]["ok"], report["retcode"]) == ("no-failover", False, 0)
     assert verdict["command"] == "salt-run corosync.probe degraded"
     move = {"network": "vrack", "networks": ["public"]}
     failure = format_message("network-fails/failed", why=failed["phases"][0]["summary"], ago="6 h", **move)
     assert failure in verdict["text"]
-    assert failure in told(*careful(), past=[failed])[0]["verdict"]["text"], "though its links are up"
+    assert failure in recommend(*careful(), past=[failed])[0]["verdict"]["text"], "though its links are up"
     failed["phases"][0]["codes"] = ["port-filtered"]
-    forecast = told(*careful(), past=[failed])[0]["verdict"]["next"]["text"]
+    forecast = recommend(*careful(), past=[failed])[0]["verdict"]["next"]["text"]
     assert format_message("network-fails/up", **move) in forecast, "it was repaired since"
-    report = told(past=[run(0.1, phase="probe", result="done"), failed])[0]
+    report = recommend(past=[run(0.1, phase="probe", result="done"), failed])[0]
     assert report["verdict"]["kind"] == "healthy"
     assert report["verdict"]["next"]["text"].endswith(
         format_message("network-fails/tested", ago="2 h", **move)
@@ -194,7 +194,7 @@ def test_a_link_that_proxmox_wrote_shows_its_latency_once_the_recommendation_is_
 def test_a_derived_layout_is_rehearsed_if_that_of_the_pillar_cannot_help():
     given = pillar()
     given["layouts"]["degraded"] = {"links": {0: {"network": "vrack"}}, "primary": "public"}
-    assert told(given, past=())[1]["ports-untested"]["data"]["layout"] == "avoid-vrack-via-public"
+    assert recommend(given, past=())[1]["ports-untested"]["data"]["layout"] == "avoid-vrack-via-public"
 
 
 def test_the_screen_has_a_line_for_each_recommendation_the_urgent_first():
@@ -202,7 +202,7 @@ def test_the_screen_has_a_line_for_each_recommendation_the_urgent_first():
     for row in world["nodes"].values():
         row["package"] = PVE | {"version": "3.1.10-pve1"}
         row["datacenter"] = datacenter.settings("migration: insecure")
-    report, found = told(world=world, past=())
+    report, found = recommend(world=world, past=())
     width = 2 * render.WIDTH if golden.OTHER else render.WIDTH  # only the real words must fit a line
     lines = render.format_report({"do": "status"} | report, width)
     tips = lines[next(n for n, line in enumerate(lines) if line.startswith("TIP")) :]
@@ -227,8 +227,8 @@ def test_the_screen_has_a_line_for_each_recommendation_the_urgent_first():
 def test_a_link_that_is_up_and_bad_is_named_with_its_numbers(key, value, seen):
     world = observed()
     world["nodes"]["pve1"]["links"]["pve2"][0][key] = value
-    item = told(world=world)[1].get("link-bad")
+    item = recommend(world=world)[1].get("link-bad")
     same = {"link": 0, "network": "vrack", "nodes": ["pve1", "pve2"]}
     assert (item and item["data"]) == (seen and same | seen)
     world["nodes"]["pve1"]["links"]["pve2"][0]["connected"] = False
-    assert "link-bad" not in told(world=world)[1], "one that is down has a finding of its own"
+    assert "link-bad" not in recommend(world=world)[1], "one that is down has a finding of its own"

@@ -26,15 +26,15 @@ INVISIBLE = {
 
 def judged(text):
     """The status of a cluster whose files were all edited: corosync has refused to reload them."""
-    told = status.build_status("prod", parse_pillar(pillar()), as_cluster(rewrite(observed(), text)), [])
-    return told, " ".join(reported.says(told["findings"]))
+    report = status.build_status("prod", parse_pillar(pillar()), as_cluster(rewrite(observed(), text)), [])
+    return report, " ".join(reported.says(report["findings"]))
 
 
 @pytest.mark.parametrize(("what", "text"), INVISIBLE.items(), ids=INVISIBLE)
 def test_invisible_characters_are_named_and_removed(what, text):
-    told, said = judged(text)
+    result, said = judged(text)
     assert what in said and "backup" not in said and "\xc2" not in said
-    assert what in told["verdict"]["text"] and told["verdict"]["command"] == "salt-run corosync.apply"
+    assert what in result["verdict"]["text"] and result["verdict"]["command"] == "salt-run corosync.apply"
     made = plan_to(layout(), rewrite(observed(), text))
     assert errors(made.findings) == []
     written = made.steps[-1].conf.replace("    knet_ping_precision: 64\n", "")
@@ -60,9 +60,9 @@ def test_a_copy_that_parses_goes_first():
 def test_node_id_in_place_of_nodeid_is_named():
     """The pillar and the daemons know the ids: the plan writes them."""
     text = NEXT.replace("nodeid:", "node_id:")
-    told, said = judged(text)
+    result, said = judged(text)
     assert "nodeid to 0" not in said
-    assert told["verdict"]["command"] == "salt-run corosync.apply" and errors(told["findings"]) == []
+    assert result["verdict"]["command"] == "salt-run corosync.apply" and errors(result["findings"]) == []
     made = plan_to(layout(), rewrite(observed(), text))
     ids = [row["nodeid"] for row in corosync_conf.parse(made.steps[-1].conf).nodes().values()]
     assert ids == [1, 2]

@@ -59,7 +59,7 @@ def judged(seen):
 def spoiled(number):
     """Facts with some values changed; what no node can answer is left as it was."""
     rng, seen = random.Random(number), healthy()
-    told = []
+    collected = []
     for _ in range(rng.choice((1, 1, 2, 3))):
         name = rng.choice(NODES)
         facts = seen["nodes"][name]
@@ -75,8 +75,8 @@ def spoiled(number):
             and _exit(other)
         ):
             seen["nodes"][name] = other
-            told.append(f"{name}: {'.'.join(map(str, path))} is {new!r}, was {str(value)[:60]!r}")
-    return seen, told
+            collected.append(f"{name}: {'.'.join(map(str, path))} is {new!r}, was {str(value)[:60]!r}")
+    return seen, collected
 
 
 def _exit(facts):
@@ -101,10 +101,10 @@ def test_names_that_cloud_init_rewrote_fail_status_and_the_checklist():
 def test_no_failed_item_behind_a_good_status(part):
     wrong, good = [], 0
     for number in range(part, CASES, PARTS):
-        seen, told = spoiled(number)
+        seen, result = spoiled(number)
         report, failed = judged(seen)
         good += not report["retcode"]
         if failed and not report["retcode"]:
-            wrong.append(f"{number}: {'; '.join(told)}: {failed}")
+            wrong.append(f"{number}: {'; '.join(result)}: {failed}")
     assert not wrong, f"{len(wrong)} of {CASES // PARTS}:\n" + "\n".join(wrong[:8])
     assert good, "some changes matter to nobody"

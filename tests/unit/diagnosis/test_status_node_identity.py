@@ -12,8 +12,8 @@ from tests.support.builders.rules_world import conf, facts, observed, pillar
 def judged(given, seen, silent=()):
     """The status as the master makes it: the minions answer, and the pillar says whose they are."""
     minions = {name: row.get("minion", name) for name, row in given["nodes"].items()}
-    told = {name: {"return": seen[name]} for name in minions if name in seen and name not in silent}
-    world, findings = decode_cluster(minions, told)
+    responses = {name: {"return": seen[name]} for name in minions if name in seen and name not in silent}
+    world, findings = decode_cluster(minions, responses)
     found = status.build_status("prod", parse_pillar(given), as_cluster(world), findings)
     return found, errors(found["findings"])
 

@@ -34,18 +34,18 @@ def test_the_generator_makes_no_network_of_stray_names():
 
 @pytest.mark.parametrize("seen", [{}, {"members": False}, {"hosts": False}], ids=["both", "hosts", "members"])
 def test_the_status_names_the_command_that_moves_them(seen):
-    told = status.build_status("prod", parse_pillar(pillar()), as_cluster(moved(observed(), **seen)), [])
-    assert (told["retcode"], told["verdict"]["kind"]) == (1, "wrong")
-    assert format_message("node-at", node="pve1", address="192.0.2.119") in told["verdict"]["text"]
-    assert told["verdict"]["command"] == "salt-run corosync.move_primary nominal"
+    report = status.build_status("prod", parse_pillar(pillar()), as_cluster(moved(observed(), **seen)), [])
+    assert (report["retcode"], report["verdict"]["kind"]) == (1, "wrong")
+    assert format_message("node-at", node="pve1", address="192.0.2.119") in report["verdict"]["text"]
+    assert report["verdict"]["command"] == "salt-run corosync.move_primary nominal"
 
 
 def test_another_nodes_old_hosts_file_is_no_alarm():
     """PVE asks /etc/pve/.members (PVE/Cluster.pm, remote_node_ip); and the exit checklist says the same."""
     world = observed()
     world["nodes"]["pve1"]["names"]["pve2"] = [OLD["pve2"]]
-    told = status.build_status("prod", parse_pillar(pillar()), as_cluster(world), [])
-    assert (told["retcode"], told["verdict"]["kind"]) == (0, "healthy")
+    report = status.build_status("prod", parse_pillar(pillar()), as_cluster(world), [])
+    assert (report["retcode"], report["verdict"]["kind"]) == (0, "healthy")
     for name, row in world["nodes"].items():
         row["exit"] = {"problems": {}, "node": name, "resolved": row["names"]}
     (names,) = checklist.checklist(as_cluster(world, layout()), ["names"])
@@ -57,8 +57,8 @@ def test_the_own_name_of_a_node_is_an_alarm_as_its_pmxcfs_starts_with_it(own):
     """cloud-init writes /etc/hosts: after a reboot nothing reaches the node, or pmxcfs does not start."""
     world = observed()
     world["nodes"]["pve2"]["names"]["pve2"] = own
-    told = status.build_status("prod", parse_pillar(pillar()), as_cluster(world), [])
-    assert (told["retcode"], told["verdict"]["kind"]) == (1, "wrong")
+    report = status.build_status("prod", parse_pillar(pillar()), as_cluster(world), [])
+    assert (report["retcode"], report["verdict"]["kind"]) == (1, "wrong")
     for name, row in world["nodes"].items():
         row["exit"] = {"problems": {}, "node": name, "resolved": row["names"]}
     (names,) = checklist.checklist(as_cluster(world, layout()), ["names"])

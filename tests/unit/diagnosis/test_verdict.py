@@ -15,38 +15,41 @@ pytestmark = pytest.mark.usefixtures("golden_verdicts")
 
 
 def test_a_healthy_cluster_is_reported_as_healthy():
-    told = judge(sim())
-    assert (told["kind"], told["ok"], told["command"]) == ("healthy", True, "")
+    verdict = judge(sim())
+    assert (verdict["kind"], verdict["ok"], verdict["command"]) == ("healthy", True, "")
 
 
 def test_a_link_that_is_down_with_quorum_is_an_alarm():
-    told = judge(sim({0: "vrack", 1: "public"}, dead={"public"}))
-    assert (told["kind"], told["ok"]) == ("dead-link", False)
-    assert format_message("dead-link/risk") in told["text"] and told["command"] == ""
-    told = judge(sim({0: "public", 1: "vrack"}, dead={"vrack"}), past=[run("degraded", "reached", 2)])
-    assert told["command"] == "salt-run corosync.failback"
+    verdict = judge(sim({0: "vrack", 1: "public"}, dead={"public"}))
+    assert (verdict["kind"], verdict["ok"]) == ("dead-link", False)
+    assert format_message("dead-link/risk") in verdict["text"] and verdict["command"] == ""
+    verdict = judge(sim({0: "public", 1: "vrack"}, dead={"vrack"}), past=[run("degraded", "reached", 2)])
+    assert verdict["command"] == "salt-run corosync.failback"
     since = format_message("since", time=timespec.format_short(AT - 7200, AT))
-    assert format_message("place", layout="degraded", since=since) in told["text"] and "vrack" in told["text"]
+    assert (
+        format_message("place", layout="degraded", since=since) in verdict["text"]
+        and "vrack" in verdict["text"]
+    )
 
 
 def test_a_primary_network_that_is_down_needs_a_failover():
     both = {"nominal": {"links": {0: {"network": "vrack"}, 1: {"network": "public"}}, "primary": "vrack"}}
-    told = judge(sim({0: "vrack", 1: "public"}, dead={"vrack"}), more_layouts=both)
-    assert told["kind"] == "dead-link"
-    assert told["also"] == [format_message("dead-link/repair", networks=["vrack"], links=["vrack"])]
-    assert told["command"] == "salt-run corosync.failover"
+    verdict = judge(sim({0: "vrack", 1: "public"}, dead={"vrack"}), more_layouts=both)
+    assert verdict["kind"] == "dead-link"
+    assert verdict["also"] == [format_message("dead-link/repair", networks=["vrack"], links=["vrack"])]
+    assert verdict["command"] == "salt-run corosync.failover"
 
 
 def test_a_cluster_on_another_layout_than_the_pillars_is_reported():
-    told = judge(sim({0: "public", 1: "vrack"}), past=[run("degraded", "reached", 2)])
-    assert (told["kind"], told["ok"]) == ("away", True)
-    assert told["command"] == "salt-run corosync.failback" and "corosync.probe" not in told["text"]
+    verdict = judge(sim({0: "public", 1: "vrack"}), past=[run("degraded", "reached", 2)])
+    assert (verdict["kind"], verdict["ok"]) == ("away", True)
+    assert verdict["command"] == "salt-run corosync.failback" and "corosync.probe" not in verdict["text"]
 
 
 def test_no_failback_is_guessed_for_links_that_no_failover_has_left():
-    told = judge(sim({0: "public"}))
-    assert (told["kind"], told["ok"], told["command"]) == ("wrong", False, "")
-    assert told["also"][1] == "  salt-run corosync.plan"
+    verdict = judge(sim({0: "public"}))
+    assert (verdict["kind"], verdict["ok"], verdict["command"]) == ("wrong", False, "")
+    assert verdict["also"][1] == "  salt-run corosync.plan"
 
 
 @pytest.mark.parametrize(
@@ -56,8 +59,8 @@ def test_a_failover_is_shown_with_the_time_since_its_network_is_up_again(seconds
     seen = sim({0: "public", 1: "vrack"}).observed()
     for name, peer in (TWO, TWO[::-1]):
         seen["nodes"][name]["alive_for"] = {peer: {0: 3.0, 1: seconds + (name == "pve2")}}
-    told = judge(None, observed=seen)["text"]
-    assert format_message("away/time", time=words) in told
+    text = judge(None, observed=seen)["text"]
+    assert format_message("away/time", time=words) in text
     seen["nodes"]["pve2"]["alive_for"] = {}
     assert words not in judge(None, observed=seen)["text"], "one node cannot tell"
 
@@ -65,13 +68,13 @@ def test_a_failover_is_shown_with_the_time_since_its_network_is_up_again(seconds
 def test_released_ha_is_not_forgotten():
     observed = sim().observed()
     observed["nodes"]["pve1"]["ha"] = {"armed": False, "disarm": {"mode": "freeze"}}
-    told = judge(None, observed=observed)
-    assert (told["kind"], told["ok"]) == ("ha-released", False)
-    assert told["command"] == "salt pve1.site.example ha_manager.arm"
+    verdict = judge(None, observed=observed)
+    assert (verdict["kind"], verdict["ok"]) == ("ha-released", False)
+    assert verdict["command"] == "salt pve1.site.example ha_manager.arm"
     observed["nodes"]["pve2"]["busy"] = {"txn": "7", "since": AT, "by": ""}
     assert judge(None, observed=observed)["kind"] == "busy"
-    told = judge(sim(), past=[run("nominal", "failed", codes=["ha-not-in-service"])])
-    assert told["command"] == "salt pve1.site.example ha_manager.status"
+    verdict = judge(sim(), past=[run("nominal", "failed", codes=["ha-not-in-service"])])
+    assert verdict["command"] == "salt pve1.site.example ha_manager.status"
 
 
 def test_a_qdevice_without_a_vote_is_reported():
@@ -79,31 +82,33 @@ def test_a_qdevice_without_a_vote_is_reported():
     for row in observed["nodes"].values():
         row["quorum"] |= {"expected": 3, "total": 2}
     item = finding("qdevice", "a quorum device votes too")
-    told = judge(None, observed=observed, findings=[item])
-    assert (told["kind"], told["ok"]) == ("qdevice", False)
-    assert told["text"] == format_message("arbiter", cluster="prod", votes="2 of 3 votes", host="")
-    assert told["command"] == "salt pve1.site.example cmd.run 'corosync-qdevice-tool -s'"
+    verdict = judge(None, observed=observed, findings=[item])
+    assert (verdict["kind"], verdict["ok"]) == ("qdevice", False)
+    assert verdict["text"] == format_message("arbiter", cluster="prod", votes="2 of 3 votes", host="")
+    assert verdict["command"] == "salt pve1.site.example cmd.run 'corosync-qdevice-tool -s'"
     observed["nodes"]["pve2"]["quorum"]["qdevice_votes"] = None
-    told = judge(None, observed=observed, findings=[item])
-    assert told["text"] == format_message(
+    verdict = judge(None, observed=observed, findings=[item])
+    assert verdict["text"] == format_message(
         "arbiter/idle", cluster="prod", votes="2 of 3 votes", nodes=["pve2"]
     )
-    assert told["command"] == "salt pve2.site.example service.start corosync-qdevice"
+    assert verdict["command"] == "salt pve2.site.example service.start corosync-qdevice"
 
 
 def test_other_code_and_other_errors_are_reported():
     item = finding("node-other-name", "the keys differ", remedy="copy the key")
-    told = judge(sim(), findings=[item])
-    assert (told["kind"], told["command"], told["also"]) == ("wrong", "", ["copy the key"]), "no command"
+    verdict = judge(sim(), findings=[item])
+    assert (verdict["kind"], verdict["command"], verdict["also"]) == ("wrong", "", ["copy the key"]), (
+        "no command"
+    )
     item = finding("node-other-name", "the keys differ", command="salt pve1.site.example corosync.facts")
     assert judge(sim(), findings=[item])["command"] == "salt pve1.site.example corosync.facts"
 
 
 def test_a_broken_pillar_does_not_hide_the_quorum():
     item = finding("network-unknown", "no such network", remedy="correct it")
-    told = verdict.of_pillar("prod", [{"node": "pve1", "answers": True, "quorate": False}], [item, item])
+    judgment = verdict.of_pillar("prod", [{"node": "pve1", "answers": True, "quorate": False}], [item, item])
     why = format_message("more", text=item["text"], count=1)
-    assert told["text"] == format_message(
+    assert judgment["text"] == format_message(
         "pillar", cluster="prod", quorum=format_message("quorum/none"), why=why
     )
 
@@ -111,6 +116,6 @@ def test_a_broken_pillar_does_not_hide_the_quorum():
 def test_a_token_that_was_not_applied_yet_has_a_code_of_its_own():
     world, layouts = sim(), all_layouts(TWO)
     wanted = {name: replace(layout, totem={"token": "5000"}) for name, layout in layouts.items()}
-    told = verdict.verdict(as_cluster(world.observed()), wanted, "nominal")
-    assert (told["kind"], told["ok"]) == ("pillar-changed", False)
-    assert told["command"] == "salt-run corosync.apply"
+    judgment = verdict.verdict(as_cluster(world.observed()), wanted, "nominal")
+    assert (judgment["kind"], judgment["ok"]) == ("pillar-changed", False)
+    assert judgment["command"] == "salt-run corosync.apply"

@@ -36,13 +36,13 @@ def test_the_command_of_a_verdict_is_one_that_a_run_accepts(links, dead, silent)
     world = sim(links, THREE, dead=dead, silent=silent)
     observed, known = world.observed(), all_layouts(THREE)
     findings = all_rules.check(as_cluster(observed, known["nominal"]))
-    told = judge(world, THREE, findings=findings)
+    verdict = judge(world, THREE, findings=findings)
     lost = not all(row["quorum"]["quorate"] for row in observed["nodes"].values())
-    assert told["ok"] is False or not lost
-    assert all(ord(letter) < 128 for letter in told["text"]) and "None" not in told["text"]
-    if not lost or not told["command"].startswith(("salt-run corosync.fail", "salt-run corosync.restart")):
+    assert verdict["ok"] is False or not lost
+    assert all(ord(letter) < 128 for letter in verdict["text"]) and "None" not in verdict["text"]
+    if not lost or not verdict["command"].startswith(("salt-run corosync.fail", "salt-run corosync.restart")):
         return
-    _, function, *words = shlex.split(told["command"])
+    _, function, *words = shlex.split(verdict["command"])
     given = dict(word.split("=") for word in words if "=" in word)
     known_as = {"corosync.failover": commands.FAILOVER, "corosync.failback": "nominal"}
     name = words[0] if words and "=" not in words[0] else known_as[function]
@@ -53,14 +53,14 @@ def test_the_command_of_a_verdict_is_one_that_a_run_accepts(links, dead, silent)
 
 
 def test_a_command_works_where_it_is_read():
-    told = judge(sim(dead={"vrack"}), on_node=Console())
-    assert told["command"] == "salt-call --local corosync.apply degraded degraded=True"
-    assert told["also"] == [
+    verdict = judge(sim(dead={"vrack"}), on_node=Console())
+    assert verdict["command"] == "salt-call --local corosync.apply degraded degraded=True"
+    assert verdict["also"] == [
         format_message("failover/master"),
         "  salt-run corosync.failover",
     ]
-    told = judge(sim({0: "public", 1: "vrack"}), on_node=Console())
-    assert told["command"] == "salt-call --local corosync.apply nominal names=True"
+    verdict = judge(sim({0: "public", 1: "vrack"}), on_node=Console())
+    assert verdict["command"] == "salt-call --local corosync.apply nominal names=True"
 
 
 def planned(request, seen):

@@ -12,50 +12,50 @@ pytestmark = pytest.mark.usefixtures("golden_verdicts")
 
 @pytest.mark.parametrize("result", ["failed", "interrupted", "broken off"])
 def test_a_failed_last_run_is_reported(result):
-    told = judge(sim(), past=[run("nominal", result)])
-    assert (told["kind"], told["ok"]) == ("last-run", False)
-    assert told["command"] == "salt-run corosync.failback"
-    assert told["also"] == [format_message("run/show", show="salt-run corosync.journal 7")]
-    told = judge(sim({0: "public", 1: "vrack"}, dead={"vrack"}), past=[run("degraded", result)])
-    assert told["command"] == "salt-run corosync.failover", "names and certificates may be open"
-    assert told["also"][1] == format_message(
+    verdict = judge(sim(), past=[run("nominal", result)])
+    assert (verdict["kind"], verdict["ok"]) == ("last-run", False)
+    assert verdict["command"] == "salt-run corosync.failback"
+    assert verdict["also"] == [format_message("run/show", show="salt-run corosync.journal 7")]
+    verdict = judge(sim({0: "public", 1: "vrack"}, dead={"vrack"}), past=[run("degraded", result)])
+    assert verdict["command"] == "salt-run corosync.failover", "names and certificates may be open"
+    assert verdict["also"][1] == format_message(
         "besides", what=format_message("down", networks=["vrack"], nodes=TWO)
     )
-    told = judge(sim(), past=[run("gone from the pillar", result)])
-    assert told["kind"] == "healthy" and "salt-run corosync.journal 7" in told["also"][0]
+    verdict = judge(sim(), past=[run("gone from the pillar", result)])
+    assert verdict["kind"] == "healthy" and "salt-run corosync.journal 7" in verdict["also"][0]
 
 
 @pytest.mark.parametrize("links", [{0: "vrack", 2: "public"}, {0: "public", 1: "vrack"}])
 def test_an_interrupted_run_on_a_healthy_cluster_can_be_resumed_or_undone(links):
-    told = judge(sim(links), past=[run("degraded", "interrupted")])
-    assert told["command"] == "salt-run corosync.failover"
+    verdict = judge(sim(links), past=[run("degraded", "interrupted")])
+    assert verdict["command"] == "salt-run corosync.failover"
     home = [format_message("run/home", layout="nominal"), "  salt-run corosync.failback"]
-    assert told["also"][:2] == home
-    told = judge(sim(links, dead={"vrack"}), past=[run("degraded", "interrupted")])
-    assert home[0] not in told["also"], "what is dead leads nowhere"
-    told = judge(sim(links), past=[run("nominal", "interrupted")])
-    assert told["command"] == home[1].strip() and home[0] not in told["also"]
+    assert verdict["also"][:2] == home
+    verdict = judge(sim(links, dead={"vrack"}), past=[run("degraded", "interrupted")])
+    assert home[0] not in verdict["also"], "what is dead leads nowhere"
+    verdict = judge(sim(links), past=[run("nominal", "interrupted")])
+    assert verdict["command"] == home[1].strip() and home[0] not in verdict["also"]
 
 
 @pytest.mark.parametrize("result", ["failed", "interrupted", "broken off"])
 def test_a_failover_that_changed_nothing_is_not_resumed(result):
     """A healthy cluster is not told to leave the network that carries it."""
-    told = judge(sim(), past=[run("degraded", result)])
-    assert (told["kind"], told["ok"], told["command"]) == ("healthy", True, "")
-    assert format_message("ended/apply", layout="degraded") in told["also"][0]
-    assert told["also"][0].endswith(": salt-run corosync.journal 7")
+    verdict = judge(sim(), past=[run("degraded", result)])
+    assert (verdict["kind"], verdict["ok"], verdict["command"]) == ("healthy", True, "")
+    assert format_message("ended/apply", layout="degraded") in verdict["also"][0]
+    assert verdict["also"][0].endswith(": salt-run corosync.journal 7")
 
 
 @pytest.mark.parametrize("links", [{0: "vrack"}, {0: "public", 1: "vrack"}])
 def test_a_running_run_is_neither_called_interrupted_nor_reversed(links):
     """Only the links hold locks on the nodes; certificates, replication and checklist follow for minutes."""
-    told = judge(sim(links), past=[run("degraded", "under way"), run("nominal", "failed")])
-    assert (told["kind"], told["also"]) == ("busy", [])
+    verdict = judge(sim(links), past=[run("degraded", "under way"), run("nominal", "failed")])
+    assert (verdict["kind"], verdict["also"]) == ("busy", [])
     since = format_message("since", time=timespec.format_short(AT - 60, AT))
-    assert told["text"] == format_message(
+    assert verdict["text"] == format_message(
         "busy", cluster="prod", quorum=format_message("quorum"), run="7", since=since
     )
-    assert told["command"] == "salt-run corosync.journal 7"
+    assert verdict["command"] == "salt-run corosync.journal 7"
 
 
 @pytest.mark.parametrize(
@@ -69,9 +69,9 @@ def test_a_running_run_is_neither_called_interrupted_nor_reversed(links):
 )
 def test_an_interrupted_run_is_resumed_by_its_own_command(does, node, given):
     """A run to the layout would say "healthy", and the third vote or the node would still be missing."""
-    told = judge(sim(), past=[run("nominal", "broken off", does=does, node=node)])
-    assert (told["kind"], told["command"]) == ("last-run", f"salt-run corosync.{does}{given}")
-    assert format_message("ended/broken-off") in told["text"]
+    verdict = judge(sim(), past=[run("nominal", "broken off", does=does, node=node)])
+    assert (verdict["kind"], verdict["command"]) == ("last-run", f"salt-run corosync.{does}{given}")
+    assert format_message("ended/broken-off") in verdict["text"]
 
 
 #: what an operator typed, the first line of its journal, and what runs at the time.
@@ -100,15 +100,15 @@ def test_after_ctrl_c_the_command_to_resume_is_the_one_that_was_typed(typed, fir
     refused = run("nominal", "refused", does="apply", phases=[{"phase": "links"}])
     for lines in ([line], [line, ended]):
         past = [refused, journal.summarize_run(lines, has_ended=True)]
-        told = judge(sim(links), past=past)
-        assert (told["kind"], told["ok"], told["command"]) == ("last-run", False, typed)
+        verdict = judge(sim(links), past=past)
+        assert (verdict["kind"], verdict["ok"], verdict["command"]) == ("last-run", False, typed)
 
 
 def test_a_failover_interrupted_on_the_pillars_layout_is_a_note():
     typed = "salt-run corosync.failover until=2h"
-    told = judge(sim(), past=[run("degraded", "interrupted", command=typed)])
-    assert (told["kind"], told["command"]) == ("healthy", "")
-    assert told["also"][1:] == [format_message("run/again"), f"  {typed}"]
+    verdict = judge(sim(), past=[run("degraded", "interrupted", command=typed)])
+    assert (verdict["kind"], verdict["command"]) == ("healthy", "")
+    assert verdict["also"][1:] == [format_message("run/again"), f"  {typed}"]
 
 
 def test_a_reboot_that_stopped_waits_for_the_node_and_is_over_after_a_day():
@@ -122,13 +122,13 @@ def test_a_reboot_that_stopped_waits_for_the_node_and_is_over_after_a_day():
 def test_the_time_of_a_failover_is_not_that_of_a_run_that_was_undone():
     """A failover was gone back from; later the nodes came to the layout by other means."""
     past = [run("nominal", "reached", 1), run("degraded", "reached", 5)]
-    told = judge(sim({0: "public", 1: "vrack"}, dead={"vrack"}), past=past)
-    assert "degraded" in told["text"] and format_message("since", time="") not in told["text"]
+    verdict = judge(sim({0: "public", 1: "vrack"}, dead={"vrack"}), past=past)
+    assert "degraded" in verdict["text"] and format_message("since", time="") not in verdict["text"]
 
 
 def test_a_probe_or_a_checklist_that_failed_has_left_nothing_open():
     asked = [run("degraded", "failed", phases=[{"phase": name}]) for name in ("probe", "exit checklist")]
-    told = judge(sim(), past=asked)
-    assert (told["kind"], told["also"]) == ("healthy", [])
-    told = judge(sim(), past=[*asked, run("nominal", "failed", phases=[{"phase": "links"}])])
-    assert told["kind"] == "last-run", "the run before them is what counts"
+    verdict = judge(sim(), past=asked)
+    assert (verdict["kind"], verdict["also"]) == ("healthy", [])
+    verdict = judge(sim(), past=[*asked, run("nominal", "failed", phases=[{"phase": "links"}])])
+    assert verdict["kind"] == "last-run", "the run before them is what counts"

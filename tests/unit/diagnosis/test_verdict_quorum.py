@@ -29,25 +29,27 @@ def halves(names=("nominal", "degraded"), **more):
 
 def test_a_split_brain_is_not_advised_to_repair_the_network():
     """The repair is what drops one side's /etc/pve: the copies come first."""
-    told = halves()
-    assert (told["kind"], told["ok"]) == ("halves", False)
-    assert "failover" not in told  # it has to be forced: nothing for a list of clusters
-    assert told["command"] == ("""salt-run corosync.failover force=quorate-halves""")
-    assert told["also"][0] == format_message("split/repair", networks=["vrack"])
+    verdict = halves()
+    assert (verdict["kind"], verdict["ok"]) == ("halves", False)
+    assert "failover" not in verdict  # it has to be forced: nothing for a list of clusters
+    assert verdict["command"] == ("""salt-run corosync.failover force=quorate-halves""")
+    assert verdict["also"][0] == format_message("split/repair", networks=["vrack"])
     on_node = halves(on_node=Console())
-    assert on_node["text"].endswith(format_message("split/master")) and on_node["command"] == told["command"]
+    assert (
+        on_node["text"].endswith(format_message("split/master")) and on_node["command"] == verdict["command"]
+    )
 
 
 def test_a_derived_layout_ends_a_split_brain():
-    told = halves(names=["nominal"])
-    assert told["command"] == "salt-run corosync.failover avoid-vrack-via-public force=quorate-halves"
+    verdict = halves(names=["nominal"])
+    assert verdict["command"] == "salt-run corosync.failover avoid-vrack-via-public force=quorate-halves"
 
 
 def test_a_split_brain_that_no_layout_ends_is_reported():
     with mock.patch.object(simulation.Sim, "interfaces", {"vrack": "eth0", "public": "eth0"}):
-        told = halves(names=["nominal"])
-    assert told["kind"] == "halves" and not told["command"]
-    assert told["text"].endswith(format_message("split/none"))
+        verdict = halves(names=["nominal"])
+    assert verdict["kind"] == "halves" and not verdict["command"]
+    assert verdict["text"].endswith(format_message("split/none"))
 
 
 def test_two_clusters_with_one_pillar_are_no_split_brain():
@@ -59,15 +61,15 @@ def test_two_clusters_with_one_pillar_are_no_split_brain():
         own = second if name == "pve4" else {node: facts["runtime"]["nodes"][node] for node in THREE}
         facts["runtime"]["nodes"] = own
     seen["pve4"]["quorum"]["members"] = [1]
-    told = judge(None, (*THREE, "pve4"), observed=observed | {"nodes": seen, "silent": []})
-    assert (told["kind"], told["ok"], told["command"]) == ("wrong", False, "")
-    assert told["text"] == format_message("two", cluster="prod", groups=[[*THREE], ["pve4"]])
+    verdict = judge(None, (*THREE, "pve4"), observed=observed | {"nodes": seen, "silent": []})
+    assert (verdict["kind"], verdict["ok"], verdict["command"]) == ("wrong", False, "")
+    assert verdict["text"] == format_message("two", cluster="prod", groups=[[*THREE], ["pve4"]])
 
 
 def test_without_quorum_one_command_that_restores_it_is_named():
-    told = judge(sim(dead={"vrack"}))
-    assert (told["kind"], told["ok"]) == ("no-quorum", False)
-    assert told["command"] == "salt-run corosync.failover"
+    verdict = judge(sim(dead={"vrack"}))
+    assert (verdict["kind"], verdict["ok"]) == ("no-quorum", False)
+    assert verdict["command"] == "salt-run corosync.failover"
 
 
 def test_the_named_orchestration_is_the_one_that_the_layout_maps_to():
@@ -77,24 +79,24 @@ def test_the_named_orchestration_is_the_one_that_the_layout_maps_to():
         row["addresses"]["third"] = simulation.address("third", number)
     rows["layouts"] = {"nominal": rows["layouts"]["nominal"]} | only
     known = layouts_of(rows)
-    told = verdict.verdict(as_cluster(sim(dead={"vrack"}).observed()), known, "nominal")
-    assert told["command"] == "salt-run corosync.failover spare"
+    judgment = verdict.verdict(as_cluster(sim(dead={"vrack"}).observed()), known, "nominal")
+    assert judgment["command"] == "salt-run corosync.failover spare"
 
 
 def test_links_without_a_layout_are_the_base_of_the_failover():
-    told = judge(sim({0: "public"}, dead={"public"}))
-    assert told["kind"] == "no-quorum"
-    assert told["command"] == "salt-run corosync.failover avoid-public-via-vrack"
+    verdict = judge(sim({0: "public"}, dead={"public"}))
+    assert verdict["kind"] == "no-quorum"
+    assert verdict["command"] == "salt-run corosync.failover avoid-public-via-vrack"
 
 
 def test_a_node_that_is_cut_off_is_named_first_with_the_peers_that_it_lacks():
     dead = {("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")}
-    told = judge(sim(nodes=THREE, dead=dead), THREE)
+    verdict = judge(sim(nodes=THREE, dead=dead), THREE)
     cause = format_message("down/node", networks=["vrack"], node="pve3")
-    assert told["text"].startswith(
+    assert verdict["text"].startswith(
         format_message("cut-off", cluster="prod", lost=["pve3"], have=TWO, cause=cause)
     )
-    assert told["command"] == "salt-run corosync.failover"
+    assert verdict["command"] == "salt-run corosync.failover"
 
 
 def returned(links, **more):
@@ -106,9 +108,12 @@ def returned(links, **more):
 
 def test_a_node_that_missed_a_change_takes_the_file_of_the_others():
     """Its links are alive, and nobody has them any more. The others change nothing for it."""
-    told = judge(None, THREE, observed=returned({0: "public", 1: "vrack"}))
-    assert told["text"] == format_message("behind", cluster="prod", lost=["pve3"], have=TWO)
-    assert (told["kind"], told["command"]) == ("cut-off", "salt pve3.site.example corosync.apply rejoin=True")
+    verdict = judge(None, THREE, observed=returned({0: "public", 1: "vrack"}))
+    assert verdict["text"] == format_message("behind", cluster="prod", lost=["pve3"], have=TWO)
+    assert (verdict["kind"], verdict["command"]) == (
+        "cut-off",
+        "salt pve3.site.example corosync.apply rejoin=True",
+    )
 
 
 def test_the_files_of_the_nodes_with_quorum_come_first():
@@ -118,18 +123,21 @@ def test_the_files_of_the_nodes_with_quorum_come_first():
     observed["nodes"]["pve2"]["local"] = simulation.file_facts(text)
     observed["nodes"]["pve3"] |= {"runtime": None, "quorum": None, "links": {}}
     observed["nodes"]["pve3"]["corosync"]["state"] = "inactive"
-    told = judge(None, THREE, observed=observed)
-    assert told["text"].endswith(format_message("blocked/differ", nodes=["pve1", "pve2"]))
-    assert told["command"] == "salt-run corosync.apply degraded skip=pve3"
+    verdict = judge(None, THREE, observed=observed)
+    assert verdict["text"].endswith(format_message("blocked/differ", nodes=["pve1", "pve2"]))
+    assert verdict["command"] == "salt-run corosync.apply degraded skip=pve3"
 
 
 def test_a_daemon_that_hangs_on_one_of_two_nodes_is_restarted():
     """One with an older file would end when it meets the other: it is stopped, and then gets that file."""
     world = sim()
     world.harm("pve2", "corosync hangs")
-    told = judge(world)
-    assert told["text"].endswith(format_message("hung/restart", nodes=["pve2"]))
-    assert (told["kind"], told["command"]) == ("no-quorum", "salt pve2.site.example service.restart corosync")
+    verdict = judge(world)
+    assert verdict["text"].endswith(format_message("hung/restart", nodes=["pve2"]))
+    assert (verdict["kind"], verdict["command"]) == (
+        "no-quorum",
+        "salt pve2.site.example service.restart corosync",
+    )
     world.daemons["pve2"].local = simulation.conf({0: "vrack"}, TWO, 4)
     assert judge(world)["command"] == "salt pve2.site.example service.stop corosync"
 
@@ -139,17 +147,17 @@ def test_the_restart_of_a_daemon_that_still_votes_says_what_it_costs():
     for nodes, key in ((TWO, "hung/needed"), (THREE, "hung/restart")):
         observed = sim(nodes=nodes).observed()
         observed["nodes"]["pve2"] |= {"runtime": None, "quorum": None, "links": {}}
-        told = judge(None, nodes, observed=observed)
-        assert told["text"].endswith(format_message(key, nodes=["pve2"]))
-        assert told["command"] == "salt pve2.site.example service.restart corosync"
+        verdict = judge(None, nodes, observed=observed)
+        assert verdict["text"].endswith(format_message(key, nodes=["pve2"]))
+        assert verdict["command"] == "salt pve2.site.example service.restart corosync"
 
 
 def test_a_wrong_identity_is_reported_before_other_faults_of_a_node():
     """No run begins with a pillar that means other nodes, and a ping goes to another one."""
     item = finding("nodeid-mismatch", "pve3 has nodeid 3 and 4", data={"node": "pve3"}, remedy="correct it")
-    told = judge(off("pve3"), THREE, findings=[item], past=[run("degraded", "failed")])
-    assert (told["kind"], told["also"][0]) == ("wrong", "correct it")
-    assert told["text"] == format_message("wrong", cluster="prod", why=item["text"])
+    judgment = judge(off("pve3"), THREE, findings=[item], past=[run("degraded", "failed")])
+    assert (judgment["kind"], judgment["also"][0]) == ("wrong", "correct it")
+    assert judgment["text"] == format_message("wrong", cluster="prod", why=item["text"])
     observed = returned({0: "vrack"})  # it was taken out, and is back with its old files
     assert judge(None, THREE, observed=observed, findings=[item])["also"] == ["correct it"]
     observed["nodes"]["pve3"] |= {"runtime": None, "quorum": None, "links": {}}
@@ -160,17 +168,19 @@ def test_a_wrong_identity_is_reported_before_other_faults_of_a_node():
     known = layouts_of(rows)
     observed = sim(nodes=THREE, dead={"vrack"}).observed()
     findings = all_rules.check(as_cluster(observed, known["nominal"]))
-    told = verdict.verdict(as_cluster(observed), known, "nominal", findings=findings)
+    judgment = verdict.verdict(as_cluster(observed), known, "nominal", findings=findings)
     (item,) = errors(findings)
     assert (item["code"], item["data"]["node"]) == ("nodeid-mismatch", "pve2")
-    assert told["kind"] == "no-quorum" and told["text"].endswith(format_message("blocked", why=item["text"]))
-    assert told["also"][0] == item["remedy"]
+    assert judgment["kind"] == "no-quorum" and judgment["text"].endswith(
+        format_message("blocked", why=item["text"])
+    )
+    assert judgment["also"][0] == item["remedy"]
 
 
 def test_no_failover_is_named_if_none_restores_quorum():
-    told = judge(sim(dead={"vrack", "public"}, links={0: "public", 1: "vrack"}))
-    assert told["kind"] == "no-quorum" and told["command"] == ""
-    assert told["text"].endswith(format_message("repair/one", networks=["public", "vrack"]))
+    verdict = judge(sim(dead={"vrack", "public"}, links={0: "public", 1: "vrack"}))
+    assert verdict["kind"] == "no-quorum" and verdict["command"] == ""
+    assert verdict["text"].endswith(format_message("repair/one", networks=["public", "vrack"]))
 
 
 def test_a_network_is_enough_only_if_it_connects_all_nodes():

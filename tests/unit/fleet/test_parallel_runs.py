@@ -26,16 +26,16 @@ def kept(row):
 
 
 def test_a_failed_run_stops_no_other_and_its_output_is_kept(tmp_path):
-    told = []
+    collected = []
     reported = json.dumps(
         {"do": "failover", "result": "x", "retcode": 3, "summary": "no way", "cluster": "a"}
     )
     commands = {"a": shell(f"echo '{reported}'; echo err >&2; exit 3"), "b": ["/nosuch"], "c": shell("true")}
-    ended = parallel_runs.side_by_side(commands, 2, tmp_path / "logs", told.append)
+    ended = parallel_runs.side_by_side(commands, 2, tmp_path / "logs", collected.append)
     assert {name: row["retcode"] for name, row in ended.items()} == {"a": 3, "b": 127, "c": 0}
     assert kept(ended["a"]) == ["err", "a: no way"] and ended["a"]["said"] == ["a: no way"]
     assert ended["b"]["said"] == ["/nosuch: No such file or directory"] and ended["c"]["said"] == []
-    assert (sum("begun" in text for text in told), sum("ended" in text for text in told)) == (3, 2)
+    assert (sum("begun" in text for text in collected), sum("ended" in text for text in collected)) == (3, 2)
 
 
 def test_the_number_of_parallel_runs_is_limited(tmp_path):
@@ -180,10 +180,10 @@ def ended(tmp_path, monkeypatch):
 
 
 def test_a_test_run_reports_only_what_each_run_would_do(ended):
-    told = parallel_runs.report("failover", ended(a=PLAN, b=NOTHING), {}, test=True)
-    assert (told["result"], told["retcode"]) == ("test", 0)
-    assert [step["text"] for step in told["steps"]] == ["orch.failover of a"]
-    text = "\n".join(render.format_report(told | {"do": "many"}))
+    report = parallel_runs.report("failover", ended(a=PLAN, b=NOTHING), {}, test=True)
+    assert (report["result"], report["retcode"]) == ("test", 0)
+    assert [step["text"] for step in report["steps"]] == ["orch.failover of a"]
+    text = "\n".join(render.format_report(report | {"do": "many"}))
     assert "1 would be changed, nothing was written" in text and "- ring0_addr" in text
     assert "b: all of it" not in text
     assert parallel_runs.report("failover", ended(a=NOTHING), {}, test=True)["result"] == "done"
@@ -199,20 +199,24 @@ def test_a_long_plan_is_cut_and_says_so(ended):
 def test_the_summary_has_the_report_of_a_failed_run(ended):
     item = {"code": "x", "severity": "error", "remedy": "", "data": {}, "forceable": False}
     long = REFUSED | {"findings": [item | {"text": str(number)} for number in range(40)]}
-    told = {
+    report = {
         row["cluster"]: row["said"]
         for row in parallel_runs.report("nominal", ended(a=REFUSED, b=long), {})["clusters"]
     }
-    assert " ".join(told["a"]) == f"corosync.failover: {REFUSED['summary']}"
-    assert (len(told["b"]), told["b"][1], told["b"][-1].strip()) == (parallel_runs.TAIL, "…", "ERROR x: 39")
+    assert " ".join(report["a"]) == f"corosync.failover: {REFUSED['summary']}"
+    assert (len(report["b"]), report["b"][1], report["b"][-1].strip()) == (
+        parallel_runs.TAIL,
+        "…",
+        "ERROR x: 39",
+    )
 
 
 def test_the_summary_lists_failed_runs_first_with_the_state_of_their_clusters(ended):
     after = {"a": {"kind": "healthy", "text": "a is healthy"}}
-    told = parallel_runs.report("failover", ended(a=DONE, b=REFUSED), after) | {"do": "many"}
-    assert [(row["cluster"], row["changed"]) for row in told["clusters"]] == [("b", False), ("a", True)]
-    assert (told["retcode"], told["summary"]) == (1, "orch.failover for 2 clusters: 1 failed, 1 done")
-    lines = render.format_report(told)
+    report = parallel_runs.report("failover", ended(a=DONE, b=REFUSED), after) | {"do": "many"}
+    assert [(row["cluster"], row["changed"]) for row in report["clusters"]] == [("b", False), ("a", True)]
+    assert (report["retcode"], report["summary"]) == (1, "orch.failover for 2 clusters: 1 failed, 1 done")
+    lines = render.format_report(report)
     assert max(map(len, lines)) <= wrapping.WIDTH
     assert any(line.startswith("b: all of it is in logs/") for line in lines) and any(
         "healthy" in line for line in lines

@@ -58,18 +58,18 @@ def test_the_report_of_a_failover_has_the_findings_and_the_steps(failover):
 
 
 def test_every_phase_stands_in_the_time_of_the_whole_run():
-    told = outage_report.Account(orchestrated())
-    assert [part.title for part in told.phases] == [
+    report = outage_report.Account(orchestrated())
+    assert [part.title for part in report.phases] == [
         "links",
         "primary network",
         "replication",
         "exit checklist",
     ]
-    begun = [deed.begun for deed in told.deeds]
-    assert begun == sorted(begun) and told.length == 143.0
-    jobs = told.deeds[-2]
+    begun = [deed.begun for deed in report.deeds]
+    assert begun == sorted(begun) and report.length == 143.0
+    jobs = report.deeds[-2]
     assert (jobs.begun, jobs.ended) == (80.7, 141.0)
-    page = outage_report.markdown(told)
+    page = outage_report.markdown(report)
     assert page.index("names to public") > page.index(
         format_message("step/add-quick", link=0, network="public")
     )
@@ -78,15 +78,15 @@ def test_every_phase_stands_in_the_time_of_the_whole_run():
 
 def test_a_clock_that_is_set_back_in_the_run_reorders_no_phase():
     rows = [*notes(), *phase("services", 900.0, ("look again", 0.0, 2.0))]
-    told = outage_report.Account(rows)
-    assert told.phases[1].begun >= told.phases[0].ended and told.length == told.phases[1].ended
+    report = outage_report.Account(rows)
+    assert report.phases[1].begun >= report.phases[0].ended and report.length == report.phases[1].ended
 
 
 def test_a_complete_failover_is_a_success_and_names_what_is_left():
-    told = outage_report.Account(orchestrated())
-    assert (told.result, told.ok) == ("reached", True)
-    assert told.open == [CODES["link-dead"]["title"]]
-    page = outage_report.html(told)
+    report = outage_report.Account(orchestrated())
+    assert (report.result, report.ok) == ("reached", True)
+    assert report.open == [CODES["link-dead"]["title"]]
+    page = outage_report.html(report)
     assert 'class="head good"' in page and "bad" not in re.sub("<style>.*?</style>", "", page, flags=re.S)
     assert "link-dead" not in page
 
@@ -99,23 +99,23 @@ def test_final_findings_are_shown_with_their_remedies():
         "remedy": "repair it",
     }
     info = item | {"severity": "info", "text": "nothing to do"}
-    told = outage_report.Account(orchestrated(findings=[item, info]))
-    assert told.open == ["repair it. Why: link 1 (vrack) is dead"]
+    report = outage_report.Account(orchestrated(findings=[item, info]))
+    assert report.open == ["repair it. Why: link 1 (vrack) is dead"]
 
 
 def test_informational_and_repeated_codes_are_not_open():
     codes = ["link-dead", "link-dead", "network-dead", "a-code-of-tomorrow"]
-    told = outage_report.Account(orchestrated(codes=codes))
-    assert len(told.open) == 1
+    report = outage_report.Account(orchestrated(codes=codes))
+    assert len(report.open) == 1
 
 
 def test_a_failed_phase_fails_the_report_although_the_last_one_succeeded():
     text = {"severity": "error", "code": "phase-failed", "text": "pve2: no answer", "remedy": "type it again"}
     broken = phase("services", 1141.0, result="failed", findings=[text], codes=["phase-failed"])
-    told = outage_report.Account(orchestrated(*broken, codes=()))
-    assert (told.result, told.ok) == ("failed", False)
-    assert told.open == ["type it again. Why: pve2: no answer"]
-    assert 'class="head bad"' in outage_report.html(told)
+    report = outage_report.Account(orchestrated(*broken, codes=()))
+    assert (report.result, report.ok) == ("failed", False)
+    assert report.open == ["type it again. Why: pve2: no answer"]
+    assert 'class="head bad"' in outage_report.html(report)
 
 
 def test_each_node_was_without_quorum_until_it_saw_it_again(failover):
@@ -135,30 +135,30 @@ def test_a_file_system_that_only_looked_writable_counts_from_the_write_that_prov
             outcome["seen"] |= {"quorate": True, "writable": True}
             outcome["seconds"] = {"quorate": 0.1} | ({"writable": 0.2} if row["number"] > 1 else {})
             outcome["delivery_s"] = 0.05
-    told = outage_report.Account(rows)
-    second = told.deeds[1]
-    assert told.without("pve1", "/etc/pve") == round(second.begun + 0.25, 2)
-    assert told.without("pve1", "quorum") == round(told.deeds[0].begun + 0.15, 2)
+    report = outage_report.Account(rows)
+    second = report.deeds[1]
+    assert report.without("pve1", "/etc/pve") == round(second.begun + 0.25, 2)
+    assert report.without("pve1", "quorum") == round(report.deeds[0].begun + 0.15, 2)
 
 
 def test_a_planned_move_was_never_without_quorum():
-    told = outage_report.Account(notes(dead=()))
+    report = outage_report.Account(notes(dead=()))
     for node in ("pve1", "pve2"):
-        assert told.without(node, "quorum") == told.without(node, "/etc/pve") == 0.0
-        assert not told.from_before(node, "quorum")
+        assert report.without(node, "quorum") == report.without(node, "/etc/pve") == 0.0
+        assert not report.from_before(node, "quorum")
 
 
 def test_quorum_that_was_lost_during_the_run_is_in_the_report():
-    told = outage_report.Account(notes(dead=(), loses={("pve1", 2): 0.2}))
-    assert told.without("pve1", "quorum") == pytest.approx(0.2) and told.without("pve2", "quorum") == 0
+    report = outage_report.Account(notes(dead=(), loses={("pve1", 2): 0.2}))
+    assert report.without("pve1", "quorum") == pytest.approx(0.2) and report.without("pve2", "quorum") == 0
 
 
 def test_a_killed_run_is_reported_as_killed():
     rows = notes()
     rows = rows[: [row["event"] for row in rows].index("step 1 begun") + 1]
-    told = outage_report.Account(rows)
-    assert (told.result, told.ok) == ("broken off", False) and told.deeds[-1].ended is None
-    assert "not known" in outage_report.markdown(told) and "broken off" in outage_report.html(told)
+    report = outage_report.Account(rows)
+    assert (report.result, report.ok) == ("broken off", False) and report.deeds[-1].ended is None
+    assert "not known" in outage_report.markdown(report) and "broken off" in outage_report.html(report)
     at_work = outage_report.Account(rows, journal.summarize_run(rows, False))
     assert (at_work.result, at_work.ok) == ("under way", None)
 
@@ -185,17 +185,17 @@ def test_a_journal_of_the_first_release_gives_a_correct_report():
         if row["event"] == "ended":
             row["seconds"]["quorate"] = 3.1
             row["codes"] = ["link-dead", "link-dead"]
-    told = outage_report.Account(rows)
-    first = told.deeds[0]
-    assert told.ok and told.open == [CODES["link-dead"]["title"]]
-    assert told.from_before("pve1", "quorum")
-    assert told.without("pve1", "quorum") == round(first.begun + 0.1, 2)
-    assert told.without("pve1", "/etc/pve") == first.ended
+    report = outage_report.Account(rows)
+    first = report.deeds[0]
+    assert report.ok and report.open == [CODES["link-dead"]["title"]]
+    assert report.from_before("pve1", "quorum")
+    assert report.without("pve1", "quorum") == round(first.begun + 0.1, 2)
+    assert report.without("pve1", "/etc/pve") == first.ended
     planned = [row | {"partitions": [["pve1", "pve2"]]} if "partitions" in row else row for row in rows]
     assert outage_report.Account(planned).lanes["pve1"]["quorum"][0][2] is None, (
         "nobody looked before the first step"
     )
-    assert outage_report.html(told) and outage_report.markdown(told)
+    assert outage_report.html(report) and outage_report.markdown(report)
 
 
 def test_the_report_of_a_rebuild_has_its_steps():
@@ -204,10 +204,10 @@ def test_the_report_of_a_rebuild_has_its_steps():
     row = {"number": 1, "text": text, "ok": True, "seconds": 2.0, "nodes": {"pve1": "ok"}}
     end = HEAD | {"event": "ended", "time": 9.0, "at": 4.0, "result": "rebuilt", "summary": "x", "codes": []}
     for line in ({"event": text} | row, {"event": text}):  # the second one as 4a41133 wrote it
-        told = outage_report.Account([begun, HEAD | {"time": 8.0, "at": 3.0} | line, end])
-        (deed,) = told.deeds
-        assert (deed.text, deed.ended, deed.ok) == (text, 3.0, True) and told.ok
-        assert told.phases[0].title == "rebuild of pve2"
+        report = outage_report.Account([begun, HEAD | {"time": 8.0, "at": 3.0} | line, end])
+        (deed,) = report.deeds
+        assert (deed.text, deed.ended, deed.ok) == (text, 3.0, True) and report.ok
+        assert report.phases[0].title == "rebuild of pve2"
 
 
 @pytest.mark.parametrize(
@@ -215,10 +215,10 @@ def test_the_report_of_a_rebuild_has_its_steps():
     [({"reboot": "pve1,pve2"}, "reboot of pve1,pve2"), ({"phase": journal.DEVICE_PHASE}, "quorum device")],
 )
 def test_work_on_members_is_no_move_to_a_layout(work, title):
-    told = outage_report.Account(
+    report = outage_report.Account(
         [HEAD | {"event": "begun", "time": 5.0, "at": 0.0, "layout": "nominal"} | work]
     )
-    assert (told.title, told.phases[0].title) == (f"Cluster prod: {title}", title)
+    assert (report.title, report.phases[0].title) == (f"Cluster prod: {title}", title)
 
 
 @pytest.mark.parametrize(
@@ -290,11 +290,11 @@ def test_everything_is_escaped(text, node, diff):
         },
         {"event": "ended", "time": 3.0, "at": 3.0, "result": "failed", "summary": text, "codes": [text]},
     ]
-    told = outage_report.Account(rows)
-    page = Page(outage_report.html(told))
+    report = outage_report.Account(rows)
+    page = Page(outage_report.html(report))
     allowed = {"html", "head", "meta", "title", "style", "body", "h1", "h2", "p", "svg", "rect", "text"}
     assert {tag for tag, _ in page.tags} <= allowed | {"table", "tr", "th", "td", "pre", "ul", "li"}
-    for line in re.sub(r"~~~+diff.*?~~~+\n", "", outage_report.markdown(told), flags=re.S).splitlines():
+    for line in re.sub(r"~~~+diff.*?~~~+\n", "", outage_report.markdown(report), flags=re.S).splitlines():
         assert not line.startswith("|") or line.endswith("|")
 
 
@@ -325,23 +325,23 @@ def failed_failover():
 
 
 def test_a_failure_stays_open_after_a_run_that_did_not_repair_it():
-    told = account_of(failed_failover(), later(1, notes()))
-    assert told.ok is False and "**Not done: certificates: " in outage_report.markdown(told)
-    assert [item["item"] for item in told.checklist if not item["ok"]] == ["certificates"]
+    report = account_of(failed_failover(), later(1, notes()))
+    assert report.ok is False and "**Not done: certificates: " in outage_report.markdown(report)
+    assert [item["item"] for item in report.checklist if not item["ok"]] == ["certificates"]
     assert {"certificates: pve2: missing; expected: one each", "renew it. Why: pve2 has no certificate"} < {
-        *told.open
+        *report.open
     }
 
 
 def test_a_phase_without_an_end_stays_open_too():
     broken_off = [*notes(), *phase("primary network", 1040.0)[:-1]]
-    told = account_of(broken_off, later(1, notes()))
-    assert (told.ok, told.summary) == (False, "primary network: broken off")
+    report = account_of(broken_off, later(1, notes()))
+    assert (report.ok, report.summary) == (False, "primary network: broken off")
 
 
 def test_a_failure_is_closed_by_the_run_that_does_that_phase_and_check_well():
     lines = orchestrated(*phase("certificates", 1141.5))
     item = {"item": "certificates", "ok": True, "seen": "ok", "expected": "one each"}
     repaired = [*lines[:-1], lines[-1] | {"event": "verified", "items": [item]}, lines[-1]]
-    told = account_of(failed_failover(), later(1, notes()), later(2, repaired))
-    assert told.ok and not any("certificate" in text for text in told.open)
+    report = account_of(failed_failover(), later(1, notes()), later(2, repaired))
+    assert report.ok and not any("certificate" in text for text in report.open)

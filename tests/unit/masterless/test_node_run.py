@@ -113,8 +113,8 @@ def test_a_filtered_port_refuses_a_change_from_one_node_before_anything_is_writt
     sim.gone.clear()
     backend = SimulatedCluster(request("pve1"), sim)
     backend.shut = {("0 public", "pve1", "pve2")}
-    told = run(backend)
-    assert (told["result"], told["findings"][0]["code"]) == ("refused", "port-filtered")
+    result = run(backend)
+    assert (result["result"], result["findings"][0]["code"]) == ("refused", "port-filtered")
     assert {call[0] for call in backend.calls} == {"corosync.time_write", "pve_probe.links"}
     backend = SimulatedCluster(request("pve1"), sim)
     assert run(backend)["result"] == "reached"
@@ -133,17 +133,17 @@ def test_the_quorate_nodes_go_on_to_the_layout_when_the_third_has_joined(sim):
         own = local_step.plan_local_step(request("pve3"), as_cluster(sim.observed()))
         sim.take(replace(own.step, nodes=["pve3"]))
 
-    backend, told = go(sim, 60, third)
-    assert told["result"] == "reached", told
+    backend, result = go(sim, 60, third)
+    assert result["result"] == "reached", result
     names = [kwarg["txn"] for function, _nodes, kwarg in backend.calls if function == "corosync.stage"]
     assert names == [f"{backend.jid}-part0", backend.jid], "outcomes are kept by run and number"
     assert sorted(read(sim.daemons["pve3"].local)[1]) == [0, 1] and sim.lost == []
 
 
 def test_the_quorate_nodes_name_who_must_do_its_part(sim):
-    told = go(sim, 0)[1]
-    assert told["result"] == "waiting" and sim.daemons["pve1"].version == 6
-    (item,) = [item for item in told["findings"] if item["code"] == "part-done"]
+    result = go(sim, 0)[1]
+    assert result["result"] == "waiting" and sim.daemons["pve1"].version == 6
+    (item,) = [item for item in result["findings"] if item["code"] == "part-done"]
     command = "salt-call --local corosync.apply degraded degraded=True"
     assert item["remedy"] == format_message("type-on", nodes=["pve3"], command=command)
     again = go(sim, 0)[1]

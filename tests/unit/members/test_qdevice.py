@@ -39,9 +39,9 @@ def text(backend):
 
 def test_a_qdevice_is_added_without_a_loss_of_quorum_and_a_repeat_does_nothing():
     backend = cluster()
-    told = carry_out(backend, test=True)
-    assert told["result"] == "test" and backend.did == []
-    assert told["summary"].split("; ") == [
+    outcome = carry_out(backend, test=True)
+    assert outcome["result"] == "test" and backend.did == []
+    assert outcome["summary"].split("; ") == [
         format_message("install/on", package="corosync-qnetd", node="arbiter"),
         format_message("device-certificates", nodes=NODES),
         format_message("step/device"),

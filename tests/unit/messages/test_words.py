@@ -21,7 +21,7 @@ from tests.support.builders import faulty_pillars as pillars
 from tests.support.builders import rules_world
 from tests.support.builders.clusters import as_cluster, check
 from tests.support.builders.dead_links import DEAD, explain
-from tests.support.builders.probe_results import NODES, fresh, told
+from tests.support.builders.probe_results import NODES, build_responses, fresh
 from tests.support.builders.rules_cases import every_case
 from tests.support.builders.rules_world import changed, layout, observed
 from tests.support.builders.verdicts import GOLDEN_FILE, format_heading
@@ -73,12 +73,12 @@ def test_findings_of_the_rules_match_the_golden_file(written):
 
 def test_findings_of_a_port_test_match_the_golden_file(written):
     both, links = [("0 public", *NODES), ("0 public", *reversed(NODES))], fresh()
-    good, own = told(links), {"port": 5412, "own": 5405}
+    good, own = build_responses(links), {"port": 5412, "own": 5405}
     late = {"seconds": 1.0}
     results = {
-        "one direction": told(links, shut=both[:1]),
-        "both directions": told(links, shut=both),
-        "no address": told(links, silent=[("0 public", "pve2")]),
+        "one direction": build_responses(links, shut=both[:1]),
+        "both directions": build_responses(links, shut=both),
+        "no address": build_responses(links, silent=[("0 public", "pve2")]),
         "no answer": good | {"0 public": {"pve1": good["0 public"]["pve1"], "pve2": None}},
         "a port in use": good | {"0 public": {"pve1": {"busy": "named", "peers": {}}}},
         "a small MTU": changed(good, "0 public.pve1.peers.pve2.mtu", 1000),

@@ -11,18 +11,18 @@ def test_children_run_at_the_same_time(tmp_path):
     """Each of two waits for the other."""
     meet = 'touch "$0"; until [ -e "$1" ]; do sleep 0.02; done; sleep 0.2'
     a, b = tmp_path / "a", tmp_path / "b"
-    told = subprocesses.run_all(
+    done = subprocesses.run_all(
         {"a": ["sh", "-c", meet, a, b], "b": ["sh", "-c", meet, b, a], "c": ["echo", "x"]}, timeout=patient(5)
     )
-    assert {key: result.rc for key, result in told.items()} == {"a": 0, "b": 0, "c": 0}
-    assert told["c"].out == "x\n"
-    assert told["a"].seconds >= 0.2
+    assert {key: result.rc for key, result in done.items()} == {"a": 0, "b": 0, "c": 0}
+    assert done["c"].out == "x\n"
+    assert done["a"].seconds >= 0.2
 
 
 def test_output_and_exit_code_are_exact():
-    told = subprocesses.run(["sh", "-c", "printf 'a\\377'; printf 'b \\n\\n' >&2; exit 3"])
-    assert (told.rc, told.out, told.err, told.late) == (3, "a\xff", "b \n\n", False)
-    assert told.complaint == "b"
+    result = subprocesses.run(["sh", "-c", "printf 'a\\377'; printf 'b \\n\\n' >&2; exit 3"])
+    assert (result.rc, result.out, result.err, result.late) == (3, "a\xff", "b \n\n", False)
+    assert result.complaint == "b"
     assert subprocesses.run(["sh", "-c", "exit 4"]).complaint == "exit code 4, no text"
     assert subprocesses.run(["sh", "-c", "kill -9 $$"]).rc == -9
 
@@ -38,24 +38,24 @@ def test_large_output_does_not_block():
 
 
 def test_a_program_that_is_not_there_is_an_answer():
-    told = subprocesses.run_all({"a": ["no-such-tool"], "b": ["/no/such/tool"], "c": ["true"]})
-    assert [told[key].rc for key in "abc"] == [127, 127, 0]
-    assert told["a"].complaint == "no-such-tool: No such file or directory"
+    result = subprocesses.run_all({"a": ["no-such-tool"], "b": ["/no/such/tool"], "c": ["true"]})
+    assert [result[key].rc for key in "abc"] == [127, 127, 0]
+    assert result["a"].complaint == "no-such-tool: No such file or directory"
 
 
 def test_a_late_child_is_killed_and_reported():
-    told = subprocesses.run_all(
+    result = subprocesses.run_all(
         {"a": ["sh", "-c", "echo begun; exec sleep 600"], "b": ["echo", "x"]}, timeout=patient(0.3)
     )
-    assert told["a"].late and told["a"].rc is None and told["a"].out == "begun\n"
-    assert told["a"].complaint == "no answer in time"
-    assert told["b"].rc == 0 and not told["b"].late
+    assert result["a"].late and result["a"].rc is None and result["a"].out == "begun\n"
+    assert result["a"].complaint == "no answer in time"
+    assert result["b"].rc == 0 and not result["b"].late
 
 
 def test_a_grandchild_that_keeps_the_pipe_does_not_hold_the_caller():
-    told = subprocesses.run(["sh", "-c", "sleep 600 & echo $!"], timeout=patient(0.3))
-    os.kill(int(told.out), signal.SIGKILL)  # it was still there
-    assert told.rc == 0 and not told.late
+    result = subprocesses.run(["sh", "-c", "sleep 600 & echo $!"], timeout=patient(0.3))
+    os.kill(int(result.out), signal.SIGKILL)  # it was still there
+    assert result.rc == 0 and not result.late
 
 
 def test_the_system_directories_are_always_searched(tmp_path, monkeypatch):

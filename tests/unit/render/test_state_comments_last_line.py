@@ -54,8 +54,8 @@ VERDICT = {"kind": "no-quorum", "text": "prod has NO QUORUM. Way out:", "command
     ],
 )
 def test_the_last_line_names_the_state_of_the_cluster(report, lines):
-    told = HEAD | {"result": "done", "summary": ""} | report
-    assert state_comments.format_ending(told) == lines
+    summary = HEAD | {"result": "done", "summary": ""} | report
+    assert state_comments.format_ending(summary) == lines
     assert max(map(len, lines)) <= wrapping.WIDTH
 
 

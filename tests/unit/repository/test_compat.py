@@ -175,5 +175,5 @@ def test_an_orchestration_leaves_keys_of_the_operators_own_alone(key, refused):
         "result": "already",
         "report": call["__run"]["command"],
     }
-    told = state.phase("links", "apply", "failover")
-    assert told["result"] is not refused and key in told["comment"]
+    result = state.phase("links", "apply", "failover")
+    assert result["result"] is not refused and key in result["comment"]

@@ -78,10 +78,10 @@ def test_the_name_of_another_cluster_counts_where_nothing_runs():
 def test_an_empty_file_does_not_hide_the_failover():
     seen = simulation.Sim({0: "vrack"}, simulated_cluster.NODES, dead={"vrack"}).observed()
     seen["nodes"]["pve1"]["local"] = {"version": None, "sha256": "e3b0", "text": ""}
-    told = status.build_status("prod", parse_pillar(simulated_cluster.pillar()), as_cluster(seen), [])[
+    verdict = status.build_status("prod", parse_pillar(simulated_cluster.pillar()), as_cluster(seen), [])[
         "verdict"
     ]
-    assert told["command"] == "salt-run corosync.failover"
+    assert verdict["command"] == "salt-run corosync.failover"
 
 
 def test_an_empty_file_of_a_running_node_keeps_no_other_from_starting():

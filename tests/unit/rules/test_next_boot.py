@@ -32,7 +32,7 @@ def links(*networks, nodes=2):
     }
 
 
-def told(world, goal=None):
+def list_reasons(world, goal=None):
     """``{nodes: reason}`` of the findings."""
     found = all_rules.check(as_cluster(world, goal or layout(nodes=len(world["nodes"]))))
     rows = [item for item in found if item["code"] == "next-start"]
@@ -43,7 +43,7 @@ def told(world, goal=None):
 def test_an_address_that_was_replaced_in_place_is_reported():
     """The reload was refused, and both daemons run the old file."""
     world = rewrite(observed(), conf(links=links(ELSEWHERE), version=6))
-    assert told(world) == {"pve1, pve2": "no-link"}
+    assert list_reasons(world) == {"pve1, pve2": "no-link"}
     seen = status.build_status("prod", parse_pillar(pillar()), as_cluster(world), [])
     assert (seen["retcode"], seen["verdict"]["kind"]) == (1, "next-start")
     why = format_message("start-no-link")
@@ -77,7 +77,7 @@ def test_a_cluster_on_another_layout_stays_there():
 def test_a_differing_file_on_one_node_is_reported(text, why):
     world = observed(3)
     world["nodes"]["pve2"]["local"] = None if text is None else file_facts(text)
-    assert told(world) == {"pve2": why}
+    assert list_reasons(world) == {"pve2": why}
     assert status.build_status("prod", parse_pillar(pillar(3)), as_cluster(world), [])["retcode"] == 1
 
 
@@ -85,7 +85,7 @@ def test_the_error_of_corosync_on_the_file_is_reported():
     """``corosync -t`` knows more than any rule: a typing error in a timer, a key that it cannot read."""
     world = rewrite(observed(), conf(version=6))
     world["nodes"]["pve1"]["refused"] = "parse error in config: No interfaces defined"
-    assert told(world) == {"pve1": "refused"}
+    assert list_reasons(world) == {"pve1": "refused"}
 
 
 @pytest.mark.parametrize(
@@ -94,26 +94,26 @@ def test_the_error_of_corosync_on_the_file_is_reported():
     ids=["a higher version", "one more link", "one more node"],
 )
 def test_files_with_which_all_nodes_meet_again_are_accepted(text):
-    assert told(rewrite(observed(), text)) == {}
+    assert list_reasons(rewrite(observed(), text)) == {}
 
 
 def test_a_link_that_is_down_connects_no_nodes_after_the_boot():
     """Link 0 was replaced, link 1 stayed, and that one is cut."""
     world = observed(text=conf(links=links(VRACK, PUBLIC)))
     rewrite(world, conf(links=links(ELSEWHERE, PUBLIC), version=6))
-    assert told(world) == {"pve1, pve2": "fewer-links"}
+    assert list_reasons(world) == {"pve1, pve2": "fewer-links"}
     reported.cut(world, 1)
-    assert told(world) == {"pve1, pve2": "no-link"}
+    assert list_reasons(world) == {"pve1, pve2": "no-link"}
 
 
 def test_one_node_is_a_cluster_by_itself():
     world = {"nodes": {"pve1": facts("pve1", 1)}, "silent": []}
-    assert told(rewrite(world, conf(links=links(ELSEWHERE, nodes=1), nodes=1, version=6))) == {}
+    assert list_reasons(rewrite(world, conf(links=links(ELSEWHERE, nodes=1), nodes=1, version=6))) == {}
 
 
 def test_an_isolated_node_loses_no_peer_at_its_boot():
     world = reported.cut(observed())
-    assert told(rewrite(world, conf(links=links(ELSEWHERE), version=6))) == {}
+    assert list_reasons(rewrite(world, conf(links=links(ELSEWHERE), version=6))) == {}
 
 
 def open_links(encrypts=True):
@@ -126,11 +126,11 @@ def open_links(encrypts=True):
 
 def test_a_corosync_that_demands_encryption_is_reported():
     """What runs is the one before the upgrade; a reload and a restart are refused (totem_get_crypto)."""
-    assert told(open_links()) == {"pve1, pve2": "encryption"}
+    assert list_reasons(open_links()) == {"pve1, pve2": "encryption"}
     found = status.build_status("prod", parse_pillar(pillar()), as_cluster(open_links()), [])
     assert (found["retcode"], found["verdict"]["kind"]) == (1, "next-start")
     assert "secauth: on" in found["verdict"]["also"][0]
-    assert told(open_links(encrypts=False)) == {}, "one that is built to allow it"
+    assert list_reasons(open_links(encrypts=False)) == {}, "one that is built to allow it"
 
 
 def test_without_quorum_unencrypted_links_do_not_stop_the_failover():

@@ -19,7 +19,7 @@ def having(text, world=None):
     return world
 
 
-def told(findings):
+def select_warnings(findings):
     return [item for item in findings if item["code"] == "migration-clear"]
 
 
@@ -38,7 +38,7 @@ def told(findings):
 )
 def test_a_move_to_a_public_primary_network_warns_of_unencrypted_migration(text, who):
     made = plan_to(layout("degraded"), having(text))
-    found = told(made.findings)
+    found = select_warnings(made.findings)
     assert [item["severity"] for item in found] == ([] if who is None else ["info"]) and made.steps
     if who:
         assert found[0]["data"] == {"layout": "degraded", "users": who}
@@ -46,13 +46,13 @@ def test_a_move_to_a_public_primary_network_warns_of_unencrypted_migration(text,
             "--migration type=secure" in found[0]["remedy"]
             or "--replication type=secure" in found[0]["remedy"]
         )
-    assert told(plan_to(layout(), having(text)).findings) == []
+    assert select_warnings(plan_to(layout(), having(text)).findings) == []
 
 
 def test_status_warns_of_unencrypted_migration_beforehand_and_stays_healthy():
     found = status.build_status("prod", parse_pillar(pillar()), as_cluster(having("migration: insecure")), [])
     assert (found["retcode"], found["verdict"]["kind"]) == (0, "healthy")
-    (item,) = told(found["findings"])
+    (item,) = select_warnings(found["findings"])
     assert item["severity"] == "info" and item["data"]["layout"] == "degraded"
 
 
@@ -61,17 +61,17 @@ def test_after_the_failover_unencrypted_migration_is_a_warning():
     for row in world["nodes"].values():
         for name, entry in row["pmxcfs"]["members"]["nodelist"].items():
             entry["ip"] = PUBLIC[name]
-    (item,) = told(plan_to(layout("degraded"), world).findings)
+    (item,) = select_warnings(plan_to(layout("degraded"), world).findings)
     assert item["severity"] == "warning" and errors([item]) == []
 
 
 def test_private_addresses_and_old_nodes_cause_no_warning():
     """Nodes of an earlier release do not tell datacenter.cfg."""
-    assert told(plan_to(layout("degraded"), observed()).findings) == []
+    assert select_warnings(plan_to(layout("degraded"), observed()).findings) == []
     goal = layout("degraded")
     for name, address in (("pve1", "172.20.0.1"), ("pve2", "fd00::2")):
         goal["networks"]["public"][name] = address
-    assert told(plan_to(goal, having("migration: insecure")).findings) == []
+    assert select_warnings(plan_to(goal, having("migration: insecure")).findings) == []
 
 
 PINNED = "replication: secure,network=10.66.0.0/24"

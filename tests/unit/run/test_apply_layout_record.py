@@ -34,14 +34,18 @@ def again(backend, layout=None, **how):
 def test_a_failover_is_noted_on_every_node_and_ends_with_the_return():
     backend = cluster()
     report = run(backend)
-    told = backend.reached["pve1"]
-    assert told == backend.reached["pve2"] and held(backend) == "degraded"
-    assert (told["layout"], told["wanted"], told["version"]) == ("degraded", "nominal", report["to_version"])
-    assert (told["by"], told["run"]) == ("root", backend.jid)
+    record = backend.reached["pve1"]
+    assert record == backend.reached["pve2"] and held(backend) == "degraded"
+    assert (record["layout"], record["wanted"], record["version"]) == (
+        "degraded",
+        "nominal",
+        report["to_version"],
+    )
+    assert (record["by"], record["run"]) == ("root", backend.jid)
     backend.sim.dead.clear()
     back = again(backend)
     assert run(back)["result"] == "reached" and held(back) == "nominal"
-    assert back.reached["pve1"]["version"] > told["version"], "an older note elsewhere does not count"
+    assert back.reached["pve1"]["version"] > record["version"], "an older note elsewhere does not count"
 
 
 def test_a_pillar_that_names_the_failover_layout_for_a_time_is_noted():
@@ -103,8 +107,8 @@ def test_a_run_that_was_undone_leaves_the_cluster_as_it_was_noted_before():
         if "back" in report and active(backend) == ["degraded"]:
             undone += 1
             assert held(backend) == "degraded"
-            told = backend.reached["pve1"]
-            assert (told["since"], told["by"], told["run"]) == (7.0, "somebody", "r0")
+            record = backend.reached["pve1"]
+            assert (record["since"], record["by"], record["run"]) == (7.0, "somebody", "r0")
     assert undone
 
 

@@ -185,13 +185,13 @@ def look(backend, now=None):
 def test_the_verdict_shows_until_when_and_why_and_afterwards_the_failback():
     backend, _ = failed_over()
     until = backend.request.purpose["until"]
-    told = look(backend, until - 60)[0]
+    decision = look(backend, until - 60)[0]
     clock = timespec.format_with_zone(until, timespec.get_utc_offset(until), until - 60)
     about = {"layout": "degraded", "planned": f"on purpose until {clock} (OVH ticket 4711)"}
-    assert told["text"] == format_message("on-purpose", cluster="prod", networks=["vrack"], **about)
-    assert (told["kind"], told["ok"], told["command"]) == ("away", True, "")
-    told = look(backend, until)[0]
-    assert "on purpose" not in told["text"] and told["command"] == "salt-run corosync.failback"
+    assert decision["text"] == format_message("on-purpose", cluster="prod", networks=["vrack"], **about)
+    assert (decision["kind"], decision["ok"], decision["command"]) == ("away", True, "")
+    decision = look(backend, until)[0]
+    assert "on purpose" not in decision["text"] and decision["command"] == "salt-run corosync.failback"
 
 
 def test_a_node_in_another_time_zone_says_the_same(monkeypatch):
@@ -206,8 +206,8 @@ def test_a_node_in_another_time_zone_says_the_same(monkeypatch):
 def test_a_network_that_is_down_during_the_work_is_reported_with_the_plan():
     backend, _ = failed_over()
     backend.sim.dead.add("vrack")
-    told = look(backend)[0]
-    assert told["kind"] == "dead-link" and any(WHY in text for text in told["also"])
+    decision = look(backend)[0]
+    assert decision["kind"] == "dead-link" and any(WHY in text for text in decision["also"])
 
 
 def test_status_and_metrics_show_a_planned_failover():

@@ -348,10 +348,10 @@ def job(**more):
     } | more
 
 
-def replicate(told):
-    """``told`` is what pve1 returns."""
+def replicate(reported):
+    """``reported`` is what pve1 returns."""
     backend = moved()
-    backend.ran["pve1"] = told
+    backend.ran["pve1"] = reported
     return followup_phases.replicate(backend.request, backend)
 
 
@@ -390,15 +390,15 @@ def test_a_job_that_failed_is_named_with_its_error():
 )
 def test_a_job_that_would_fail_again_gets_the_remedy_for_its_cause(error, remedy):
     way = {"address": PUBLIC["pve2"], "source": "members", "network": "10.77.0.0/24"}
-    told = {"jobs": {"100-0": job(ok=False, error=error, path=way)}, "failed": {"100-0": error}}
-    (row,) = replicate(told)["findings"]
+    result = {"jobs": {"100-0": job(ok=False, error=error, path=way)}, "failed": {"100-0": error}}
+    (row,) = replicate(result)["findings"]
     assert row["text"] == format_message("replication-failed", job="100-0", node="pve1", error=error)
     assert remedy in row["remedy"]
 
 
 def test_a_running_job_is_reported_and_is_no_failure():
-    told = job(ok=False, running=True, error="still running after 150 s, as process 7")
-    report = replicate({"jobs": {"100-0": told}, "running": {"100-0": told["error"]}})
+    result = job(ok=False, running=True, error="still running after 150 s, as process 7")
+    report = replicate({"jobs": {"100-0": result}, "running": {"100-0": result["error"]}})
     assert (report["result"], report["retcode"]) == ("done", 0)
     (row,) = report["findings"]
     assert (row["code"], row["severity"]) == ("replication-running", "warning")

@@ -33,29 +33,29 @@ def test_a_layout_whose_links_are_up_has_nothing_to_test():
 
 def test_links_that_are_down_are_tested_beside_corosync():
     backend = dead()
-    report, told = probe(backend)
+    report, result = probe(backend)
     _function, nodes, call = backend.calls[0]
     assert nodes == list(NODES)
     assert call["links"] == {"0 vrack on UDP 5412": {"port": 5412, "addresses": VRACK}}
     assert report["result"] == "done" and report["tested"]["ports"]
-    assert told["port-suspect"]["data"] == {"link": 0, "port": 5405, "nodes": list(NODES)}
+    assert result["port-suspect"]["data"] == {"link": 0, "port": 5405, "nodes": list(NODES)}
 
 
 def test_a_network_through_which_nothing_comes_is_named():
-    report, told = probe(dead(arrives=False))
+    report, result = probe(dead(arrives=False))
     assert report["result"] == "failed"
     assert report["summary"] == format_message("probed/down", link="0 vrack on UDP 5412"), (
         "no list of all directions"
     )
     assert "CLOSED both ways" in tables.format_probe_table(report["ways"])[2]
-    assert "port-filtered" in told and "port-suspect" not in told
+    assert "port-filtered" in result and "port-suspect" not in result
 
 
 @pytest.mark.parametrize("arrives", [True, False])
 def test_a_route_that_leaves_by_another_card_is_reported(arrives):
     """An overlay network took the way with a rule of its own: repairing the network is no help then."""
-    _, told = probe(dead(arrives=arrives, routes=[WAY | {"dev": "tailscale0"}]))
-    item = told["route-elsewhere"]
+    _, result = probe(dead(arrives=arrives, routes=[WAY | {"dev": "tailscale0"}]))
+    item = result["route-elsewhere"]
     assert item["severity"] == "warning"
     assert (item["data"]["dev"], item["data"]["card"]) == ("tailscale0", "eth0")
     assert "route-elsewhere" not in probe(dead(arrives=arrives, routes=[WAY | {"dev": "eth0"}]))[1]
@@ -63,8 +63,8 @@ def test_a_route_that_leaves_by_another_card_is_reported(arrives):
 
 def test_the_route_of_a_link_that_is_down_is_reported_while_another_layout_is_tested():
     backend = dead(routes=[WAY | {"dev": "tailscale0"}], layout="degraded")
-    _, told = probe(backend)
+    _, result = probe(backend)
     assert (
         list(backend.calls[0][2]["links"]) == ["0 public", "1 vrack", "2 public"]
-        and "route-elsewhere" in told
+        and "route-elsewhere" in result
     )

@@ -27,8 +27,8 @@ def test_a_planned_run_tests_the_ports_before_anything_is_staged():
     ]
     _function, nodes, kwarg = backend.calls[1]
     assert nodes == ["pve1", "pve2"] and kwarg["links"]["0 public"]["port"] == 5405
-    (told,) = [item for item in report["before"] if item["code"] == "link-probed"]
-    assert told["severity"] == "info" and "0 public" in told["text"]
+    (result,) = [item for item in report["before"] if item["code"] == "link-probed"]
+    assert result["severity"] == "info" and "0 public" in result["text"]
 
 
 def test_a_filtered_port_refuses_before_anything_is_written_and_can_be_forced():

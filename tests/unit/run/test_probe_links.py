@@ -6,7 +6,8 @@ from pve_corosync.run import probe
 
 from tests.support.builders import rules_world as world
 from tests.support.builders.clusters import as_cluster, as_layout, plan_to
-from tests.support.builders.probe_results import NODES, fresh, observed, told
+from tests.support.builders.probe_results import NODES, fresh, observed
+from tests.support.builders.probe_results import build_responses as told
 
 
 def test_links_that_every_daemon_has_are_not_tested():

@@ -59,28 +59,28 @@ def test_a_node_that_is_still_at_work_is_reported_as_busy():
         {("pve1", "corosync.step"): outcome(True), ("pve2", "corosync.outcome"): {"under_way": True}}
     )
     carried_out(backend, "local")
-    told = [line.strip() for line in backend.said if "pve2" in line]
-    assert told == [
+    entries = [line.strip() for line in backend.said if "pve2" in line]
+    assert entries == [
         format_message("no-answer-yet/task", nodes=["pve2"], task=format_message("task/corosync.step")),
         format_message("still-at-work", nodes="pve2"),
     ]
 
 
 @pytest.mark.parametrize("act", ["cluster", "publish"])
-@pytest.mark.parametrize("told", [outcome(False, "EBUSY"), "Traceback: boom"])
-def test_no_node_is_waited_for_once_the_writer_has_failed(act, told):
+@pytest.mark.parametrize("reported", [outcome(False, "EBUSY"), "Traceback: boom"])
+def test_no_node_is_waited_for_once_the_writer_has_failed(act, reported):
     """The others wait for a file that does not come, up to the deadline of the step."""
-    answers = {("pve1", "corosync.step"): told, ("pve2", "corosync.outcome"): {"under_way": True}}
+    answers = {("pve1", "corosync.step"): reported, ("pve2", "corosync.outcome"): {"under_way": True}}
     found, seconds = trip(answers, act)
     assert seconds < 10 and found["pve1"] == (
-        StepError(told) if isinstance(told, str) else told | {"delivery_s": 0.3}
+        StepError(reported) if isinstance(reported, str) else reported | {"delivery_s": 0.3}
     )
     assert found["pve2"] == StepError(format_message("not-waited-for", writer="pve1"))
 
 
-@pytest.mark.parametrize("told", [outcome(False, "a\x1b[2Jb"), "a\x1b[2Jb"])
-def test_a_nodes_message_is_kept_and_shown_without_control_characters(told):
-    found, _ = trip({(name, "corosync.step"): told for name in NODES}, "local")
+@pytest.mark.parametrize("reported", [outcome(False, "a\x1b[2Jb"), "a\x1b[2Jb"])
+def test_a_nodes_message_is_kept_and_shown_without_control_characters(reported):
+    found, _ = trip({(name, "corosync.step"): reported for name in NODES}, "local")
     assert [row.text if isinstance(row, StepError) else row["error"] for row in found.values()] == [
         "ab",
         "ab",

@@ -69,16 +69,17 @@ def refusal(folder, function, given):
     several = inspect.signature(function).parameters.get("names")
     extra = (given.pop("names"),) if several and several.kind is several.VAR_POSITIONAL else ()
     try:
-        told = function(*extra, **given)
+        result = function(*extra, **given)
     except SaltInvocationError as exc:
         return str(exc)
     if folder == "_states":
-        assert (told["result"], told["changes"]) == (False, {})
-        return told["comment"]
+        assert (result["result"], result["changes"]) == (False, {})
+        return result["comment"]
     assert (
-        told["result"] == "refused" and told["retcode"] == 2 == function.__globals__["__context__"]["retcode"]
+        result["result"] == "refused"
+        and result["retcode"] == 2 == function.__globals__["__context__"]["retcode"]
     )
-    return told["report"] if "report" in told else "\n".join(item["text"] for item in told["findings"])
+    return result["report"] if "report" in result else "\n".join(item["text"] for item in result["findings"])
 
 
 @pytest.mark.parametrize(

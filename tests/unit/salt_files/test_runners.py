@@ -33,9 +33,9 @@ def runner(name):
 def test_an_unknown_argument_is_refused_with_the_known_ones():
     module = runner("corosync")
     module.__context__ = {}
-    told = module.confirm(skp="pve3", __pub_jid="1", brief=False)
-    assert told["retcode"] == module.__context__["retcode"] == 2
-    (item,) = told["findings"]
+    result = module.confirm(skp="pve3", __pub_jid="1", brief=False)
+    assert result["retcode"] == module.__context__["retcode"] == 2
+    (item,) = result["findings"]
     about = {"function": "corosync.confirm", "given": ["'skp'"], "allowed": ["cluster", "skip", "brief"]}
     assert item["text"] == format_message("argument-unknown", **about)
     assert module.confirm("prod", None, False, "more")["findings"][0]["code"] == "argument-unknown"
@@ -55,8 +55,8 @@ def report(tmp_path):
 def test_the_report_is_shown_or_written_as_a_page(report, tmp_path):
     assert "Run 20261126." in report(None, None)["text"]
     page = tmp_path / "night.html"
-    told = report("20261126", str(page))
-    assert (told["result"], told["run"], told["retcode"]) == ("written", "20261126", 0)
+    summary = report("20261126", str(page))
+    assert (summary["result"], summary["run"], summary["retcode"]) == ("written", "20261126", 0)
     assert page.read_text().startswith("<!doctype html>") and "20261126" in page.read_text()
 
 
@@ -80,9 +80,9 @@ def test_the_runs_of_the_watch_in_one_outage_are_one_report(report, tmp_path):
     "run, out", [("nosuch", None), (None, "/nowhere/x.html"), (None, "x.pdf"), (None, "/proc/x.html")]
 )
 def test_an_unknown_run_or_an_unwritable_file_is_refused_with_a_remedy(report, run, out):
-    told = report(run, out)
-    (item,) = told["findings"]
-    assert told["retcode"] == 2
+    summary = report(run, out)
+    (item,) = summary["findings"]
+    assert summary["retcode"] == 2
     assert item["code"] == "argument-bad" and item["remedy"]
 
 
@@ -97,13 +97,13 @@ def test_a_refusal_is_not_saved_as_the_text_that_was_asked_for(opts, capsys):
         with pytest.raises(errors.NotImplemented, match="^$"):
             module.pillar("pve*", timeout="soon")
     else:
-        told = module.pillar("pve*", timeout="soon")
+        result = module.pillar("pve*", timeout="soon")
     if opts.get("fun") and opts.get("output") != "json":
         out, err = capsys.readouterr()
         assert err.startswith("corosync.pillar: no pillar\n\nERROR argument-bad: timeout='soon'") and not out
-        assert opts.get("output") or told == {"data": {"retcode": 2}, "outputter": "corosync_table"}
+        assert opts.get("output") or result == {"data": {"retcode": 2}, "outputter": "corosync_table"}
     else:
-        assert (told["outputter"], told["result"], told["retcode"]) == ("corosync_table", "refused", 2)
+        assert (result["outputter"], result["result"], result["retcode"]) == ("corosync_table", "refused", 2)
 
 
 class Site:

@@ -7,13 +7,13 @@ from tests.support.builders.rules_world import facts
 
 
 def test_only_links_that_are_down_are_asked_for_their_routes():
-    told = facts("pve1")
-    assert system.dead_links(told["runtime"], told["links"]) == []
-    told["links"]["pve2"][0]["connected"] = False
-    (way,) = system.dead_links(told["runtime"], told["links"])
+    reported = facts("pve1")
+    assert system.dead_links(reported["runtime"], reported["links"]) == []
+    reported["links"]["pve2"][0]["connected"] = False
+    (way,) = system.dead_links(reported["runtime"], reported["links"])
     assert way == {"peer": "pve2", "link": 0, "from": "10.66.0.1", "to": "10.66.0.2"}
     assert system.route_command(way) == ["ip", "-j", "route", "get", "10.66.0.2", "from", "10.66.0.1"]
-    assert system.dead_links(told["runtime"] | {"nodeid": 9}, told["links"]) == []
+    assert system.dead_links(reported["runtime"] | {"nodeid": 9}, reported["links"]) == []
 
 
 @pytest.mark.parametrize(

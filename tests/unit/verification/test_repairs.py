@@ -138,12 +138,12 @@ def test_status_names_no_run_for_a_check_that_no_run_repairs():
     backend = cluster("nominal", dead=())
     daemon = backend.sim.daemons["pve2"]
     daemon.hosts = daemon.hosts | {"pve2": "127.0.1.1"}
-    told = verdict.of_request(backend.request, backend.gather()[0])
-    assert (told["kind"], told["command"]) == ("wrong", "")
+    judgment = verdict.of_request(backend.request, backend.gather()[0])
+    assert (judgment["kind"], judgment["command"]) == ("wrong", "")
     values = {"node": "pve2", "viewer": "pve2", "value": "127.0.1.1", "primary": "10.66.0.2"}
     cause, remedy = format_finding("name-loopback", "", values)
-    assert format_message("check-by-hand", item="next start", seen=f"pve2: {cause}") in told["text"]
-    assert told["also"] == [remedy]
+    assert format_message("check-by-hand", item="next start", seen=f"pve2: {cause}") in judgment["text"]
+    assert judgment["also"] == [remedy]
 
 
 @pytest.mark.parametrize("volume", ["tank:vm-100-disk-0", "tank:a;reboot", "$(reboot)", "tank:*", "a'b"])

@@ -53,11 +53,11 @@ def test_a_brief_obstacle_does_not_end_the_failback(why):
 def test_if_no_action_is_allowed_the_watch_checks_rarely_and_repeats_its_decision():
     made = Watch(at_most=0)
     made.look(seen(**CUT))
-    told = [made.look(seen(**CUT), 5)]
+    entries = [made.look(seen(**CUT), 5)]
     for _ in range(3):
         assert made.due() == 15
-        told.append(made.look(seen(**CUT), 25))
-    assert {decision["code"] for decision in told} == {"watch-too-many"}, "one event in 5 minutes"
+        entries.append(made.look(seen(**CUT), 25))
+    assert {decision["code"] for decision in entries} == {"watch-too-many"}, "one event in 5 minutes"
 
 
 def test_a_cluster_that_needs_no_action_is_checked_once_a_day():
@@ -79,8 +79,8 @@ def test_with_home_ask_the_watch_names_the_failback_command():
     assert (decision["do"], decision["code"]) == ("nothing", "watch-home-ready")
     assert decision["remedy"] == "salt-run corosync.failback"
     kept = State.from_dict(made.state | {"said": decision | {"time": 7}})
-    told = summary.build_watch_status(WatchPolicy(**made.policy), kept, 10)["last_check"]
-    assert told.endswith(f"{decision['text']} -> salt-run corosync.failback"), told
+    result = summary.build_watch_status(WatchPolicy(**made.policy), kept, 10)["last_check"]
+    assert result.endswith(f"{decision['text']} -> salt-run corosync.failback"), result
 
 
 def test_a_layout_without_the_network_shows_nothing_of_it():

@@ -109,8 +109,8 @@ def noted(layout, before=None, **more):
 
 
 def test_a_run_notes_where_it_took_the_cluster_and_what_the_pillar_wanted():
-    told = noted("degraded")
-    assert {key: told[key] for key in ("layout", "wanted", "version", "by", "run")} == {
+    record = noted("degraded")
+    assert {key: record[key] for key in ("layout", "wanted", "version", "by", "run")} == {
         "layout": "degraded",
         "wanted": "nominal",
         "version": 9,
@@ -120,8 +120,8 @@ def test_a_run_notes_where_it_took_the_cluster_and_what_the_pillar_wanted():
 
 
 def test_the_user_and_time_of_a_move_outlive_later_work_on_the_same_layout():
-    told = noted("degraded", changed(why="ticket", until=7.0))
-    assert (told["since"], told["by"], told["run"], told["version"]) == (100.0, "root", "r1", 9)
-    assert (told["why"], told["until"]) == ("ticket", 7.0)
-    told = noted("nominal", MOVED)
-    assert (told["since"], told["by"], told["run"]) == (None, "admin", "r2")
+    record = noted("degraded", changed(why="ticket", until=7.0))
+    assert (record["since"], record["by"], record["run"], record["version"]) == (100.0, "root", "r1", 9)
+    assert (record["why"], record["until"]) == ("ticket", 7.0)
+    record = noted("nominal", MOVED)
+    assert (record["since"], record["by"], record["run"]) == (None, "admin", "r2")
