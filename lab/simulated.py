@@ -95,7 +95,7 @@ class Lab:
         self.python = self.python or python_with_salt()
         self.folder = Path(tempfile.mkdtemp(prefix="pve-corosync-"))
         self._keeper = Keeper(str(self.folder))
-        self.world = cluster.World(str(self.folder))
+        self.world = cluster.ClusterState(str(self.folder))
         self._configure()
         self.begin()
         note(f"starting a Salt master and the minions of {', '.join(self.nodes)}")

@@ -41,7 +41,7 @@ def _restart_event_listener():
 
 @pytest.fixture
 def plain_world():
-    """Return a function that opens a ``World`` for this test, as ``open_plain_world`` does. It needs Salt."""
+    """Return a function that opens a ``Scenario`` as ``open_plain_world`` does. It needs Salt."""
     worlds = pytest.importorskip("tests.support.incidents.world")
     with contextlib.ExitStack() as stack:
         yield lambda *args, **kwargs: stack.enter_context(worlds.open_plain_world(*args, **kwargs))
@@ -49,7 +49,7 @@ def plain_world():
 
 @pytest.fixture
 def design_world():
-    """Return a function that opens the ``World`` of a setup such as ``guide/3/generated`` for this test."""
+    """Return a function that opens the ``Scenario`` of a setup such as ``guide/3/generated``."""
     worlds = pytest.importorskip("tests.support.incidents.world")
     sequences = importlib.import_module("tests.support.incidents.sequence")
     with contextlib.ExitStack() as stack:

@@ -11,7 +11,7 @@ from lab.simulated_node import world as cluster
 class Node:
     """A simulated node, as its programs see it."""
 
-    def __init__(self, world: cluster.World, name: str) -> None:
+    def __init__(self, world: cluster.ClusterState, name: str) -> None:
         self.world, self.name = world, name
 
     @property

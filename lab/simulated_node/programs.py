@@ -177,7 +177,7 @@ OF_SALT = ("pvecm", "salt-call", "salt-minion")
 
 def main(folder: str, name: str, program: str, *words: str) -> int:
     """Run a program."""
-    node = Node(cluster.World(folder), name)
+    node = Node(cluster.ClusterState(folder), name)
     if program.startswith("salt-"):
         return salt(node, program, list(words))
     return PROGRAMS[program](node, list(words))

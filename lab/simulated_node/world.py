@@ -20,7 +20,7 @@ AUTHKEY = "etc/corosync/authkey"
 UNITS = ("corosync", "pve-cluster", "networking", "pve-firewall", "pvestatd", "pvedaemon", "pveproxy")
 
 
-class World:
+class ClusterState:
     """The state of the cluster, read by everybody and changed by one at a time.
 
     :param folder: where the nodes and the state are.
@@ -110,7 +110,7 @@ class World:
 class Change:
     """The state for a with block, in which nobody else changes it."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: ClusterState) -> None:
         self.world = world
 
     def __enter__(self) -> dict:

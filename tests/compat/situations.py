@@ -360,7 +360,7 @@ class Cluster:
 
         lab = self.lab = Lab(python=sys.executable)
         lab.folder, lab._keeper = folder, types.SimpleNamespace(environment={})
-        lab.world = world.World(str(folder))
+        lab.world = world.ClusterState(str(folder))
         lab._configure()
         lab.begin()
         addresses = lab.world.read()["addresses"]

@@ -15,7 +15,7 @@ YAML_ERROR = "Rendering SLS 'corosync' failed: mapping values are not allowed he
 
 
 class Pillars:
-    """Salt's pillar in a ``World``: the master compiles it, and a node keeps its copy until a refresh."""
+    """Salt's pillar in a ``Scenario``: the master compiles it, and a node keeps its copy until a refresh."""
 
     def __init__(self, site):
         self.site = site

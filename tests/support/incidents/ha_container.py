@@ -1,4 +1,4 @@
-"""A container that HA runs on pve1 of a ``World``, and may move to pve3."""
+"""A container that HA runs on pve1 of a ``Scenario``, and may move to pve3."""
 
 import json
 

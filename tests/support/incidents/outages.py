@@ -1,4 +1,4 @@
-"""Random clusters in an outage for a ``World``, and what could be done for them by brute force.
+"""Random clusters in an outage for a ``Scenario``, and what could be done for them by brute force.
 
 Unlike a sequence, an outage is one moment, and has faults of daemons, keys, disks and files too.
 
@@ -177,7 +177,7 @@ def possible(outage, starts=False):
     Each node of it answers, takes a file and a reload, and has the key of the others; every two are connected
     by a network that a layout adds, or that they run.
 
-    :param outage: or a ``World``.
+    :param outage: or a ``Scenario``.
     :param starts: stopped daemons may be started, too.
     """
     sim, best = outage.sim, []

@@ -1,4 +1,4 @@
-"""A node of a ``world.World`` that is installed anew, and what ``pvecm`` does when it joins."""
+"""A node of a ``world.Scenario`` that is installed anew, and what ``pvecm`` does when it joins."""
 
 import functools
 

@@ -215,7 +215,7 @@ class Nodes(HangingSteps, SimulatedCluster):
 
 
 class Master(master.Master):
-    """The master of a :class:`World`, for the job of one runner."""
+    """The master of a :class:`Scenario`, for the job of one runner."""
 
     def __init__(self, world, command):
         self.world = world
@@ -243,7 +243,7 @@ class Master(master.Master):
         return events
 
 
-class World:
+class Scenario:
     """A cluster, its pillar and its master; :func:`build_world` and :func:`open_world` make one."""
 
     def __init__(self, sim, pillar, cache, design=None):
@@ -491,7 +491,7 @@ class World:
 
 @contextlib.contextmanager
 def build_world(sequence):
-    """Yield the :class:`World` at the start of a sequence."""
+    """Yield the :class:`Scenario` at the start of a sequence."""
     design = DESIGNS[sequence.design]
     with build_site(design, sequence.count, sequence.pillar) as site:
         site.sim.routed = frozenset({sequence.routed} - {""})
@@ -510,9 +510,9 @@ def open_plain_world(nodes=simulated_cluster.NODES, links=None, **sim_options):
 
 @contextlib.contextmanager
 def open_world(sim, pillar, design=None):
-    """Yield the :class:`World` of a ``simulation.Sim`` and its pillar."""
+    """Yield the :class:`Scenario` of a ``simulation.Sim`` and its pillar."""
     with tempfile.TemporaryDirectory() as cache:
-        world = World(sim, pillar, cache, design)
+        world = Scenario(sim, pillar, cache, design)
         clock = Clock(world.nodes)
         append_line = files.append_line
         format_message = Diagnosis.format_message

@@ -1,4 +1,4 @@
-"""What the tests of the firewall rules do to a ``World`` of three nodes."""
+"""What the tests of the firewall rules do to a ``Scenario`` of three nodes."""
 
 from pve_corosync.plan.plan import Step
 from pve_corosync.tools import firewall_table

@@ -137,11 +137,11 @@ class Site(contextlib.ExitStack):
         self.pillar.update(pillar)
         return " ".join(line.removeprefix("# ") for line in head)
 
-    # ---- commands run in a World
+    # ---- commands run in a Scenario
 
     @functools.cached_property
     def world(self):
-        """The ``World`` of this cluster, opened at its first use. It needs Salt."""
+        """The ``Scenario`` of this cluster, opened at its first use. It needs Salt."""
         worlds = pytest.importorskip("tests.support.incidents.world")
         stderr = sys.stderr
         world = self.enter_context(worlds.open_world(self.sim, self.pillar, self.design))

@@ -6,7 +6,7 @@ from pve_corosync.pillar.digest import compute_digest
 
 
 class NodePillars:
-    """The pillars of a ``World``. Unless a test says otherwise, each edit reaches all minions at once."""
+    """The pillars of a ``Scenario``. Unless a test says otherwise, each edit reaches all minions at once."""
 
     def __init__(self, world):
         self.world = world
@@ -40,7 +40,7 @@ class NodePillars:
 
 
 def override_pillar(world, node, path, value):
-    """Give one node of a ``World`` its own value at a path such as ``firewall:ssh``; a refresh keeps it."""
+    """Give a node of a ``Scenario`` its own value at a path such as ``firewall:ssh``; a refresh keeps it."""
     *parents, key = (int(part) if part.isdigit() else part for part in path.split(":"))
 
     def set_value(section):

@@ -58,7 +58,7 @@ class WaitFunctions:
         return []
 
     def on_wait(self, awaited):
-        """Called in each sleep. Only the master of a ``World`` lets time pass in a call."""
+        """Called in each sleep. Only the master of a ``Scenario`` lets time pass in a call."""
 
     def while_waiting(self, check):
         return mock.patch.object(self, "on_wait", check)
