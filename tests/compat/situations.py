@@ -280,9 +280,9 @@ def _beacon(got):
 CAPTURES = REPO / "tests/captures"
 #: programs of Proxmox VE whose texts were recorded: program and verb -> capture
 RECORDED = {
-    ("pvecm", "status"): "two-status",
-    ("pvecm", "nodes"): "q-nodes",
-    ("ha-manager", "status"): "ha-master",
+    ("pvecm", "status"): "pvecm-status-two-nodes",
+    ("pvecm", "nodes"): "pvecm-nodes-quorate",
+    ("ha-manager", "status"): "ha-status-active",
 }
 #: what is asked of a node alone, with arguments.
 ANSWERED = {

@@ -29,11 +29,11 @@ def replay(node, capture):
 @pytest.mark.parametrize(
     ("capture", "state", "name"),
     [
-        ("q-status", "quorate", "lab2"),
-        ("nq-status", "no-quorum", "lab2"),
-        ("sa-status", "not-in-cluster", None),
-        ("cs-stopped-status", "corosync-stopped", "lab2"),
-        ("cfs-stopped-status", "pmxcfs-stopped", None),
+        ("pvecm-status-quorate", "quorate", "lab2"),
+        ("pvecm-status-no-quorum", "no-quorum", "lab2"),
+        ("pvecm-status-standalone", "not-in-cluster", None),
+        ("pvecm-status-corosync-stopped", "corosync-stopped", "lab2"),
+        ("pvecm-status-pmxcfs-stopped", "pmxcfs-stopped", None),
     ],
 )
 def test_status_tells_apart_what_the_exit_code_does_not(node, capture, state, name):
@@ -45,10 +45,10 @@ def test_status_tells_apart_what_the_exit_code_does_not(node, capture, state, na
 
 
 def test_nodes(node):
-    replay(node, "nq-nodes")
+    replay(node, "pvecm-nodes-no-quorum")
     told = node.salt["pvecm.nodes"]()
     assert told["state"] == "ok" and {row["name"] for row in told["nodes"].values()} == {"qve1"}
-    replay(node, "sa-nodes")
+    replay(node, "pvecm-nodes-standalone")
     assert node.salt["pvecm.nodes"]()["state"] == "not-in-cluster"
 
 
@@ -59,7 +59,7 @@ def test_an_unknown_failure_is_an_error_with_its_text(node):
 
 
 def test_expected_is_not_offered(node):
-    replay(node, "q-status")
+    replay(node, "pvecm-status-quorate")
     node.salt["pvecm.status"]()
     assert "pvecm.expected" not in node.salt and "pvecm.status" in node.salt
 
