@@ -15,6 +15,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis.manual_work import find_manual_work
 from pve_corosync.findings import found
 from pve_corosync.pillar.config import WatchPolicy
+from pve_corosync.plan import phases
 from pve_corosync.watch.decisions import Decided, Decision, compute_back_off
 from pve_corosync.watch.state import Goal, RejoinState, State
 from pve_corosync.watch.watched_cluster import WatchedCluster
@@ -31,15 +32,19 @@ def note_skipped(state: State, nodes: Collection[str]) -> State:
 def note_returns(state: State, seen: WatchedCluster, now: float) -> State:
     """Return the state without the skipped nodes that are members again, or have been removed.
 
-    A member that has missed the watch's failover has yet to move its name, so that failover goes on.
+    If such a member has yet to move its name, the watch's failover goes on.
     """
     cluster, skipped = seen.diagnosis.observed, state.rejoin.skipped
     absent = [name for name in skipped if name in cluster.nodelist and name not in cluster.with_quorum]
     if not cluster.with_quorum or absent == skipped:
         return state
     state = replace(state, rejoin=RejoinState(absent))
-    if seen.pin and seen.pin.by == WATCH and not state.goal and {*skipped} & {*cluster.with_quorum}:
-        return replace(state, goal=Goal(seen.pin.layout, "failover", now, skip=absent))
+    pin, layouts = seen.pin, seen.diagnosis.layouts
+    if not pin or pin.by != WATCH or state.goal or not layouts.has(pin.layout):
+        return state
+    lagging = phases.movers(cluster.toward(layouts[pin.layout], absent))
+    if {*skipped} & {*lagging} & {*cluster.with_quorum}:
+        return replace(state, goal=Goal(pin.layout, "failover", now, skip=absent))
     return state
 
 
