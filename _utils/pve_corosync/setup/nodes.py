@@ -78,11 +78,12 @@ class ClusterSurvey:
 
     def list_lacking(self) -> list[NodeSurvey]:
         """Return the nodes that get no pillar, or that of another cluster. An invalid one is theirs."""
-        return [
-            node
-            for node in self.nodes
-            if node.pillar is None or (read_cluster_name(node.pillar) and not self.is_named_in(node.pillar))
-        ]
+        return [node for node in self.nodes if node.pillar is None or self._is_foreign(node.pillar)]
+
+    def _is_foreign(self, pillar: Any) -> bool:
+        if not (name := read_cluster_name(pillar)):
+            return False
+        return not self.is_named_in(pillar) if reader.map_minions(pillar) else name != self.name
 
 
 def parse_node(

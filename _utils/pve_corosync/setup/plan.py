@@ -139,7 +139,7 @@ def _check_identities(clusters: Sequence[ClusterSurvey]) -> None:
             ):
                 raise RunError(found("setup-node", "merged", minions=cluster.minions, cluster=other.name))
         for node in cluster.list_lacking():
-            if read_cluster_name(node.pillar) == cluster.name and reader.map_minions(node.pillar):
+            if read_cluster_name(node.pillar) == cluster.name:
                 raise RunError(found("setup-node", "namesake", cluster=cluster.name, minions=cluster.minions))
 
 

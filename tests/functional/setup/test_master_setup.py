@@ -398,6 +398,14 @@ def test_nodes_get_no_states_while_they_get_the_pillar_of_another_cluster(master
     assert len(list_edits(master.type(tgt="pve[45]*"))) == 1 and master.read_top(master.minions[2]) == {}
 
 
+def test_a_pillar_with_a_mistyped_key_for_its_nodes_is_not_replaced(master):
+    master.type()
+    pillar = master.read("srv/pillar/corosync.sls")
+    master.write({"srv/pillar/corosync.sls": pillar.replace("\n  nodes:", "\n  node:")})
+    before = master.read_files()
+    assert list_edits(master.type()) == [] and master.read_files() == before
+
+
 def test_a_second_cluster_of_the_same_name_is_refused(master):
     master.type()
     master.facts |= observe_cluster("prod", [4, 5])
