@@ -248,7 +248,9 @@ def collect(source):
     import pytest
 
     runners = [loaded(REPO / f"_runners/{name}.py") for name in RUNNERS]
-    with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
+    # a process that a job has detached may still write there
+    temporary = tempfile.TemporaryDirectory(ignore_cleanup_errors=True)
+    with temporary as folder, pytest.MonkeyPatch.context() as patch:
         return source(pathlib.Path(folder), patch, runners, today()["names"]["events of a run"]).parts
 
 
