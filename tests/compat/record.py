@@ -15,6 +15,9 @@ CORRECTED = {
     ("effects", "the consoles return without a layout, 4: salt-call --local corosync.apply degraded=True"): (
         "the command for a failover failed back as soon as the network answered"
     ),
+    ("effects", "highstate fails for an invalid pillar once the failover is finished, 5: highstate"): (
+        "the simulator left out the firewall state, which fails on an invalid pillar in every release"
+    ),
 }
 
 

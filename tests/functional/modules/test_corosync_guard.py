@@ -44,7 +44,7 @@ def is_blocking(node):
 @pytest.fixture
 def guarded(staged):
     staged.tool("systemd-run", "exit 0")
-    staged.tool("nft", f"cat >{staged.root}/nft-input")
+    staged.tool("nft", f'case "$*" in *list*) ;; *) cat >{staged.root}/nft-input;; esac')
     assert send(staged, GUARD) == {"armed": True}
     return staged
 
