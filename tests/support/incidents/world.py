@@ -210,7 +210,8 @@ class Nodes(HangingSteps, SimulatedCluster):
     def corosync_watch_facts(self, name, timeout=None):
         facts = self.report_facts(name)
         if name not in self.first_release:
-            facts = facts | {"watch_blocked": runs.BLOCKED in self.sim.daemons[name].disk}
+            daemon = self.sim.daemons.get(name)  # a node that has not joined has none
+            facts = facts | {"watch_blocked": bool(daemon) and runs.BLOCKED in daemon.disk}
         return {"facts": facts, "look": self.corosync_look_look(name), "ago": 0.0}
 
 
