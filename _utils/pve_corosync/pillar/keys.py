@@ -27,7 +27,7 @@ cluster_name | cluster_name | | needed | the name in `totem { cluster_name }`; a
 nodes | nodes | | needed | see below
 layouts | layouts | | needed | see below
 layout | layout | | needed | the one that `corosync.failback` goes to, and that highstate holds unless a [failover](uses.md#ways-to-fail-back) moved the cluster
-failback | choice | ask auto | `ask` | `auto`: [highstate](uses.md#ways-to-fail-back) fails back once the networks are stable; `ask`: it names the command
+failback | choice | ask auto | `ask` | `auto`: [highstate](uses.md#ways-to-fail-back) fails back once the networks are stable; `ask`: it shows the command
 failback_after | number | 0 to 604800 s | none | how long highstate must have seen the networks stable before it fails back
 skip | skip | | `[]` | nodes that every command goes on without; highstate does not start their Corosync
 fast_ping | fast_ping | | `{ping_interval: 200, ping_timeout: 400}` | timers in ms of temporary links; `{}`: those of the layout
@@ -36,9 +36,9 @@ firewall | firewall | | `{}` | see below
 watch | watch | | none | see below; [watch.md](watch.md)
 device | device | | unchanged | a quorum device, see below; `false`: none
 certificates | choice | renew keep | `renew` | `keep`: a valid node certificate is not renewed when the primary address changes, so its fingerprint stays
-token | number | 1000 to 300000 ms | unchanged | `totem { token }`; a reload takes it live
-token_coefficient | number | 0 to 60000 ms | unchanged | `totem { token_coefficient }`; a reload takes it live
-knet_mtu | mtu | 0 to 65535 bytes | unchanged | `totem { knet_mtu }`: the [largest packet](links.md#limit-the-packet-size), at least 576; 0: Corosync finds it out
+token | number | 1000 to 300000 ms | unchanged | `totem { token }`; needs only a reload
+token_coefficient | number | 0 to 60000 ms | unchanged | `totem { token_coefficient }`; needs only a reload
+knet_mtu | mtu | 0 to 65535 bytes | unchanged | `totem { knet_mtu }`: the [largest packet](links.md#limit-the-packet-size), at least 576; 0: Corosync discovers it
 
 # corosync:nodes:NAME | nodeid-bad
 nodeid | number | 1 to 65535 | needed | the node's id in corosync
@@ -47,7 +47,7 @@ minion | minion | | the node's name | the id of its Salt minion
 
 # corosync:layouts:NAME | option-range
 links | links | | needed | see below
-primary | network | | needed | where the nodes' names point to; replication, migration and the API proxy follow it
+primary | network | | needed | the network that the node names resolve to; replication, migration and the API proxy follow it
 token | number | 1000 to 300000 ms | that of `corosync` | for this layout alone
 token_coefficient | number | 0 to 60000 ms | that of `corosync` | for this layout alone
 knet_mtu | mtu | 0 to 65535 bytes | that of `corosync` | for this layout alone
@@ -58,7 +58,7 @@ optional | flag | | false | the link may be down: no warning
 priority | option | | 1 | the highest wins
 ping_interval | option | | corosync's own | only together with `ping_timeout`
 ping_timeout | option | | corosync's own | only together with `ping_interval`
-ping_precision | option | | 64 | pings in the latency average; existing links get the default at a change
+ping_precision | option | | 64 | pings in the latency average; existing links get 64 when you next change them
 pong_count | option | | 2 | without `ping_timeout`, at most the token timeout / 200 ms
 transport | option | | `udp` | sctp is deprecated
 port | option | | 5405 + link number | one below 1024 is not tested before the link is used
@@ -69,9 +69,9 @@ ssh | choice | peers open | `peers` | `open` leaves ssh alone
 
 # corosync:watch | watch-value
 failover | layout | | none: report only | the layout to fail over to; `auto`: whichever fits the networks that are down
-home | choice | ask auto | `ask` | `auto` fails back, `ask` names the command
-hold | number | 1 to 40 s | 5 | how long a link must be down before the watch acts
-primary_hold | number | 5 to 3600 s | 30 | the same, if there is quorum and only the primary network is down
+home | choice | ask auto | `ask` | `auto` fails back, `ask` shows the command
+hold | number | 1 to 40 s | 5 | how long the watch waits before it fails over, if a fault stops writes
+primary_hold | number | 5 to 3600 s | 30 | the same, if writes work, but the network of the node names, migration or replication has failed
 healthy_for | number | 10 to 604800 s | 600 | how long the network must be stable before the failback
 at_most | number | 1 to 100 | 3 | failovers in 24 hours
 boot_grace | number | 0 to 3600 s | 300 | how long the watch changes nothing after all nodes have booted
