@@ -172,7 +172,7 @@ def saturate_migration_network(lab):
 @pytest.mark.waits
 def test_slight_loss_a_router_with_a_smaller_mtu_and_tcp_that_saturates_a_port_move_nothing(lab):
     """Each is on a network of its own. This test comes last, as it leaves the switch changed."""
-    policy(lab, failover="auto", hold=5)
+    policy(lab, failover="auto", hold=5, boot_grace=0)
     route_corosync(lab)
     before = version(lab, "pve1")
     lab.lose_packets("vrack", 1)  # it has the names and the backup link

@@ -30,7 +30,7 @@ def describe(lab):
 
 def test_a_saved_typo_leaves_an_armed_watch_idle_and_a_cut_is_still_ended(booted_lab):
     with brought(booted_lab) as lab:
-        forgotten(lab, failover="auto")
+        forgotten(lab, failover="auto", boot_grace=0)
         await_first_check(lab)
         before = describe(lab)
 
