@@ -137,7 +137,7 @@ class Site(Lab):
             assert bus.connect_pub(timeout=patient(5))
 
             def event(tag):
-                end = time.monotonic() + patient(20)
+                end = time.monotonic() + patient(40)  # a whole failover may lie between two events
                 while time.monotonic() < end:
                     data = bus.get_event(wait=1, tag=tag)
                     if data is not None:
