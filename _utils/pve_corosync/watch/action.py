@@ -52,7 +52,7 @@ def _round_times(times: dict[str, Any]) -> dict[str, float]:
     return {name: round(at, 2) for name, at in times.items() if at}
 
 
-class Action:
+class WatchAction:
     """The run that follows a decision. The watch's lock is held.
 
     :param seen: what the decision was made from.
