@@ -13,7 +13,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.node import cluster_file, etc_pve_client, files, primary_network, services
 from pve_corosync.pillar import link_options
 from pve_corosync.tools import datacenter, hosts, pve
-from pve_corosync.tools.firewall_members import Networks, UsedAddresses, map_addresses
+from pve_corosync.tools.firewall_members import Networks, UsedAddresses, are_names_split, map_addresses
 
 #: ``(member, address or host name)``
 LinkEnd = tuple[str, str]
@@ -53,7 +53,7 @@ def read_used_addresses(node: Node, networks: Networks, present: Networks) -> Us
         shared=online | in_file,
         local={at: name for name, addresses in seen for at in _drop_unusable(addresses)},
         ports=[link_options.port(*link) for link in (stored or local).interfaces.items()],
-        is_complete=all(is_known),
+        may_close=all(is_known) and not are_names_split(names, networks),
     )
     for subnet in _read_data_subnets(texts["datacenter.cfg"] or ""):
         in_subnet = _find_data_addresses(subnet, node, used, online, networks, present)

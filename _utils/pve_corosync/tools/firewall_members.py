@@ -33,12 +33,24 @@ class UsedAddresses:
     shared: dict[str, str] = field(default_factory=dict)  #: those on which all nodes agree
     local: dict[str, str] = field(default_factory=dict)  #: those of its daemon and of its own files
     ports: Collection[int] = ()  #: the UDP ports of the links
-    is_complete: bool = True  #: False if something could not be read, so that nothing may be closed
+    may_close: bool = True  #: False while further addresses may be in use, as when a file cannot be read
 
 
 def map_addresses(networks: Networks) -> dict[str, str]:
     """Return ``{canonical address: node}`` of all networks."""
     return {ip.canonical(address): node for row in networks.values() for node, address in row.items()}
+
+
+def are_names_split(names: dict[str, list[str]], networks: Networks) -> bool:
+    """Return whether the node names lead to several networks, as they do in the middle of a move.
+
+    A node whose name has moved then reaches the others from its old address, which no file shows.
+
+    :param names: ``{member: addresses}``. All addresses that the pillar lacks count as one network.
+    """
+    labels = {ip.canonical(at): label for label, row in networks.items() for at in row.values()}
+    listed = {node for row in networks.values() for node in row}
+    return len({labels.get(at) for node in listed for at in names.get(node, ())}) > 1
 
 
 def add_members(rules: Rules, present: Rules | None, used: UsedAddresses) -> Rules:
@@ -58,7 +70,7 @@ def _extend_networks(networks: Networks, present: Networks, used: UsedAddresses)
     for label, row in present.items():
         name = label.rstrip("+")
         for node, address in row.items():
-            if not used.is_complete:
+            if not used.may_close:
                 kept[address] = node, name
             if name.startswith(_IN_USE_BY):
                 others = set(name.removeprefix(_IN_USE_BY).split(",")) - {used.node}
