@@ -17,7 +17,7 @@ from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.findings import errors
 from pve_corosync.history import journal
 from pve_corosync.messages import format_message
-from pve_corosync.plan import planner
+from pve_corosync.plan import phases, planner
 from pve_corosync.report import PastRun
 from pve_corosync.results import UNDER_WAY
 from pve_corosync.verification import checklist, repairs
@@ -169,7 +169,18 @@ def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> Command | None:
     is_same_layout = failover.layout == default or failover.layout in typed
     if not (typed and is_same_layout) or set(_read_option(typed, "skip")) != set(failover.skip):
         return command
-    return replace(command, line=typed)
+    return command if _lacks_earlier_phase(diagnosis, run) else replace(command, line=typed)
+
+
+def _lacks_earlier_phase(diagnosis: Diagnosis, run: PastRun) -> bool:
+    """Return whether a phase that was typed alone would fail again, for the links or names that it needs."""
+    phase = run["phases"][0]["phase"]
+    if phase == journal.LINKS_PHASE:
+        return False
+    if run["layout"] not in diagnosis.active_layouts:
+        return True
+    cluster = diagnosis.observed.toward(diagnosis.layouts[run["layout"]], diagnosis.skip)
+    return phase != phases.PHASES["move_primary"] and bool(phases.movers(cluster))
 
 
 def _read_option(command: str, name: str) -> list[str]:
