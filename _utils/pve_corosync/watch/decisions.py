@@ -193,15 +193,22 @@ class Situation:
     # -- what is noted at each check
 
     def without_outdated(self) -> Situation:
-        """Return the case without what the day or the pillar has outdated."""
+        """Return the case without what the day, the pillar or another run has outdated."""
         goal = self.state.goal
         goal = goal if goal and self._may_move_to(goal.layout) and self.now - goal.next < DAY_S else None
-        if goal and goal.kind == "repeat" and self._is_edited(goal.layout):
+        if goal and (self._is_superseded(goal) or (goal.kind == "repeat" and self._is_edited(goal.layout))):
             goal = None
         failovers = self.state.list_recent_failovers(self.now)
         unstable = [at for at in self.state.unstable if at in failovers]
         case = self.keep(failovers=failovers, unstable=unstable, goal=goal)
         return case.keep(away=None, healthy=None, told=None) if self._is_away_outdated() else case
+
+    def _is_superseded(self, goal: Goal) -> bool:
+        """Return whether somebody else has moved the cluster to another layout since the goal's last try."""
+        record = self.seen.diagnosis.observed.find_newest_note(self.layouts[self.home].cluster_name)
+        if not record or record.by == WATCH or record.layout == goal.layout:
+            return False
+        return record.time > goal.next - compute_back_off(max(1, goal.tries))
 
     def _is_away_outdated(self) -> bool:
         """Return whether the nodes are on somebody else's failover, long after the watch's own."""

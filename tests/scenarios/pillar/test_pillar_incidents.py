@@ -18,6 +18,14 @@ MENDED = {
     "the consoles of two nodes fail over, and one's networks are swapped": """guide/2/generated:
         slip 6 in corosync:nodes:NAME:addresses; private fails; the master is cut off; operator;
         expect working""",
+    "SSH is restricted, and the names move node by node to a renumbered network": """home lab/3/old:
+        SSH is restricted; highstate; renumber lan; highstate""",
+    "update_certs is typed for the pillar's layout during a failover": """guide/2/generated:
+        private fails; operator; update_certs; private returns; operator""",
+    "the operator fails back before the watch has completed its failover": """guide/4/bare:
+        slip 55 in corosync:nodes:NAME:addresses; private fails; the watch checks; private returns;
+        the pillar is corrected; operator; renumber private; highstate; the pillar is reverted;
+        the watch checks""",
 }
 
 
