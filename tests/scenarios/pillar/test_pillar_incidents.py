@@ -23,9 +23,9 @@ MENDED = {
     "update_certs is typed for the pillar's layout during a failover": """guide/2/generated:
         private fails; operator; update_certs; private returns; operator""",
     "the operator fails back before the watch has completed its failover": """guide/4/bare:
-        slip 55 in corosync:nodes:NAME:addresses; private fails; the watch checks; private returns;
-        the pillar is corrected; operator; renumber private; highstate; the pillar is reverted;
-        the watch checks""",
+        SSH is restricted; highstate; slip 55 in corosync:nodes:NAME:addresses; highstate; private fails;
+        the watch checks; private returns; the pillar is corrected; highstate; operator; renumber private;
+        highstate; the pillar is reverted; the watch checks""",
 }
 
 
