@@ -3,18 +3,20 @@ import importlib.metadata
 
 import pytest
 from pve_corosync.adapters import base
+from salt.loader.lazy import LazyLoader
 
 from tests.support.builders.plan_steps import local
 from tests.support.fakes._corosync_world import Node
 from tests.support.fakes._two_nodes import Pair
-from tests.support.salt_loaders import load_state_run
+from tests.support.salt_loaders import cache_scan, load_state_run
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _cache_entry_points():
-    """Each of Salt's loaders reads the metadata of every package, and nothing is installed meanwhile."""
+def _cache_loader_scans():
+    """Each of Salt's loaders reads the metadata of every package, and sorts the files of its folders anew."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(importlib.metadata, "entry_points", functools.cache(importlib.metadata.entry_points))
+        patch.setattr(LazyLoader, "_refresh_file_mapping", cache_scan(LazyLoader._refresh_file_mapping))
         yield
 
 

@@ -2,6 +2,7 @@
 
 import copy
 import functools
+import os
 import pathlib
 import tempfile
 
@@ -39,6 +40,21 @@ def build_minion_opts(root, **settings):
         "pve_corosync": {"root": str(root)},
     }
     return opts | settings
+
+
+def cache_scan(scan):
+    """Wrap a loader's scan of its folders, so that it is repeated only if they list other files."""
+    results = {}
+
+    def scan_once(loader):
+        listings = [(path, os.listdir(path)) for path in loader.module_dirs if os.path.isdir(path)]
+        key = repr([listings, sorted(loader.disabled), loader.static_modules, sorted(loader.suffix_map)])
+        if key not in results:
+            scan(loader)
+            results[key] = loader.file_mapping, dict(loader.suffix_map), [*loader.suffix_order]
+        loader.file_mapping, loader.suffix_map, loader.suffix_order = map(copy.copy, results[key])
+
+    return scan_once
 
 
 @functools.cache
