@@ -41,6 +41,7 @@ def follow_clock(lock: dict[str, Any] | None, booted: float | None) -> dict[str,
 def has_quit_on_old_file(log: str) -> bool:
     """Return whether Corosync's last start ended on its outdated file, by the output of :data:`LOG_COMMAND`.
 
-    Its unit then looks as after ``systemctl stop``: inactive, with the exit status 0.
+    Its unit does not show that. It is inactive as after ``systemctl stop``, or failed: ``ExecStop`` runs
+    after the daemon has gone (seen with Corosync 3.1.9).
     """
     return bool(re.search(_OUTDATED, re.split(_STARTED, log)[-1]))

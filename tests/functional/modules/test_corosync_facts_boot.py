@@ -72,6 +72,15 @@ def test_only_the_last_start_shows_whether_corosync_quit_on_an_old_file(log, has
     assert boot.has_quit_on_old_file() is has_quit_on_old_file(log) is has_quit
 
 
+@pytest.mark.parametrize("state", ["inactive", "failed"])
+def test_the_facts_show_that_corosync_quit_in_either_state_of_its_unit(node, state):
+    node.daemon(running=False)
+    node.tool("systemctl", f"printf 'Id=corosync.service\\nLoadState=loaded\\nActiveState={state}\\n'")
+    node.tool("journalctl", f"cat <<'END'\n{STARTED}{OUTDATED}END")
+    facts = node.salt["corosync.facts"]()
+    assert (facts["corosync"]["state"], facts.get("quit_on_old_file")) == (state, True)
+
+
 @pytest.mark.parametrize("step", [0, 7200, -7200])
 def test_a_lock_and_its_rollback_keep_their_times_when_the_clock_is_set(clocks, step):
     runs.take("run1", "root", 900, [])
