@@ -129,3 +129,16 @@ def test_the_sls_starts_the_service_only_with_a_certificate_and_beside_corosync(
     assert apply_sls() == [], "the service would also start Corosync"
     node.file("run/corosync", "")
     assert apply_sls() == ["systemctl start corosync-qdevice"]
+
+
+def test_a_service_that_has_failed_is_enabled_and_restarted(node):
+    node.tool("systemctl", SYSTEMCTL.replace("start)", "restart)"))
+    assert node.salt["corosync.device_start"]()["active"] is True
+    verbs = [line.split()[1] for line in node.calls("systemctl") if " is-" not in line]
+    assert verbs == ["reset-failed", "enable", "restart"]
+
+
+def test_a_service_that_does_not_start_is_an_error(node):
+    node.tool("systemctl", '[ "$1" != restart ] || { echo "Job failed" >&2; exit 1; }')
+    with pytest.raises(CommandExecutionError, match="Job failed"):
+        node.salt["corosync.device_start"]()

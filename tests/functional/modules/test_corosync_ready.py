@@ -146,3 +146,11 @@ def test_a_migration_to_this_node_is_seen_by_its_tunnel(node):
     assert node.salt["corosync.ready_facts"]()["incoming"] is False
     add_process(node.root, 4711, ["/usr/bin/perl", "/usr/sbin/qm", "mtunnel"])
     assert node.salt["corosync.ready_facts"]()["incoming"] is True
+
+
+def test_a_ceph_that_does_not_answer_is_a_problem_of_the_facts(node):
+    node.file("etc/pve/ceph.conf", "[global]\n")
+    node.tool("ceph", "echo 'error connecting to the cluster' >&2; exit 1")
+    facts = node.salt["corosync.ready_facts"]()
+    assert facts["ceph"] is None and "error connecting" in facts["problems"]["ceph"]
+    assert f"ceph --conf {node.pve}/ceph.conf osd dump --format json" in node.calls("ceph")

@@ -174,3 +174,30 @@ def test_the_lock_of_the_cluster_is_waited_for_while_etc_pve_is_busy(pair, monke
     timer.start()
     with etc_pve_client.Lock({"node": "pve1", "run": "r", "what": "x"}, 30) as lock:
         assert not flag.exists() and not lock.lost()
+
+
+def leave_samples(node):
+    """Return the test files of a process that has ended, of one that runs, and of another node."""
+    host = os.uname().nodename.split(".")[0]
+    owners = (f"{host}.{2**22 + 1}", f"{host}.{os.getppid()}", f"other.{2**22 + 1}")  # above any pid_max
+    return [node.file(f"etc/pve/priv/lock/pve-corosync-sample-{owner}.tmp", "") for owner in owners]
+
+
+def test_test_writes_remove_their_file_and_those_of_ended_processes(node):
+    _ended, *kept = leave_samples(node)
+    etc_pve.write_samples(2, 100, str(node.pve))
+    assert {*(node.pve / "priv/lock").iterdir()} == {*kept}
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+def test_a_clean_up_removes_only_what_this_node_has_left(node, monkeypatch, is_own):
+    def refuse(path, times):
+        raise PermissionError(errno.EACCES, "Permission denied")
+
+    _ended, *kept = leave_samples(node)
+    left(the_lock(node))
+    if not is_own:
+        monkeypatch.setattr(os, "utime", refuse)
+        kept.append(the_lock(node))
+    etc_pve.clean_up(str(node.root / "var/lock/pvecm.lock"), str(node.pve))
+    assert {*(node.pve / "priv/lock").iterdir()} == {*kept}

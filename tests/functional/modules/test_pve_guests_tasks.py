@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from salt.exceptions import CommandExecutionError
 
 from tests.support.fakes._pve_world import World
 from tests.support.fakes.fake_proc import add_process
@@ -81,3 +82,12 @@ def test_the_lock_of_a_migration_is_reported_only_without_its_task(node):
     assert node.salt["pve_guests.interrupted"]()["locked"] == {"106": "qm"}
     add_process(node.root, 4711, [f"task {format_upid('qmigrate', '106')}"])
     assert node.salt["pve_guests.interrupted"]()["locked"] == {}
+
+
+def test_a_state_is_requested_only_for_a_guest_that_ha_manages(node):
+    node.tool("ha-manager", "exit 0")
+    for vmid in ("104", "999"):
+        with pytest.raises(CommandExecutionError, match=vmid):
+            node.salt["pve_guests.request_state"](vmid, "stopped")
+    assert node.salt["pve_guests.request_state"]("103", "stopped") is True
+    assert node.calls("ha-manager") == ["ha-manager set vm:103 --state stopped"]
