@@ -3,6 +3,9 @@
 One table ``tree``, a row for each file and directory of ``/etc/pve``; the row of inode 0 has the version and
 the time of the last change of all (pve-cluster ``src/pmxcfs/database.c``). It is read by SQLite's own means
 beside the running pmxcfs, which writes every change to it before it answers.
+
+Open it read-only. pmxcfs holds no lock on it after its fork, so any other connection would delete the
+write-ahead log when it closes, and a crash would then lose all later changes (seen with pve-cluster 9.1.6).
 """
 
 from __future__ import annotations
