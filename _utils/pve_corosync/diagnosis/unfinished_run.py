@@ -174,7 +174,7 @@ def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> Command | None:
 
 def _lacks_earlier_phase(diagnosis: Diagnosis, run: PastRun) -> bool:
     """Return whether a phase that was typed alone would fail again, for the links or names that it needs."""
-    phase = run["phases"][0]["phase"]
+    phase = next((row["phase"] for row in run.get("phases") or ()), journal.LINKS_PHASE)
     if phase == journal.LINKS_PHASE:
         return False
     if run["layout"] not in diagnosis.active_layouts:
