@@ -32,6 +32,7 @@ from pve_corosync.run.timer_run import TimerRun
 from pve_corosync.watch import (
     auto_layout,
     decisions,
+    followup,
     rejoin,
     suspicion,
     timers,
@@ -121,7 +122,7 @@ class WatchAction:
         if links_ok:
             times["way"] = ended
         times = _round_times(times)
-        state = dataclasses.replace(decisions.after(state, decision, ok, links_ok, ended), times=times)
+        state = dataclasses.replace(followup.after(state, decision, ok, links_ok, ended), times=times)
         if has_outage := _has_met_outage(moved):
             state = dataclasses.replace(state, suspect=suspicion.adopt_outage(self.policy.hold, ended))
         self.keep(state, state.goal.next if state.goal and not has_outage else ended, self.seen)
@@ -235,7 +236,7 @@ class WatchAction:
         # writes stall before a block already, so waiting is worse than any block that HA can outlast
         blocks = [step.block["until_s"] for step in plan.steps if step.block and step.block["loss_s"]]
         loss_s = max([plan.expected_loss_s, *(seconds for seconds in blocks if seconds > SAFE_LOSS)])
-        refused = decisions.ha_refuses(loss_s, self.seen.facts, state, time.time())
+        refused = followup.ha_refuses(loss_s, self.seen.facts, state, time.time())
         # what else is in the way the run says itself, with all that it knows
         if not refused or errors(plan.findings):
             return []

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.cluster import absent_members, ha
+from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.layouts.layout_record import WATCH
 from pve_corosync.cluster.networks import stability
 from pve_corosync.cluster.networks.reach import NetworkState
@@ -43,8 +43,6 @@ LOSES_S = 0.5
 #: away from home, or where nothing was clear, it checks again after this at the latest.
 LATER_S = 60
 BACK_OFF_S = (10, 600)
-#: so often the part after the links (names, certificates, replication) is tried again.
-REST_TRIES = 5
 
 #: the answers of a check that could tell nothing of the cluster.
 BLIND = ("watch-run-under-way", "watch-silent", "watch-daemon")
@@ -549,80 +547,7 @@ class Situation:
         return Decision("nothing", found(code, case, remedy=remedy, words=words)), self.state
 
 
-# ---- after a decision --------------------------------------------------------------------------------------
-
-
-def due(decision: Decision, state: State, now: float) -> float:
-    """Return when a further check is due though no node reports anything new.
-
-    A healthy cluster sends signs of life only, and what kept a check from telling anything may be over
-    without a change on any node. So may an act that is begun and never ended, as its process was killed.
-
-    :param state: the one to keep, with the last answer in ``said``.
-    """
-    code = decision.why["code"]
-    if code == "watch-paused":
-        return min(state.paused_until, now + DAY_S)
-    if state.suspect:  # it lives from check to check, also where nothing comes of it
-        return now + (suspicion.SUSPECT_GAP_S / 2 if decision.do == "nothing" else 0)
-    if decision.again_in is not None:
-        return now + decision.again_in
-    if code in BLIND:  # the longer it lasts, the rarer: a node may be dead for days
-        return now + min(LATER_S, now - (state.said or {"time": now})["time"])
-    if state.goal:
-        return now + LATER_S if decision.do == "nothing" else state.goal.next
-    # once a day in any case: a pillar that is broken since is reported before the night on which it matters
-    return now + (LATER_S if state.away and not state.told else DAY_S)
-
-
-def ha_refuses(expected_loss_s: float, seen: WatchedCluster, state: State, now: float) -> Finding | None:
-    """Return why HA's watchdog does not allow a plan, None where it does.
-
-    The watch never releases HA by itself, and no loss may last longer than the watchdog allows, counted from
-    the fault.
-
-    :param expected_loss_s: of the plan.
-    """
-    armed = [name for name in seen.daemons if seen.diagnosis.observed.node(name).armed]
-    if not armed or expected_loss_s <= 0:
-        return None
-    left = ha.SAFE_LOSS - (now - state.lost if state.lost else 0)
-    if state.lost and expected_loss_s <= left:
-        return None
-    words = {"loss": expected_loss_s, "nodes": armed, "left": max(0, left)}
-    return found("watch-ha", "late" if state.lost else "", words=words)
-
-
 def compute_back_off(tries: int) -> float:
     """Return the seconds between a try that has failed and the next one."""
     least, most = BACK_OFF_S
     return min(most, least * 2 ** (tries - 1))
-
-
-def after(state: State, decision: Decision, ok: bool, links_ok: bool, now: float) -> State:
-    """Return the state after an act.
-
-    :param decision: what was carried out. :param ok: whether everything was reached.
-    :param links_ok: whether its layout is active.
-    """
-    goal = state.goal
-    last = {"do": decision.do, "layout": decision.layout, "ok": ok, "time": now}
-    state = replace(state, suspect=None, last=last, goal=None)
-    if not goal:
-        return state
-    if not ok:  # what follows the links has tries of its own
-        tries = 1 + (goal.tries if goal.links or not links_ok else 0)
-        wait = compute_back_off(tries)
-        if not links_ok or tries < REST_TRIES:
-            state = replace(state, goal=replace(goal, tries=tries, next=now + wait, links=links_ok))
-    if links_ok and goal.kind == "failover":
-        if not state.away or state.away.get("layout", decision.layout) != decision.layout:  # else a repeat
-            state = replace(
-                state,
-                failovers=[*state.failovers, now],
-                unstable=state.unstable + [now] * bool(goal.unstable),
-            )
-        return replace(state, away={"since": now, "layout": decision.layout}, healthy=None, told=None)
-    if ok and goal.kind == "home":
-        return replace(state, away=None, healthy=None, told=None)
-    return state

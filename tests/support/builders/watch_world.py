@@ -6,7 +6,7 @@ import json
 
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.pillar.config import WatchPolicy
-from pve_corosync.watch import decisions
+from pve_corosync.watch import decisions, followup
 from pve_corosync.watch.state import State
 from pve_corosync.watch.watched_cluster import WatchedCluster
 
@@ -120,13 +120,13 @@ class Watch:
 
     def due(self):
         """In how many seconds the next look is due without anything new."""
-        return decisions.due(self.decision, State.from_dict(self.state), self.now) - self.now
+        return followup.due(self.decision, State.from_dict(self.state), self.now) - self.now
 
     def after(self, ok=True, links_ok=None, seconds=10):
         """The act of the last look ended."""
         self.now += seconds
         links_ok = ok if links_ok is None else links_ok
-        self.state = decisions.after(
+        self.state = followup.after(
             State.from_dict(self.state), self.decision, ok, links_ok, self.now
         ).to_dict()
 

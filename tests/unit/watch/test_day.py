@@ -15,7 +15,7 @@ import random
 
 import pytest
 from pve_corosync.pillar.config import WatchPolicy
-from pve_corosync.watch import decisions
+from pve_corosync.watch import decisions, followup
 from pve_corosync.watch.state import State
 
 from tests.support.builders.watch_world import LINKS, POLICY, as_watched, layouts
@@ -212,7 +212,7 @@ class Day:
             self.now,
         )
         again = decision.again_in
-        self.due = decisions.due(decision, self.state, self.now)
+        self.due = followup.due(decision, self.state, self.now)
         if decision.do == "wait" and again <= 45:
             self.at(max(0.1, again), self.look, life)
             return
@@ -263,7 +263,7 @@ class Day:
         if life != self.life:
             return
         ok = links_ok and self.random.random() < 0.9  # a job of replication may fail
-        self.state = decisions.after(self.kept(), decision, ok, links_ok, self.now)
+        self.state = followup.after(self.kept(), decision, ok, links_ok, self.now)
         self.running = self.busy = False
         self.event()
 

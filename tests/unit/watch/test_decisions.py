@@ -4,7 +4,7 @@ import pathlib
 
 import pytest
 from pve_corosync.findings import CODES
-from pve_corosync.watch import decisions
+from pve_corosync.watch import decisions, followup
 from pve_corosync.watch.state import State
 
 from tests.support.builders.watch_world import CUT, Watch, as_watched, failed_over, failing_over, seen
@@ -263,12 +263,12 @@ def test_ha_is_never_released_and_bears_no_longer_loss():
     found = seen(**CUT)
     found["nodes"]["pve1"]["armed"] = True
     now = 1000.0
-    assert decisions.ha_refuses(0, as_watched(found), State(lost=900.0), now) is None
-    assert decisions.ha_refuses(10, as_watched(found), State(lost=990.0), now) is None
-    late = decisions.ha_refuses(10, as_watched(found), State(lost=965.0), now)
+    assert followup.ha_refuses(0, as_watched(found), State(lost=900.0), now) is None
+    assert followup.ha_refuses(10, as_watched(found), State(lost=990.0), now) is None
+    late = followup.ha_refuses(10, as_watched(found), State(lost=965.0), now)
     assert late["code"] == "watch-ha" and " 5 s" in late["text"]
-    assert decisions.ha_refuses(1, as_watched(found), State(lost=None), now)["code"] == "watch-ha"
-    assert decisions.ha_refuses(50, as_watched(seen(**CUT)), State(lost=None), now) is None, "nobody is armed"
+    assert followup.ha_refuses(1, as_watched(found), State(lost=None), now)["code"] == "watch-ha"
+    assert followup.ha_refuses(50, as_watched(seen(**CUT)), State(lost=None), now) is None, "nobody is armed"
 
 
 def test_the_watchdog_is_counted_from_the_fault_and_not_from_the_check():
@@ -279,8 +279,8 @@ def test_the_watchdog_is_counted_from_the_fault_and_not_from_the_check():
     made = Watch()
     made.look(found)
     state = State.from_dict(made.state)
-    assert decisions.ha_refuses(8, as_watched(found), state, made.now) is None
-    assert decisions.ha_refuses(9, as_watched(found), state, made.now)["code"] == "watch-ha"
+    assert followup.ha_refuses(8, as_watched(found), state, made.now) is None
+    assert followup.ha_refuses(9, as_watched(found), state, made.now)["code"] == "watch-ha"
     made.look(seen(), 1)
     assert made.state["lost"] is None
 

@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync.pillar.config import WatchPolicy
-from pve_corosync.watch import decisions, summary
+from pve_corosync.watch import followup, summary
 from pve_corosync.watch.state import State
 
 from tests.support.builders.clusters import with_link
@@ -142,7 +142,7 @@ def test_a_fault_that_returns_after_a_failed_move_does_not_wait_for_the_pause():
 
 def test_the_phases_after_the_links_have_limited_tries():
     made = failing_over()
-    for _ in range(decisions.REST_TRIES):
+    for _ in range(followup.REST_TRIES):
         made.after(ok=False, links_ok=True)
         decision = made.look(seen(layout="degraded", dead=["vrack"]), 600)
     assert decision["code"] == "watch-healing" and made.state["away"]
@@ -151,7 +151,7 @@ def test_the_phases_after_the_links_have_limited_tries():
 def test_the_phases_after_the_links_have_tries_of_their_own():
     """The public network was dead, too, for some minutes: five tries of the links had failed by then."""
     made = failing_over()
-    for _ in range(decisions.REST_TRIES):
+    for _ in range(followup.REST_TRIES):
         made.after(ok=False)
     made.after(ok=False, links_ok=True)
     assert made.look(seen(layout="degraded", dead=["vrack"]), 10)["do"] == "go-on"
