@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.diagnosis.rejoin import is_stopped
 from pve_corosync.findings import Finding, found
 
 
@@ -21,7 +20,7 @@ def find_manual_work(cluster: Cluster, node: Node, start_command: str) -> Findin
     if is_in_local_mode(node):
         return found("manual-work", "local-mode", node=node.name)
     lowered = [name for name, peer in cluster.answered.items() if _expects_fewer_votes(peer, node.name)]
-    if is_stopped(node) and lowered:
+    if node.is_stopped and lowered:
         return found("manual-work", "votes", words={"command": start_command}, node=node.name, peers=lowered)
     return None
 

@@ -19,14 +19,6 @@ from pve_corosync.conf import startup_settings
 from pve_corosync.messages import format_message
 from pve_corosync.rules.next_boot import AUTHKEY_CODES, find_rejoin_problems
 
-#: unit states in which the daemon is neither running nor starting.
-STOPPED = ("inactive", "failed")
-
-
-def is_stopped(node: Node) -> bool:
-    """Return whether the unit's state shows that a node's Corosync is stopped."""
-    return not node.runs and node.corosync.get("state") in STOPPED
-
 
 def list_local_files(nodes: dict[str, Node]) -> list[Text]:
     """Return the distinct local files of the nodes, each with the nodes that have it."""
@@ -56,7 +48,7 @@ def choose_start_file(
         obstacles += [
             format_message("no-start-unasked", node=other, state=node.corosync.get("state"))
             for other, node in others.items()
-            if not node.runs and not is_stopped(node)
+            if not node.runs and not node.is_stopped
         ]
     file, problems = find_current_file(quorate or running, nodes)
     if file is None:
@@ -167,7 +159,7 @@ def list_rejoinable(cluster: Cluster, view: Topology) -> list[str]:
     started = view.started()
     rejoinable = []
     for name, node in view.members.items():
-        if node.quorate or node.disk or not (node.runs or is_stopped(node)):
+        if node.quorate or node.disk or not (node.runs or node.is_stopped):
             continue
         if any(reason.known and reason.reason in AUTHKEY_CODES for reason in reasons.get(name, ())):
             continue

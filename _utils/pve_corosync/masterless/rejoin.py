@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import find_active_layouts
-from pve_corosync.diagnosis.rejoin import is_stopped
 from pve_corosync.findings import Finding, found
 from pve_corosync.masterless import safe_start
 from pve_corosync.masterless.layout_change import change_layout
@@ -29,7 +28,7 @@ def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
     """Start Corosync with the current file if that is safe, then change to any requested layout."""
     if run.local_node.fresh:
         return run.ends("refused", format_message("alone-no-cluster"), not_member(run.node_name))
-    if not run.local_node.runs and not is_stopped(run.local_node):
+    if not run.local_node.runs and not run.local_node.is_stopped:
         return run.ends(
             "refused",
             format_message("alone-unreadable"),

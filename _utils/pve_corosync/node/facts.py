@@ -101,7 +101,7 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     if node.state == "active" and not node.links:  # the daemon may stand still now
         logged = subprocesses.run(pause_record.LOG_COMMAND, timeout=0.5).out
         report["pauses"] = pause_record.parse_log(logged, time.time())
-    if node.state in ("inactive", "failed") and boot.has_quit_on_old_file():
+    if node.is_stopped and boot.has_quit_on_old_file():
         report["quit_on_old_file"] = True
     pong_sample.mark_counting(node, read_at)
     report["guards_moves"] = True
