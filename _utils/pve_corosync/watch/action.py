@@ -49,6 +49,14 @@ def _has_met_outage(run: Report) -> bool:
     return is_dire or any(item["code"] == "run-outage" for item in run.get("findings", ()))
 
 
+def _note_version(state: State, run: Report) -> State:
+    """Return the state with a run's last version, so that its rollback does not count as somebody else's."""
+    if not state.goal:
+        return state
+    versions = [state.goal.version or 0, *(row["local"] or 0 for row in run.get("state", ()))]
+    return dataclasses.replace(state, goal=dataclasses.replace(state.goal, version=max(versions)))
+
+
 def _round_times(times: dict[str, Any]) -> dict[str, float]:
     return {name: round(at, 2) for name, at in times.items() if at}
 
@@ -110,6 +118,7 @@ class WatchAction:
         begun = time.time()
         moved: Report = {} if refused else self._move(request, state)
         ended = time.time()
+        state = _note_version(state, moved)
         if state.goal and moved.get("choice"):  # the run has gone on to another layout
             layout = moved["layout"]
             decision = dataclasses.replace(decision, layout=layout)

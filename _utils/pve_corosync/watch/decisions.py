@@ -206,7 +206,9 @@ class Situation:
         record = self.seen.diagnosis.observed.find_newest_note(self.layouts[self.home].cluster_name)
         if not record or record.by == WATCH or record.layout == goal.layout:
             return False
-        return record.time > goal.next - compute_back_off(max(1, goal.tries))
+        if goal.links:  # its own record was replaced, and a run that moves only names raises no version
+            return record.version >= (goal.version or 0)
+        return goal.version is not None and record.version > goal.version
 
     def _is_away_outdated(self) -> bool:
         """Return whether the nodes are on somebody else's failover, long after the watch's own."""
@@ -525,6 +527,7 @@ class Situation:
         if not goal or goal.layout != layout:  # the failed tries of another move do not count
             goal = Goal(layout, do, due)
         goal = replace(goal, kind=kind or do, skip=[*self.seen.skipped], next=due, faults=sorted(self.faults))
+        goal = replace(goal, version=self.seen.diagnosis.observed.highest)
         if self.state.suspect and self.state.suspect.is_unstable:
             goal = replace(goal, unstable=True)
         why = found(code, words={"cause": cause, "layout": layout})

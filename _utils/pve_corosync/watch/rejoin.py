@@ -44,7 +44,9 @@ def note_returns(state: State, seen: WatchedCluster, now: float) -> State:
         return state
     lagging = phases.movers(cluster.toward(layouts[pin.layout], absent))
     if {*skipped} & {*lagging} & {*cluster.with_quorum}:
-        return replace(state, goal=Goal(pin.layout, "failover", now, skip=absent))
+        return replace(
+            state, goal=Goal(pin.layout, "failover", now, skip=absent, links=True, version=pin.version)
+        )
     return state
 
 

@@ -43,6 +43,7 @@ class Goal:
     unstable: bool | None = None  #: whether it leaves an unstable network
     #: the faults that its last try was to end, as far as they last: only they wait for the next one.
     faults: list[str] | None = None
+    version: int | None = None  #: the highest ``config_version`` of its last try; None before 0.11.0
 
 
 @dataclass(frozen=True)

@@ -51,7 +51,7 @@ _STATE_SHAPE = {
     },
     "goal": {
         "layout! kind!": response_schemas.text,
-        "next! tries": response_schemas.number,
+        "next! tries version": response_schemas.number,
         "skip faults": response_schemas.TEXTS,
     },
     "outage": {"networks!": response_schemas.TEXTS, "first! seen!": response_schemas.number},

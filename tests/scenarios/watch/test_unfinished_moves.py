@@ -1,0 +1,89 @@
+"""The watch drops an unfinished move after somebody else's run, and only then, whatever the clocks say."""
+
+import dataclasses
+
+import pytest
+from pve_corosync.watch.store import WatchStore
+
+from tests.support.incidents.world import Master
+from tests.support.simulator.failed_over_site import set_down
+
+pytestmark = pytest.mark.slow
+
+
+def open_store(world):
+    return WatchStore(Master(world, ""), "prod")
+
+
+def shift_records(world, seconds):
+    """Date the layout records as nodes do whose clocks are ahead of the master's."""
+    for record in world.nodes.reached.values():
+        record.update(time=record["time"] + seconds, since=record["since"] + seconds)
+
+
+def read_goal_while_paused(world):
+    """Return the goal after a check that can neither complete it nor find it needless."""
+    open_store(world).pause(world.now + 600)
+    assert world.run("corosync.watch_look")["result"] == "watch-paused"
+    return open_store(world).load().goal
+
+
+@pytest.fixture
+def drilled(design_world):
+    """A watched cluster whose record is that of an operator's failback."""
+    world = design_world("guide/2/generated")
+    for command in ("failover degraded", "failback"):
+        assert world.type(f"salt-run corosync.{command}")[0]["retcode"] == 0
+    world.pillar["watch"] = {"failover": "degraded"}
+    return world
+
+
+@pytest.mark.parametrize("has_version", [True, False], ids=["this release", "an earlier release"])
+def test_a_run_before_the_last_try_ends_no_move(drilled, has_version):
+    shift_records(drilled, 3600)
+    set_down(drilled, "private")
+    drilled.nodes.stage_says["pve1"] = "parse error in config"
+    assert drilled.run("corosync.watch_look")["retcode"] == 1
+    if not has_version:
+        state = open_store(drilled).load()
+        open_store(drilled).save(
+            dataclasses.replace(state, goal=dataclasses.replace(state.goal, version=None))
+        )
+    assert read_goal_while_paused(drilled)
+
+
+@pytest.mark.parametrize(
+    ("design", "network"), [("guide/2", "private"), ("recommended/3", "lan")], ids=["links", "only names"]
+)
+def test_a_failback_after_the_last_try_ends_the_move(design_world, monkeypatch, design, network):
+    world = design_world(f"{design}/generated")
+    world.pillar["watch"] = {"failover": "auto"}
+    set_down(world, network)
+    with monkeypatch.context() as patch:
+        patch.setattr(world.nodes, "pve_node_restart_pve_cluster", lambda *_, **__: "ERROR: no restart")
+        assert world.run("corosync.watch_look")["retcode"] == 1
+    assert read_goal_while_paused(world)
+    set_down(world)
+    world.nodes.sleep(120)
+    assert world.type("salt-run corosync.failback")[0]["retcode"] == 0
+    shift_records(world, -3600)
+    assert not read_goal_while_paused(world)
+
+
+def test_the_rollback_of_a_try_ends_no_move_although_it_renews_the_record_of_an_operator(design_world):
+    world = design_world("guide/2/generated")
+    world.pillar["watch"] = {"failover": "degraded", "home": "auto", "healthy_for": 600}
+    assert world.type("salt-run corosync.failover degraded until=5m")[0]["retcode"] == 0
+    before, stage = dict(world.nodes.reached["pve1"]), world.nodes.corosync_stage
+
+    def stage_and_break(name, **call):
+        world.sim.drop_large("private")
+        return stage(name, **call)
+
+    world.nodes.corosync_stage = stage_and_break
+    for result in ("watch-healing", "watch-home"):
+        world.nodes.sleep(700)
+        assert world.run("corosync.watch_look")["result"] == result
+    after = world.nodes.reached["pve1"]
+    assert after["by"] == before["by"] and after["version"] > before["version"]
+    assert read_goal_while_paused(world)
