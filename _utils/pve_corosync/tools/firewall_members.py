@@ -42,15 +42,16 @@ def map_addresses(networks: Networks) -> dict[str, str]:
 
 
 def are_names_split(names: dict[str, list[str]], networks: Networks) -> bool:
-    """Return whether the node names lead to several networks, as they do in the middle of a move.
+    """Return whether the node names are not all on one network of the pillar, as in the middle of a move.
 
     A node whose name has moved then reaches the others from its old address, which no file shows.
 
-    :param names: ``{member: addresses}``. All addresses that the pillar lacks count as one network.
+    :param names: ``{member: addresses}``. Only the first counts, because pmxcfs publishes only one.
     """
-    labels = {ip.canonical(at): label for label, row in networks.items() for at in row.values()}
-    listed = {node for row in networks.values() for node in row}
-    return len({labels.get(at) for node in listed for at in names.get(node, ())}) > 1
+    published = {names[node][0] for row in networks.values() for node in row if names.get(node)}
+    return len(published) > 1 and not any(
+        published.issubset(map(ip.canonical, row.values())) for row in networks.values()
+    )
 
 
 def add_members(rules: Rules, present: Rules | None, used: UsedAddresses) -> Rules:

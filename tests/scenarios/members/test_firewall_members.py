@@ -125,6 +125,29 @@ def test_an_address_is_closed_once_nothing_uses_it(world, cluster_fw):
 
 
 @BACKENDS
+def test_a_second_renumbering_closes_no_address_while_the_names_are_half_moved(world, cluster_fw):
+    world.nodes.cluster_fw = cluster_fw
+    apply_state(world)
+    moved = world.sim.daemons["pve1"]
+    moved.published = moved.hosts["pve1"] = "198.51.100.1"
+    replace_text(world.pillar, "10.66.0.", "10.77.0.")
+    replace_text(world.pillar, "198.51.100.", "192.0.2.")
+    apply_state(world)
+    assert world.sim.admits_ssh("198.51.100.2", "pve1") and is_settled(world)
+
+
+@BACKENDS
+def test_a_second_address_of_a_name_keeps_no_other_address_open(world, cluster_fw):
+    world.nodes.cluster_fw = cluster_fw
+    for name, daemon in world.sim.daemons.items():
+        daemon.hosts[f"{name}.example.com {name}"] = f"2001:db8::{daemon.number}"
+    apply_state(world)
+    replace_text(world.pillar, "198.51.100.", "192.0.2.")
+    apply_state(world)
+    assert is_whole(world) and not world.sim.admits_ssh("198.51.100.2", "pve1")
+
+
+@BACKENDS
 def test_an_address_that_only_some_daemons_run_stays_until_the_last_has_left_it(world, cluster_fw):
     world.nodes.cluster_fw = cluster_fw
     daemons = world.sim.daemons
