@@ -74,8 +74,10 @@ def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> di
         return {}
     ranks = link_options.rank_links({number: link.options for number, link in failover.items()})
     preferred = {failover[number].network: failover[number] for number in ranks}
-    *better, last = preferred
-    order = [*better, *(name for name in numbers if name not in preferred), last]
+    order = [*(preferred | numbers)]
+    first = normal[min(normal)].network
+    if first not in [*preferred][:-1]:  # no added link ranks below the network that the failover leaves
+        order.sort(key=lambda name: name == first)
     links = {}
     for rank, name in enumerate(order):
         number = numbers.setdefault(name, min({*range(len(order) + len(normal))} - {*numbers.values()}))
@@ -84,7 +86,7 @@ def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> di
         options["port"] = (
             link_options.from_conf(normal[number].options).get("port") if number in normal else None
         )
-        options["priority"] = None if name == last else len(order) - rank
+        options["priority"] = None if name == order[-1] else len(order) - rank
         links[number] = {"network": name} | {
             key: value for key, value in options.items() if value is not None
         }

@@ -11,6 +11,7 @@ from pve_corosync.cluster.boot_addresses import ELSEWHERE, make_fate
 from pve_corosync.cluster.networks.external_servers import describe_servers
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.link_options import rank_links
+from pve_corosync.plan import protection
 from pve_corosync.tools import datacenter
 
 from tests.support.simulator import simulation
@@ -90,6 +91,20 @@ def test_the_failover_keeps_each_network_on_its_number_and_prefers_the_substitut
     normal, failover = ({n: link.network for n, link in layouts[name].links.items()} for name in layouts)
     ranks = rank_links({number: link.options for number, link in layouts["degraded"].links.items()})
     assert normal.items() <= failover.items() and [failover[number] for number in ranks] == order
+
+
+@pytest.mark.parametrize(
+    ("written", "order"),
+    [(["public"], ["public", "vrack"]), (["public", "third"], ["public", "third", "vrack"])],
+)
+def test_a_network_that_a_written_failover_has_left_gets_the_lowest_priority(written, order):
+    networks = {"nominal": ["vrack", "public"], "degraded": written}
+    layouts = {
+        name: simulation.layout(dict(enumerate(row)), ["pve1", "pve2"]) for name, row in networks.items()
+    }
+    links = protection._align_links(layouts["degraded"].links, layouts["nominal"].links)
+    ranked = sorted(links.values(), key=lambda link: -link.get("priority", 1))
+    assert [link["network"] for link in ranked] == order
 
 
 def test_the_failover_keeps_the_port_of_a_link():
