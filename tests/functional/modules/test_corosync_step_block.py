@@ -1,5 +1,7 @@
 """``corosync.step`` on a link that loses packets: the block, and the test writes of a trial."""
 
+import json
+
 import pytest
 from salt.exceptions import CommandExecutionError
 
@@ -114,3 +116,12 @@ def test_a_link_is_not_removed_while_it_stands_in_for_an_unused_one(staged):
         staged.salt["corosync.stage"]("run1", [removal])
     staged.daemon(sends_on=0)
     assert staged.salt["corosync.stage"]("run1", [removal])["ok"]
+
+
+@pytest.mark.parametrize("dead_links", [[], [0]], ids=["the other link is up", "the other link is down"])
+def test_abandon_links_blocks_a_link_unless_it_is_the_last(staged, read_rules, dead_links):
+    assert staged.salt["corosync.step"]("run1", local())["ok"]
+    staged.daemon(dead_links=dead_links)
+    result = staged.salt["corosync.abandon_links"](json.dumps({"ends": TRIAL}).encode().hex())
+    is_blocked = any("198.51.100.10 . 5407 timeout 30s" in line for line in read_rules())
+    assert result["blocked"] == is_blocked == (not dead_links)

@@ -201,3 +201,15 @@ def test_a_clean_up_removes_only_what_this_node_has_left(node, monkeypatch, is_o
         kept.append(the_lock(node))
     etc_pve.clean_up(str(node.root / "var/lock/pvecm.lock"), str(node.pve))
     assert {*(node.pve / "priv/lock").iterdir()} == {*kept}
+
+
+def test_release_lock_removes_the_lock_only_after_pvecm_has_ended(node):
+    node.tool("pvecm", "exit 0")
+    left(the_lock(node))
+    with node.file("var/lock/pvecm.lock", "").open() as pvecm:
+        fcntl.flock(pvecm, fcntl.LOCK_EX)
+        with pytest.raises(CommandExecutionError):
+            node.salt["pvecm.release_lock"]()
+    assert the_lock(node).exists()
+    assert node.salt["pvecm.release_lock"]() is True
+    assert not the_lock(node).exists()

@@ -1,4 +1,6 @@
+import contextlib
 import os
+import sqlite3
 import threading
 import time
 
@@ -160,3 +162,19 @@ def test_wait_writable(node):
     node.tool("stat", "echo 'stat: No such file or directory' >&2; exit 1")
     with pytest.raises(CommandExecutionError, match="not mounted"):
         node.salt["pmxcfs.wait_writable"](0)
+
+
+def test_save_copies_a_change_that_is_only_in_the_write_ahead_log(node):
+    with contextlib.closing(sqlite3.connect(node.file("var/lib/pve-cluster/config.db", ""))) as database:
+        database.execute("PRAGMA journal_mode=WAL")
+        database.execute("CREATE TABLE tree (inode, parent, version, mtime, type, name, data)")
+        database.execute("INSERT INTO tree VALUES (2, 0, 2, 0, 8, 'storage.cfg', ?)", [b"dir: local\n"])
+        database.commit()
+        saved = node.salt["pmxcfs.save"]("run1")
+    assert [*saved["files"]] == ["storage.cfg"]
+    assert (node.root / saved["folder"].lstrip("/") / "pve/storage.cfg").read_text() == "dir: local\n"
+
+
+def test_save_fails_without_a_database(node):
+    with pytest.raises(CommandExecutionError, match="config.db"):
+        node.salt["pmxcfs.save"]("run1")
