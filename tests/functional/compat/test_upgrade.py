@@ -14,6 +14,8 @@ REPO = pathlib.Path(__file__).resolve().parents[3]
 
 from tests.compat import releases
 
+NEWEST, *OLDER = reversed(releases.IN_MEMORY)
+
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
 
@@ -38,7 +40,7 @@ def fresh(tmp_path_factory):
     return found
 
 
-@pytest.mark.parametrize("release", repeat_nightly(*reversed(releases.IN_MEMORY)))
+@pytest.mark.parametrize("release", [NEWEST, *repeat_nightly(*OLDER)])
 def test_a_minion_that_was_not_restarted_has_the_new_code_and_nothing_else(release, fresh, tmp_path):
     old = releases.unpack(release, tmp_path / release)
     assert ended(tmp_path / "x", old, REPO) == fresh
@@ -76,7 +78,7 @@ def test_a_master_that_was_not_synced_moves_the_nodes_if_that_is_forced(tmp_path
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("release", repeat_weekly(*reversed(releases.IN_MEMORY)))
+@pytest.mark.parametrize("release", [NEWEST, *repeat_weekly(*OLDER)])
 @pytest.mark.parametrize("place", [0, 1])
 def test_every_release_works_with_every_other(release, place, tmp_path):
     fleet = [release, "today", "today"] if place == 0 else ["today", release, release]
