@@ -37,7 +37,8 @@ def plan_protection(config: ClusterConfig, cluster: Cluster) -> ProtectionPlan:
     """Plan a second link, ``leave_lossy_links`` and an armed watch for a cluster's normal layout."""
     plan = ProtectionPlan()
     layout = cluster.layout
-    links = dict(sorted(layout.links.items()))
+    ranks = link_options.rank_links({number: link.options for number, link in layout.links.items()})
+    links = {number: layout.links[number] for number in ranks}
     first = next(iter(links.values())).network
     candidates = list_second_links(cluster), list_second_links(cluster, may_share_cards=True)
     independent, sharing = ([name for name in row if not _is_exposed(cluster, name)] for row in candidates)

@@ -154,6 +154,11 @@ def test_a_master_behind_the_first_network_is_named(master, is_cut_off):
     assert ("master" in list_codes(generate(["nic0"], ["nic0.7", "nic1"], master=master))) == is_cut_off
 
 
+def test_a_master_behind_the_link_with_the_highest_priority_is_named():
+    edit = ("linknumber: 1", "linknumber: 1\n    knet_link_priority: 20")
+    assert list_codes(generate(["nic0", "nic1"], [], master="nic1", edit=edit)) == ["master"]
+
+
 def test_an_unencrypted_cluster_gets_no_public_link():
     assert list_codes(generate(["nic0"], ["wan"], edit=("secauth: on", "secauth: off"))) == ["no-network"]
 
