@@ -38,9 +38,13 @@ def __virtual__() -> bool:
 
 
 def preload() -> dict:
-    """Import the modules, and return no grains."""
+    """Import the modules, compute the digest that all facts have, and return no grains."""
     for name in PRELOADED:
         _import_tree(f"pve_corosync.{name}")
+    try:
+        importlib.import_module("pve_corosync.node.files").digest_core()
+    except Exception:  # a sync is under way
+        log.debug("the digest is not preloaded", exc_info=True)
     return {}
 
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import fcntl
+import functools
 import gzip
 import hashlib
 import json
@@ -26,6 +27,8 @@ import time
 import zlib
 from collections.abc import Callable, Iterable
 from typing import Any
+
+from pve_corosync.node import upgrade
 
 STATE_DIR = "/var/lib/pve-corosync"
 RUN_DIR = "/run/pve-corosync"
@@ -327,18 +330,28 @@ def code(caller: str) -> dict:
     """Return ``{"core": digest of this package, "modules": that of the execution modules, or None}``.
 
     Files are read as they lie on the disk, so that a synced tree and an installed wheel of one version agree;
-    and each time (some 5 ms), since a process that lives on would report code from before a sync.
+    and again after each change, since a process that lives on would report code from before a sync.
 
     :param caller: the file of an execution module or of a runner; the folders of both are side by side.
     """
-    core = pathlib.Path(__file__).resolve().parent.parent
     base = pathlib.Path(caller).absolute().parent.parent
     folder = next((path for path in (base / "modules", base / "_modules") if path.is_dir()), None)
     modules = None
     if folder:  # each module of ours that matters names the package somewhere
         sources = _read_sources(str(folder))
         modules = _digest({name: data for name, data in sources.items() if b"pve_corosync" in data})
-    return {"core": _digest(_read_sources(str(core), recursive=True)), "modules": modules}
+    return {"core": digest_core(), "modules": modules}
+
+
+def digest_core() -> str:
+    """Return the digest of this package's files."""
+    folder = str(pathlib.Path(__file__).resolve().parent.parent)
+    return _digest_tree(folder, tuple(upgrade.stat_sources(folder).items()))
+
+
+@functools.lru_cache(maxsize=1)
+def _digest_tree(folder: str, _stats: tuple) -> str:
+    return _digest(_read_sources(folder, recursive=True))
 
 
 def _read_sources(folder: str, recursive: bool = False, prefix: str = "") -> dict[str, bytes]:

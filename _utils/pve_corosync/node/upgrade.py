@@ -20,7 +20,6 @@ Shipping the core as one ``.zip`` would not close that gap. Salt syncs it just a
 from __future__ import annotations
 
 import _imp
-import contextlib
 import importlib.util
 import os
 import re
@@ -49,7 +48,7 @@ def renew(module_globals: dict) -> None:
     with vars(sys.modules[CORE]).setdefault("lock", threading.Lock()):
         folder = _find_package_folder(module_globals["__file__"]) or sys.modules[CORE].__path__[0]
         imported = getattr(sys.modules[CORE], "imported", None)
-        on_disk = _stat_sources(folder)
+        on_disk = stat_sources(folder)
         if imported != on_disk:
             if imported != {}:  # empty until the first Salt module is loaded
                 _reimport_package(folder)
@@ -65,7 +64,7 @@ def renew(module_globals: dict) -> None:
 def is_under_way(module_globals: dict) -> bool:
     """Return whether a Salt module was synced and its core may still be pending."""
     return _is_core_pending(
-        _stat_sources(sys.modules[CORE].__path__[0]), _stat_siblings(module_globals["__file__"])
+        stat_sources(sys.modules[CORE].__path__[0]), _stat_siblings(module_globals["__file__"])
     )
 
 
@@ -75,11 +74,11 @@ def _is_core_pending(core: dict, siblings: dict) -> bool:
 
 
 def _stat_siblings(path: str) -> dict:
-    """Return :func:`_stat_sources` entries for the sibling files that may belong to the same Salt module."""
+    """Return :func:`stat_sources` entries for the sibling files that may belong to the same Salt module."""
     folder, name = os.path.split(path)
     prefix = os.path.join(folder, re.split(r"[_.]", name)[0])
     return {
-        path: row for path, row in _stat_sources(folder, recursive=False).items() if path.startswith(prefix)
+        path: row for path, row in stat_sources(folder, recursive=False).items() if path.startswith(prefix)
     }
 
 
@@ -105,15 +104,18 @@ def _find_package_folder(path: str) -> str | None:
     return next(filter(os.path.isdir, folders), None)
 
 
-def _stat_sources(folder: str, recursive: bool = True) -> dict:
+def stat_sources(folder: str, recursive: bool = True) -> dict:
     """Return ``{path: (mtime, size)}`` for the source files in a folder; recursively if ``recursive``."""
     stats = {}
     for entry in os.scandir(folder):
-        with contextlib.suppress(FileNotFoundError):  # a sync is removing it
+        try:
             if entry.name.endswith(".py"):
-                stats[entry.path] = (entry.stat().st_mtime_ns, entry.stat().st_size)
+                status = entry.stat()
+                stats[entry.path] = (status.st_mtime_ns, status.st_size)
             elif recursive and entry.is_dir() and entry.name != "__pycache__":
-                stats |= _stat_sources(entry.path)
+                stats |= stat_sources(entry.path)
+        except FileNotFoundError:  # a sync is removing it
+            continue
     return stats
 
 

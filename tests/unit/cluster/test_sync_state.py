@@ -22,6 +22,22 @@ def nodes_of(facts):
     return as_cluster({"nodes": facts}).answered
 
 
+def test_the_core_is_read_again_only_after_a_file_has_changed(tmp_path, monkeypatch):
+    source = tmp_path / "node/files.py"
+    source.parent.mkdir()
+    source.write_text("old")
+    monkeypatch.setattr(files, "__file__", str(source))
+    first = files.digest_core()
+    with monkeypatch.context() as patch:
+        patch.delattr(files, "read")
+        assert files.digest_core() == first
+
+    source.write_text("newer")
+    edited = files.digest_core()
+    (tmp_path / "added.py").touch()
+    assert len({first, edited, files.digest_core()}) == 3
+
+
 def test_the_digest_is_that_of_the_files_and_of_nothing_else(tmp_path):
     # synced, and installed: a node asks with the file of its module, a master with that of its runner
     synced, installed = tmp_path / "one/modules/corosync.py", tmp_path / "two/_modules/corosync.py"

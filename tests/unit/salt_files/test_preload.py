@@ -28,7 +28,7 @@ print(json.dumps([name for name in sys.modules if name.startswith("pve_corosync"
 #: the execution modules that a failover and a failback call.
 CALLED = (
     *("corosync", "corosync_execute", "corosync_followup", "ha_manager", "pmxcfs"),
-    *("pve_certs", "pve_node", "pve_node_services", "pve_probe", "pvesr"),
+    *("pve_certs", "pve_guests", "pve_node", "pve_node_services", "pve_probe", "pvesr"),
 )
 
 
