@@ -64,6 +64,11 @@ def unusable(text: Any) -> str:
 
     IPv4 link-local addresses pass: people set them by hand on a direct cable; the IPv6 ones need a zone.
     """
+    return _find_defect(text) if isinstance(text, str) else ""
+
+
+@functools.lru_cache(maxsize=4096)
+def _find_defect(text: str) -> str:
     address = parse(text)
     if address is None:
         return ""

@@ -17,7 +17,7 @@ _JINJA_START = re.compile(r"\{(?=[{%#])")
 
 def clean(text: str) -> str:
     """Return a text without escape sequences and other control characters; line ends and tabs stay."""
-    return _CONTROL.sub("", text)
+    return text if type(text) is str and text.isprintable() else _CONTROL.sub("", text)
 
 
 def escape_jinja(text: str) -> str:

@@ -148,7 +148,7 @@ mode = fits("a mode in octal digits", lambda value: re.fullmatch(r"[0-7]{1,4}", 
 #: the text of a file as it is.
 raw = fits(
     "a text with one character per byte (latin-1)",
-    lambda value: isinstance(value, str) and max(value, default="") <= "\xff",
+    lambda value: isinstance(value, str) and (value.isascii() or max(value) <= "\xff"),
 )
 
 

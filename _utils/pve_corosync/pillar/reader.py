@@ -56,6 +56,8 @@ def plain(obj: Any, depth: int = 0) -> Any:
     """
     if depth > DEEPEST:
         return None
+    if type(obj) in (str, int):
+        return obj
     if isinstance(obj, Mapping):
         return {
             key if isinstance(key, (tuple, frozenset)) else plain(key): plain(value, depth + 1)

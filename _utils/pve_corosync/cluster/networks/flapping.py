@@ -34,6 +34,8 @@ def count_flaps(cluster: Cluster, ends: Mapping[str, str]) -> tuple[int, bool]:
     most, are_outages = 0, False
     for name, peer in itertools.permutations(ends):
         node = cluster.node(name)
+        if peer not in node.flaps:
+            continue
         if _flaps_on_all_links(node, peer):
             return 0, False
         for number, count in _confirm_flaps(cluster, node, peer).items():

@@ -94,7 +94,7 @@ def _measure_packets(cluster: Cluster, ends: Mapping[str, str]) -> Quality | Non
     flaps, has_outages = flapping.count_flaps(cluster, ends)
     if not measured:
         return Quality(flaps=flaps, has_outages=True) if flaps else None
-    return replace(measured, flaps=flaps, has_outages=has_outages)
+    return Quality(measured.loss, measured.limit, flaps, has_outages)
 
 
 def rate_bursts(bursts: list[Burst]) -> Quality | None:
