@@ -12,11 +12,12 @@ import pathlib
 import re
 import stat
 import sys
-import traceback
 import types
+from functools import partial
 
 from lab.patience import patient
 from tests.compat import effects
+from tests.compat.job_server import JobServer
 
 HERE = pathlib.Path(__file__).resolve().parent
 REPO = HERE.parents[1]
@@ -349,7 +350,7 @@ PLAYED = {
 
 
 class Cluster:
-    """Two simulated nodes without a daemon of Salt's; a call is a process that is forked from this one.
+    """Two simulated nodes without a daemon of Salt's; each call is a process of its own.
 
     :param trees: ``{node: checkout of the release that it has}``, today's if it has none.
     """
@@ -381,6 +382,7 @@ class Cluster:
         for node in lab.nodes:
             self._program(node, "nft", "exit 0")
         self.trees = dict(trees)
+        self.servers = {node: JobServer(node, partial(self._load_functions, node)) for node in lab.nodes}
 
     def record(self):
         """Have programs print what the real ones did."""
@@ -401,26 +403,9 @@ class Cluster:
 
     def begin(self, node, calls):
         """Begin to call functions on a node; return what waits for ``[return event]``."""
-        out, into = os.pipe()
-        if not (pid := os.fork()):
-            try:
-                with os.fdopen(into, "w") as file:
-                    json.dump(self._called(node, calls), file, default=str)
-            except BaseException:
-                traceback.print_exc()
-            finally:
-                os._exit(0)
-        os.close(into)
+        return self.servers[node].start_job(calls)
 
-        def end():
-            with os.fdopen(out) as file:
-                text = file.read()
-            os.waitpid(pid, 0)
-            return json.loads(text)
-
-        return end
-
-    def _called(self, name, calls):
+    def _load_functions(self, name):
         """In the process of the node."""
         import salt.config
         import salt.loader
@@ -448,14 +433,7 @@ class Cluster:
             "pillar": {"corosync": self.pillar},
             "pve_corosync": {"root": node.root},
         }
-        functions, events = salt.loader.minion_mods(opts, utils=salt.loader.utils(opts)), []
-        for function, given in calls:
-            try:
-                event = {"return": functions[function](**given), "retcode": 0, "success": True}
-            except Exception as exc:
-                event = {"return": str(exc), "retcode": 1, "success": False}
-            events.append(event | {"id": name})
-        return events
+        return salt.loader.minion_mods(opts, utils=salt.loader.utils(opts))
 
 
 def played(folder, patch, runners, names):
