@@ -54,6 +54,11 @@ class Master(_OnSimulatedMachine, SaltMaster):
 class Minion(_OnSimulatedMachine, SaltMinion):
     command = attr.ib()
 
+    @classmethod
+    def write_config(cls, config):
+        """Leave out the engine that forwards events. On a simulated node it fails, and restarts for ever."""
+        return super().write_config(config | {"engines": []})
+
 
 class FactorySite(Site):
     """Its master has the reactors of the manual, and the address of ``webhook``."""
