@@ -91,6 +91,11 @@ def pytest_collection_modifyitems(config, items):
     items[:] = [item for item in items if item not in others]
 
 
+def pytest_collection_finish():
+    """Spare each garbage collection, and each forked process, the collected tests and their modules."""
+    gc.freeze()
+
+
 def pytest_report_header(config):
     """Say what is not run, and how it is."""
     lines = []

@@ -61,7 +61,7 @@ def mount(node: Node) -> None:
 
 def python(node: Node, words: list[str]) -> int:
     """``python3 [-I] [-S] PROGRAM``: what the project starts to read or write ``/etc/pve``."""
-    import runpy
+    from importlib.machinery import SourceFileLoader  # unlike runpy, it keeps the bytecode
 
     from lab.simulated_node.network import enter
 
@@ -69,7 +69,8 @@ def python(node: Node, words: list[str]) -> int:
     enter(node)
     mount(node)
     sys.argv = words
-    runpy.run_path(words[0], run_name="__main__")
+    code = SourceFileLoader("__main__", words[0]).get_code("__main__")
+    exec(code, {"__name__": "__main__", "__file__": words[0]})
     return 0
 
 

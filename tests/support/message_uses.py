@@ -17,6 +17,7 @@ FORMATTERS = {
     "format_finding": (),
     "found": ("severity", "forceable", "remedy", "command"),
 }
+BUILTIN_METHODS = {*dir(dict), *dir(set)}
 UNKNOWN = "*"
 MAX_CALLERS = 4
 MAX_STEPS = 12
@@ -136,7 +137,8 @@ class SourceIndex:
                     return [(module, name) for module in self.modules[package]]
                 modules = self.modules[name]
                 return [(module, node.attr) for module in modules if package in module.path.parts]
-            if base.id in (*scope.assigned, *scope.functions, *scope.list_parameters(with_keywords=True)):
+            is_defined = base.id in scope.assigned or base.id in scope.functions
+            if is_defined or base.id in scope.list_parameters(with_keywords=True):
                 return [(scope, base.id)] if base is node else []
             scope = scope.parent
         return []
@@ -145,13 +147,11 @@ class SourceIndex:
         """Return the functions that an expression may name. Of several methods, the nearest count."""
         if owners := self.find_owners(node, scope):
             return [owner.functions[name] for owner, name in owners if name in owner.functions]
-        methods = self.methods.get(getattr(node, "attr", None), [])
+        methods = self.methods.get(getattr(node, "attr", None))
+        if not methods or node.attr in BUILTIN_METHODS and getattr(node.value, "id", "") != "self":
+            return []
         in_file = [method for method in methods if method.path == scope.path]
         in_package = [method for method in methods if method.path.parent == scope.path.parent]
-        if ast.unparse(getattr(node, "value", node)) != "self" and getattr(node, "attr", "") in dir(
-            dict
-        ) + dir(set):
-            return []
         return in_file or in_package or methods
 
     def list_ancestors(self, node):

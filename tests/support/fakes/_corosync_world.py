@@ -2,7 +2,9 @@
 
 import ast
 import fcntl
+import functools
 import json
+import marshal
 import pathlib
 import sys
 import threading
@@ -17,6 +19,13 @@ FAKE = pathlib.Path(__file__).with_name("_fake_corosync.py")
 TOOLS = ("corosync", "corosync-cfgtool", "corosync-cmapctl", "corosync-quorumtool", "systemctl", "journalctl")
 VRACK = {"pve1": "10.66.0.1", "pve2": "10.66.0.2"}
 PUBLIC = {"pve1": "198.51.100.10", "pve2": "203.0.113.20"}
+
+
+@functools.cache
+def build_tool_script():
+    """Return the script of a fake tool, with its code compiled: that would take a third of each start."""
+    code = marshal.dumps(compile(FAKE.read_text(), FAKE, "exec"))
+    return f"#!{sys.executable} -IS\nimport marshal\nexec(marshal.loads({code!r}))\n"
 
 
 def conf(version, links=None, extra=""):
@@ -56,7 +65,7 @@ class Node(World):
         super().__init__(path, monkeypatch)
         for name in TOOLS:
             tool = self.bin / name
-            tool.write_text(f"#!{sys.executable} -IS\n{FAKE.read_text()}")
+            tool.write_text(build_tool_script())
             tool.chmod(0o755)
         self.tool(
             "ip", """echo '[{"ifname": "eth0", "addr_info": [{"local": "10.66.0.1", "prefixlen": 24}]}]'"""

@@ -17,6 +17,7 @@ ones, and for the watch; ``lossy_links.py`` has that for links that count pongs.
 """
 
 import collections
+import functools
 import ipaddress
 import itertools
 
@@ -60,8 +61,12 @@ def find_routes(sim, nodes):
 
 
 def _find_network(sim, subnet):
-    prefix = ipaddress.ip_network(subnet, strict=False)
-    return next(network for address, network in sim.nets.items() if ipaddress.ip_address(address) in prefix)
+    return next(network for address, network in sim.nets.items() if _is_in(address, subnet))
+
+
+@functools.cache
+def _is_in(address, subnet):
+    return ipaddress.ip_address(address) in ipaddress.ip_network(subnet, strict=False)
 
 
 class Judge:

@@ -44,8 +44,8 @@ class PongCounts:
 
     def select_counted(self, one, two, answering):
         """Those of the answering links between two nodes that have reached their count."""
-        slow = [n for n, options in self.daemons[one].options.items() if "knet_pong_count" in options]
-        slow += [n for n, options in self.daemons[two].options.items() if "knet_pong_count" in options]
+        links = *self.daemons[one].options.items(), *self.daemons[two].options.items()
+        slow = {n for n, options in links if "knet_pong_count" in options}
         return answering - {n for n in slow if self._count(one, two, n, n in answering)}
 
     def show_counting(self, name, facts):

@@ -68,9 +68,11 @@ def test_each_message_has_a_use_that_passes_its_values():
     words = {text.replace(" ", "-") for text in texts} | {word for text in texts for word in text.split()}
     served = set()
     for use in list_source_uses():
-        pattern = re.compile("(.*)".join(map(re.escape, use.key.split(UNKNOWN))))
         keys = [key for key in list_served_keys(use) if use.key != UNKNOWN or key in findings.CODES]
-        served |= {key for key in keys if words.issuperset(pattern.fullmatch(key).groups())}
+        if UNKNOWN in use.key:
+            pattern = re.compile("(.*)".join(map(re.escape, use.key.split(UNKNOWN))))
+            keys = [key for key in keys if words.issuperset(pattern.fullmatch(key).groups())]
+        served.update(keys)
     codes = {key.split("/")[0] for key in served}  # a code's lines stand in for those that a variant lacks
     assert sorted(messages.MESSAGES.keys() - served - codes) == []
 
