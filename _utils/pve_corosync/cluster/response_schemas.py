@@ -99,18 +99,18 @@ def _index_keys(entries: tuple[str, ...]) -> tuple[dict[str, str], dict[str, str
 
 def _with_fixed_keys(form: dict[str, Any], value: dict, place: str) -> dict:
     required, optional = _index_keys(tuple(form))
+    prefix = f"{place}.".lstrip(".")
     result = {}
     for name, item in value.items():
-        here = f"{place}.{name}".lstrip(".")
         if name in required:
-            result[name] = shaped(form[required[name]], item, here)
+            result[name] = shaped(form[required[name]], item, prefix + name)
         elif name in optional:
-            result[name] = None if item is None else shaped(form[optional[name]], item, here)
+            result[name] = None if item is None else shaped(form[optional[name]], item, prefix + name)
         else:
-            result |= plain({name: item}, here)
+            result |= plain({name: item}, f"{prefix}{name}")
     for name in required:
         if name not in value:
-            raise BadAnswer(f"{place}.{name}".lstrip("."), None, "a value, which is missing")
+            raise BadAnswer(prefix + name, None, "a value, which is missing")
     return result
 
 

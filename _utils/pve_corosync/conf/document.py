@@ -6,6 +6,7 @@ A document is its lines; the tree is read again from them after each change, so 
 from __future__ import annotations
 
 import contextlib
+import copy
 import difflib
 import re
 from collections.abc import Iterable, Iterator
@@ -119,7 +120,7 @@ class Document:
         return self.text.encode("latin-1")
 
     def copy(self) -> Document:
-        return Document(self.text, self.name)
+        return copy.copy(self)
 
     def get(self, path: str, default: Any = None) -> Any:
         """Return the value that counts for a path such as ``totem.token``: the last one, or the default."""

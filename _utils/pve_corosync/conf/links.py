@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
@@ -98,12 +99,18 @@ def document(
     :param settings: ``{path: value}`` such as ``totem.token``; with None the key or the section goes.
     :raises ConfError: what a file cannot hold.
     """
-    result = base.copy()
-    for number in sorted(result.links().keys() - wanted.keys()):
+    links = tuple((n, tuple(ends.items()), tuple(options.items())) for n, (ends, options) in wanted.items())
+    return _edit_text(base.text, base.name, links, version, tuple((settings or {}).items())).copy()
+
+
+@functools.lru_cache(maxsize=64)  # one status plans the same steps for many layouts and outages
+def _edit_text(text: str, name: str, links: tuple, version: int, settings: tuple) -> Document:
+    result = Document(text, name)
+    for number in sorted(result.links().keys() - {link[0] for link in links}):
         result.remove_link(number)
-    for number, (addresses, options) in sorted(wanted.items()):
-        result.set_link(number, addresses, options)
-    for path, value in (settings or {}).items():
+    for number, addresses, options in sorted(links):
+        result.set_link(number, dict(addresses), dict(options))
+    for path, value in settings:
         if value is None:
             result.remove(path)
         else:
