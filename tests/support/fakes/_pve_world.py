@@ -91,6 +91,7 @@ class World:
         link = self.pve / "local"
         if not link.is_symlink():
             link.symlink_to("nodes/pve1")
+            link.resolve().mkdir(parents=True, exist_ok=True)
         mode = stat.S_IFLNK | (0o755 if writable else 0o555)
         put(self.bin.parent / "local-mode", f"{mode:x}\n")
         if not (self.bin / "pmxcfs").exists():
