@@ -34,6 +34,7 @@ def build_minion_opts(root, **settings):
         "module_dirs": [str(REPO / "_modules")],
         "states_dirs": [str(REPO / "_states")],
         "utils_dirs": [str(REPO / "_utils")],
+        "disable_modules": ["idem"],  # it loads all of Salt's utils whenever a function is missing
         "skip_grains": True,  # they would be those of the machine that runs the tests
         "grains": {},
         "pillar": {},

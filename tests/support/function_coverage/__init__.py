@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from tests.support.package_layout import REPO
+from tests.support.source_trees import tree
 
 HOOK = Path(__file__).with_name("hook")
 #: calls by which a function may write, kill or delete. They only sort the list.
@@ -45,6 +46,8 @@ def prepare(folder: Path) -> dict[str, str]:
 def list_functions(node: ast.AST, prefix: str = "") -> Iterator[tuple[str, ast.FunctionDef]]:
     """Yield each function below a node with its dotted name, unless its body is only ``...`` or a text."""
     for child in ast.iter_child_nodes(node):
+        if isinstance(child, ast.expr):
+            continue
         if isinstance(child, ast.FunctionDef) and not all(map(_is_constant, child.body)):
             yield prefix + child.name, child
         scope = f"{child.name}." if isinstance(child, (ast.FunctionDef, ast.ClassDef)) else ""
@@ -58,10 +61,12 @@ def format_unreached(folder: Path) -> str:
     with_effects: list[str] = []
     total = 0
     for digest, path in find_sources().items():
-        for name, function in list_functions(ast.parse(path.read_bytes())):
+        lines = path.read_text(encoding="utf-8").split("\n")
+        for name, function in list_functions(tree(path)):
             total += 1
             if f"{digest}:{function.lineno}" not in reached:
-                rows = with_effects if EFFECTS.search(ast.unparse(function)) else harmless
+                has_effects = any(map(EFFECTS.search, lines[function.lineno - 1 : function.end_lineno]))
+                rows = with_effects if has_effects else harmless
                 rows.append(f"{path.relative_to(REPO)}:{function.lineno} {name}")
     summary = f"== no test called {len(harmless) + len(with_effects)} of {total} functions"
     return "\n".join([*harmless, "== these may write, kill or delete:", *with_effects, summary])

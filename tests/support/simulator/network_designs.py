@@ -1,6 +1,7 @@
 """Simulated clusters with the networks that real ones have, and their pillars."""
 
 import contextlib
+import copy
 import dataclasses
 import functools
 import ipaddress
@@ -99,6 +100,17 @@ def build_site(design, count=3, pillar="generated"):
         yield site
 
 
+_generated_pillars = {}
+
+
+def generate_pillar(answers):
+    """Return the pillar that ``corosync.pillar`` makes of some facts. Most tests begin with the same."""
+    key = repr(answers)
+    if key not in _generated_pillars:
+        _generated_pillars[key] = pillar_generator.adopt(answers, "pve*")[0]
+    return copy.deepcopy(_generated_pillars[key])
+
+
 class Site(contextlib.ExitStack):
     """A cluster of a design: ``sim`` has its daemons and networks, ``backend`` what its nodes keep."""
 
@@ -112,11 +124,11 @@ class Site(contextlib.ExitStack):
         hosts = {name: simulation.address(design.names, n) for n, name in enumerate(self.nodes, 1)}
         for name, daemon in self.sim.daemons.items():
             daemon.hosts, daemon.published = dict(hosts), hosts[name]
-        self.pillar = pillar_generator.adopt(self.sim.observed()["nodes"], "pve*")[0]
+        self.pillar = generate_pillar(self.sim.observed()["nodes"])
         self._reader = SimulatedCluster(build_request(load_config(self.pillar)), self.sim)
         self._reader.datacenter_cfg = design.datacenter_cfg
         self._reader.cluster_fw = CLUSTER_FW
-        self.adopt()
+        self.pillar = generate_pillar(self._gather_facts())
         if pillar != "generated":
             self.pillar["layouts"].pop("degraded", None)
         if pillar == "old":
@@ -129,10 +141,12 @@ class Site(contextlib.ExitStack):
         links = [{"network": spare[0]}, {"network": first, "priority": 10}]
         return {"links": dict(enumerate(links)), "primary": spare[0]}
 
+    def _gather_facts(self):
+        return {simulation.minion(name): self._reader.report_facts(name) for name in self.nodes}
+
     def adopt(self):
         """Replace the pillar by that of ``corosync.pillar``; return the comment above it, as one line."""
-        answers = {simulation.minion(name): self._reader.report_facts(name) for name in self.nodes}
-        pillar, head, *_ = pillar_generator.adopt(answers, "pve*")
+        pillar, head, *_ = pillar_generator.adopt(self._gather_facts(), "pve*")
         self.pillar.clear()  # the world has the same dict
         self.pillar.update(pillar)
         return " ".join(line.removeprefix("# ") for line in head)

@@ -97,8 +97,11 @@ def read_accepted_version(text):
 
 def file_facts(text):
     """Facts of a file; None of one that is not there."""
-    if text is None:
-        return None
+    return None if text is None else dict(_describe_file(text))
+
+
+@functools.lru_cache
+def _describe_file(text):
     return {
         "version": read_accepted_version(text),
         "sha256": hashlib.sha256(text.encode("latin-1")).hexdigest(),
@@ -167,7 +170,7 @@ class Daemon:
         """Whether its file has the version, the name and the transport that it runs."""
         if not self.local or file_facts(self.local)["version"] != self.version:
             return False
-        return AT_START.findall(self.local) == AT_START.findall(self.text)
+        return self.local == self.text or AT_START.findall(self.local) == AT_START.findall(self.text)
 
     def reload(self):
         """Take the local file, or refuse it as a whole."""

@@ -31,7 +31,7 @@ ARPHRD_NONE = 0xFFFE
 @contextlib.contextmanager
 def replaced(changes):
     """Set ``(object, attribute, value)`` of each row for a block; far quicker than ``mock.patch``."""
-    before = [(target, name, vars(target).get(name)) for target, name, _ in changes]
+    before = [(target, name, target.__dict__.get(name)) for target, name, _ in changes]
     for target, name, value in changes:
         setattr(target, name, value)
     try:

@@ -79,13 +79,13 @@ class Networks:
 
     def alive(self, net, one, two):
         """Whether a network carries between two nodes."""
-        if net in self.portless or {(net, one), (net, two)} & self.gone:
+        if net in self.portless or (net, one) in self.gone or (net, two) in self.gone:
             return False
-        return not {net, (net, one, two), (net, two, one)} & self.dead
+        return not self.dead or self.dead.isdisjoint((net, (net, one, two), (net, two, one)))
 
     def loss(self, net, one, two):
         """The percentage of the packets from one node to another that are lost."""
-        return max(self.losses.get((net, node), 0) for node in (None, one, two))
+        return max(self.losses.get((net, node), 0) for node in (None, one, two)) if self.losses else 0
 
     def get_interface_mtu(self, net):
         return self.mtus.get(net, DEFAULT_MTU)

@@ -46,7 +46,9 @@ class PongCounts:
         """Those of the answering links between two nodes that have reached their count."""
         links = *self.daemons[one].options.items(), *self.daemons[two].options.items()
         slow = {n for n, options in links if "knet_pong_count" in options}
-        return answering - {n for n in slow if self._count(one, two, n, n in answering)}
+        return (
+            answering - {n for n in slow if self._count(one, two, n, n in answering)} if slow else answering
+        )
 
     def show_counting(self, name, facts):
         """Mark the links of a node's facts whose pings are answered; a short sample misses a slight loss."""

@@ -245,7 +245,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls):
 
     def get_packet_size(self, name):
         """The size to which a daemon cuts its messages: the lowest MTU of its connected links."""
-        if fixed := re.search(r"^  knet_mtu: ([1-9]\d*)$", self.daemons[name].text, re.M):
+        if fixed := re.search(r"\n  knet_mtu: ([1-9]\d*)\n", self.daemons[name].text):
             return int(fixed[1])
         if not self.mtus and not self.reported_mtus:
             return DEFAULT_MTU
@@ -291,18 +291,23 @@ class Sim(Networks, Firewalls, PongCounts, Stalls):
         left, right = ours.links, theirs.links
         found = set()
         silent = self.muted | self.shunned
+        has_same_options = ours.options == theirs.options
+        has_tables = self._read_table_text(one) or self._read_table_text(two)
         for n in left.keys() & right.keys():
-            same = (ours.ports[n], ours.transport(n)) == (theirs.ports[n], theirs.transport(n))
-            if not same or ours.ports[n] in self.blocked:
+            port = ours.ports[n]
+            if port != theirs.ports[n] or port in self.blocked:
+                continue
+            if not has_same_options and ours.transport(n) != theirs.transport(n):
                 continue
             ends = left[n].get(one), left[n].get(two)
             if None in ends or ends != (right[n].get(one), right[n].get(two)):
                 continue
             near, far = self.nets[ends[0]], self.nets[ends[1]]
-            if (near, one) in silent or (near, two) in silent:
+            if silent and ((near, one) in silent or (near, two) in silent):
                 continue
-            port = ours.ports[n]
-            if not (self.admits_corosync(ends[0], two, port) and self.admits_corosync(ends[1], one, port)):
+            if has_tables and not (
+                self.admits_corosync(ends[0], two, port) and self.admits_corosync(ends[1], one, port)
+            ):
                 continue
             if self.alive(near, one, two) and (far == near or self.alive(far, one, two)):
                 found.add(n)
