@@ -15,7 +15,13 @@ from pve_corosync.report import Report
 
 #: codes of the warnings that the state's comment has, and of those that the state of the names mends.
 IN_COMMENT = (last_good.INVALID, "node-not-in-cluster")
-OF_NAMES = ("name-astray", "name-not-primary", "names-differ", "datacenter-network-elsewhere")
+OF_NAMES = (
+    "name-astray",
+    "name-not-primary",
+    "names-differ",
+    "datacenter-network-elsewhere",
+    "alone-to-follow",
+)
 
 
 def enforce_layout(

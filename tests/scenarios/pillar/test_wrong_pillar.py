@@ -224,6 +224,17 @@ def test_a_token_beyond_the_watchdog_is_applied_with_a_warning(plain_world, toke
     assert all(text in state["warnings"][0] for text in known)
 
 
+def test_a_new_link_brings_no_warning_of_names_that_the_next_state_adds(plain_world):
+    world = plain_world(TWO)
+    for name, daemon in world.sim.daemons.items():
+        daemon.hosts = {name: daemon.hosts[name]}  # as the installer leaves it
+    world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    states = world.highstate("pve1")
+    links = states["corosync.ring_layout"]
+    assert links["result"] and links["changes"] and "hosts" in states["pve_node.primary"]["changes"]
+    assert "warnings" not in links
+
+
 @pytest.mark.parametrize(("kind", "count"), [("insecure", 1), ("secure", 0)])
 def test_unencrypted_migration_moves_to_a_public_network_with_a_warning(plain_world, kind, count):
     world = plain_world(THREE)
