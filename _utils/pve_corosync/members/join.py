@@ -53,6 +53,16 @@ class Join:
         """Return whether a layout gives the node these links."""
         return {number: link.addresses[self.node] for number, link in layout.links.items()} == self.links
 
+    def list_hosts(self, layout: Layout) -> list[str]:
+        """Return the member's addresses for SSH: on the primary network, then on those of the links."""
+        linked = [
+            row[self.member]
+            for address in self.links.values()
+            for row in layout.networks.values()
+            if row.get(self.node) == address and self.member in row
+        ]
+        return list(dict.fromkeys([layout.primary_addresses[self.member], *linked]))
+
 
 def plan_join(layout: Layout, node: str, others: list[str], fresh: list[str], cluster: Cluster) -> Join:
     """Return the plan for joining a node that has passed :func:`check_join`.

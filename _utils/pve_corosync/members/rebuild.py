@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts, find_record
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members import join_harm, qdevice
 from pve_corosync.members.guest_survey import read_inventory
@@ -30,6 +31,7 @@ from pve_corosync.run.guest_disks import add_needs, survey_guests
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.request_commands import format_command
+from pve_corosync.run.ssh_ports import ask_ssh_ports
 from pve_corosync.verification import checklist, repairs
 from pve_corosync.verification.acceptance import check_layout
 from pve_corosync.verification.guest_disks import describe_loss
@@ -38,6 +40,7 @@ from pve_corosync.verification.guest_disks import describe_loss
 JOIN_WAIT = 320
 RESUME_WAIT = 150
 VERIFY_S = 60
+CONNECT_S = 3
 
 
 @procedure(reports_disarmed_ha=True)
@@ -75,7 +78,11 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     layouts = request.with_base(cluster).config.layouts
     derived = [name for name in find_active_layouts(cluster, layouts) if name not in layouts]
     active_layouts = [name for name in derived or layouts if join.matches_layout(layouts[name])]
+    record = find_record(cluster, layouts)
+    if record and record.layout in active_layouts:  # a failover may have the links of the pillar's layout
+        active_layouts = [record.layout]
     request = run.request = select_active_layout(request, cluster, active_layouts)
+    join = replace(join, host=_choose_host(run, join))
     run.report.update(describe_request(request) | {"links": join.links})
     links = [f"{number}: {address}" for number, address in join.links.items()]
     params = {"node": node, "member": join.member, "host": join.host, "links": links}
@@ -121,6 +128,20 @@ def _ask_joinable(run: Procedure, node: str, cluster: Cluster) -> tuple[Any, lis
     return responses.get(node) or failures.get(node), [
         x for x in others if x in responses and not responses[x]["reasons"]
     ]
+
+
+def _choose_host(run: Procedure, join: Join) -> str:
+    """Return the first of the member's addresses that the node reaches by SSH, or else the primary one.
+
+    A failover may keep the failed network as link 0, and Corosync knows nothing of a fresh node's links.
+    """
+    hosts = join.list_hosts(run.request.layout)
+    for host in hosts if len(hosts) > 1 else ():
+        port = ask_ssh_ports(run, join.node, join.member, host)["port"]
+        call = {"host": host, "port": port, "timeout": CONNECT_S}
+        if run.ask([join.node], "network.connect", call, WAIT)[0].get(join.node, {}).get("result"):
+            return host
+    return hosts[0]
 
 
 def _check_guests(

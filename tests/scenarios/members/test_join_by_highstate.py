@@ -17,8 +17,8 @@ GUESTS = {CONTAINER: "1", VM: "2"}
 
 
 @contextlib.contextmanager
-def open_cluster(count):
-    with build_world(Sequence.parse(f"guide/{count}/generated")) as world:
+def open_cluster(count, design="guide"):
+    with build_world(Sequence.parse(f"{design}/{count}/generated")) as world:
         add_reactor(world)
         yield world
 
@@ -61,6 +61,49 @@ def test_a_guest_that_vanishes_during_the_join_fails_it():
             (item["code"], item["data"]) for item in report["findings"] if item["severity"] == "error"
         ]
         assert (report["retcode"], failures) == (1, [("rebuild-guests", {"paths": [CONTAINER]})])
+
+
+@pytest.mark.parametrize("count", [2, 3])
+@pytest.mark.parametrize("way", ["highstate", "command", "after a removal"])
+def test_a_node_joins_during_a_failover_that_keeps_the_dead_network_as_link_0(count, way):
+    """``protect=True`` writes such layouts."""
+    with open_cluster(count) as world:
+        nominal, degraded = (world.pillar["layouts"][name] for name in ("nominal", "degraded"))
+        first, second = ({"network": layout["primary"]} for layout in (nominal, degraded))
+        nominal["links"], degraded["links"] = {0: first, 1: second}, {0: first, 1: second | {"priority": 2}}
+        assert world.run("corosync.apply")["retcode"] == 0
+        world.sim.dead = {"private"}
+        world.settle()
+        assert world.run("corosync.failover")["retcode"] == 0
+        reinstall(world, "pve2")
+        if way == "after a removal":
+            assert world.run("corosync.remove", "pve2", force="remove-no-quorum")["retcode"] == 0
+        if way == "command":
+            assert world.run("corosync.rebuild", "pve2")["retcode"] == 0
+        else:
+            is_good, comment = run_highstate(world, "pve2")
+            assert is_good, comment
+        assert world.run("corosync.status")["in_force"] == ["degraded"]
+        again = world.run("corosync.rebuild", "pve2")
+        assert (again["retcode"], again["layout"]) == (0, "degraded")
+        world.sim.dead = set()
+        world.settle()
+        assert all(run_highstate(world, name)[0] for name in world.sim.daemons)
+        assert {world.sim.nets[row.published] for row in world.sim.daemons.values()} == {"public"}
+        assert world.run("corosync.failback")["retcode"] == 0
+        assert world.ask_status()["kind"] == "healthy"
+
+
+@pytest.mark.parametrize(
+    ("reachable", "chosen"),
+    [(["ring0", "ring1", "lan"], "lan"), (["ring0", "ring1"], "ring0"), (["ring1"], "ring1"), ([], "lan")],
+)
+def test_a_node_joins_by_an_address_that_it_reaches(reachable, chosen):
+    with open_cluster(2, "recommended") as world:
+        reinstall(world, "pve2")
+        world.nodes.open = {(world.sim.address(network, "pve1"), 22) for network in reachable}
+        summary = world.run("corosync.rebuild", "pve2", test=True)["summary"]
+        assert f"by pve1 ({world.sim.address(chosen, 'pve1')})" in summary
 
 
 def replace_hardware(world, dead, new):

@@ -56,6 +56,8 @@ def _describe_joinable(sim, name):
 
 def _join(world, name, host, links, nodeid=None, votes=None):
     sim = world.sim
+    if sim.nets[host] in sim.dead:
+        return "unable to copy ssh ID: exit code 1"
     daemon = sim.daemons[name]
     member = next(row for other, row in sim.daemons.items() if sim.address(sim.nets[host], other) == host)
     file = conf.parse(member.cluster)

@@ -78,6 +78,7 @@ def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[st
     A derived layout can have the links of the pillar's. It is active only if the nodes have noted it, and
     is then the only one. After a failover that kept its links, the pillar's layout is not active.
     """
+    record = None
     if isinstance(layouts, Layouts):
         layouts = rebase_layouts(layouts, cluster)
         record = find_record(cluster, layouts)
@@ -87,6 +88,9 @@ def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[st
         layouts = {name: row for name, row in layouts.items() if not _has_left(cluster, record, row)}
     exact = [name for name, layout in layouts.items() if _runs_exactly(cluster, layout)]
     names = exact or [name for name, layout in layouts.items() if runs_links_of(cluster, layout)]
+    if record and record.layout in names and record.layout != record.wanted:
+        # after a join the file is newer than the record, and only the priorities still show the failover
+        names = [n for n in names if n != record.wanted or not _prefers_other_link(cluster, layouts[n])]
     return [name for name in names if len(names) == 1 or not _is_outranked(cluster, layouts[name])] or names
 
 
@@ -109,6 +113,11 @@ def _is_outranked(cluster: Cluster, layout: Layout) -> bool:
     record = cluster.find_newest_note(layout.cluster_name)
     if layout.avoids or not layout.has_home_links or layout.name in (layout.home, record and record.layout):
         return False
+    return _prefers_other_link(cluster, layout)
+
+
+def _prefers_other_link(cluster: Cluster, layout: Layout) -> bool:
+    """Return whether all daemons prefer another link than the layout does."""
     preferred = rank_links({number: link.options for number, link in layout.links.items()})[:1]
     return all(
         rank_links({number: node.interfaces.get(number, {}) for number in layout.links})[:1] != preferred
