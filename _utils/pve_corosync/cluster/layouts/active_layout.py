@@ -78,7 +78,6 @@ def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[st
     A derived layout can have the links of the pillar's. It is active only if the nodes have noted it, and
     is then the only one. After a failover that kept its links, the pillar's layout is not active.
     """
-    record = None
     if isinstance(layouts, Layouts):
         layouts = rebase_layouts(layouts, cluster)
         record = find_record(cluster, layouts)
@@ -88,9 +87,6 @@ def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[st
         layouts = {name: row for name, row in layouts.items() if not _has_left(cluster, record, row)}
     exact = [name for name, layout in layouts.items() if _runs_exactly(cluster, layout)]
     names = exact or [name for name, layout in layouts.items() if runs_links_of(cluster, layout)]
-    if record and record.layout in names and record.layout != record.wanted:
-        # after a join the file is newer than the record, and only the priorities still show the failover
-        names = [n for n in names if n != record.wanted or not _prefers_other_link(cluster, layouts[n])]
     return [name for name in names if len(names) == 1 or not _is_outranked(cluster, layouts[name])] or names
 
 
@@ -130,12 +126,14 @@ def _has_left(cluster: Cluster, record: LayoutRecord | None, layout: Layout) -> 
     """Return whether the last change of the links was a failover away from this layout.
 
     Without some node, a failover keeps the links that it can, and may move only the names or migration.
+    A join raises the version, and then only the priorities show a failover that has kept all links.
     """
     if not record or record.derived is not False:
         return False
     if record.wanted != layout.name or record.layout == layout.name:
         return False
-    return all(node.version == record.version for node in cluster.answered.values() if node.runs)
+    is_latest = all(node.version == record.version for node in cluster.answered.values() if node.runs)
+    return is_latest or _prefers_other_link(cluster, layout)
 
 
 def list_regained_networks(cluster: Cluster) -> list[str]:
