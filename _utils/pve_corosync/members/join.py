@@ -42,12 +42,12 @@ class Join:
     node: str
     others: list[str]  #: the members
     member: str  #: the member that it joins through
-    host: str  #: that member's address
     key: str | None  #: digest of the cluster's authkey
     links: dict[int, str]  #: ``{link: address}`` of the node
     old_entry: str  #: the action on the old entry, see :func:`choose_entry_action`
     removal: list[Step]  #: steps that remove the old entry, if pvecm cannot
     identity: dict[str, int]  #: id and votes, if no old entry keeps them
+    host: str = ""  #: the member's address, once one of :meth:`list_hosts` is chosen
 
     def matches_layout(self, layout: Layout) -> bool:
         """Return whether a layout gives the node these links."""
@@ -71,7 +71,6 @@ def plan_join(layout: Layout, node: str, others: list[str], fresh: list[str], cl
     """
     links = resolve_links(layout, node, cluster)[0]
     member = choose_writer(others, cluster)
-    host = next(row[member] for row in layout.networks.values() if row.get(node) == links[min(links)])
     entry = choose_entry_action(layout, node, cluster, links)
     steps = []
     if entry in ("local", "publish") or (not entry and has_fixed_votes(cluster)):
@@ -79,7 +78,7 @@ def plan_join(layout: Layout, node: str, others: list[str], fresh: list[str], cl
     identity = {}
     if entry != "keep":
         identity = {"nodeid": layout.nodes[node].nodeid, "votes": get_votes(cluster, node)}
-    return Join(node, others, member, host, cluster.node(member).key, links, entry, steps, identity)
+    return Join(node, others, member, cluster.node(member).key, links, entry, steps, identity)
 
 
 def check_join(
