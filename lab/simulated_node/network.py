@@ -35,6 +35,12 @@ class _Socket(socket.socket):
             return super().connect_ex(address)
         return errno.ENETUNREACH if self._is_cut(self.node.world.read(), address[0]) else errno.ECONNREFUSED
 
+    def connect(self, address):
+        if self.type != socket.SOCK_STREAM or self._here(address) == address:
+            return super().connect(address)
+        error = self.connect_ex(address)
+        raise OSError(error, os.strerror(error))
+
     def bind(self, address):
         super().bind(self._here(address))
 
