@@ -11,17 +11,18 @@ import pytest
 
 from tests.support.incidents.drawing import NODE_SEEDS, draw_sequence
 from tests.support.incidents.known_failures import KNOWN_FAILURES
+from tests.support.incidents.lossy_links import PROTECTED_SEEDS
 from tests.support.incidents.player import play, shrink
 from tests.support.incidents.power_cuts import POWER_SEEDS
 from tests.support.incidents.rules import GRAVE_RULES
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.transcript import Transcript
 
-CI_COUNT = 50
-CI_NODE_COUNT = 10
-NIGHTLY_COUNT = 150
-CI_POWER_COUNT = 4
-FIXED_SEEDS = {*range(NODE_SEEDS.stop), *POWER_SEEDS[:60]}
+CI_SEEDS = {*range(50), *NODE_SEEDS[:10], *POWER_SEEDS[:4], *PROTECTED_SEEDS[:2]}
+NIGHTLY_SEEDS = {*range(150), *NODE_SEEDS, *POWER_SEEDS[:60], *PROTECTED_SEEDS[:60]}
+FIXED_SEEDS = {*range(NODE_SEEDS.stop), *NIGHTLY_SEEDS}
+#: the others must keep only the grave rules.
+STRICT_SEEDS = {seed for seed in FIXED_SEEDS if seed not in PROTECTED_SEEDS}
 FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", NODE_SEEDS.stop))
 NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
@@ -257,14 +258,18 @@ MENDED = {
     "the watch drops a failover for which it had skipped a node": """minimum/3/generated:
         ring0 passes 10 echoes a second; ring0 closes the test ports; pve2 goes off; ring0 loses 10 %;
         Ctrl-C after change 1; the watch checks""",
+    "the fallback fails in a step, and the rollback is refused": """recommended/3/old:
+        the pillar is protected; operator; echoes are filtered on ring0; lossy links are mostly found down;
+        pve2 goes off; ring0 fails between pve1 and pve3; ring0 drops packets above 1000 bytes; pve2 boots;
+        ring1 fails after change 3; hasty operator""",
 }
 
 
 def choose_marks(seed):
     """Return the marks that assign a seed to CI, the nightly or the weekly run."""
-    if seed < CI_COUNT or seed in (*NODE_SEEDS[:CI_NODE_COUNT], *POWER_SEEDS[:CI_POWER_COUNT]):
+    if seed in CI_SEEDS:
         return []
-    if seed < NIGHTLY_COUNT or seed in NODE_SEEDS or seed in POWER_SEEDS or seed in NEW_SEEDS:
+    if seed in NIGHTLY_SEEDS or seed in NEW_SEEDS:
         return [pytest.mark.nightly]
     return [pytest.mark.nightly, pytest.mark.weekly]
 
@@ -303,7 +308,7 @@ def test_a_drawn_incident_keeps_every_rule(seed):
     broken = play(sequence)
     if seed in KNOWN_SEEDS:
         assert (broken and broken.rule) == KNOWN_SEEDS[seed], f"known_failures.py is outdated: {broken}"
-    elif broken and (seed in FIXED_SEEDS or broken.rule in GRAVE_RULES):
+    elif broken and (seed in STRICT_SEEDS or broken.rule in GRAVE_RULES):
         fail_with_shortest(sequence, broken)
     elif broken:
         warnings.warn(f"seed {seed}, '{sequence}': {broken}", stacklevel=1)

@@ -80,6 +80,8 @@ def apply(
         elif result == "failed" and _has_regained_etc_pve(run):
             result = _try_again(run, rollback, "planning-again/etc-pve")
         if result == "failed" and rollback.is_due and rollback.target:
+            if evidence := _reuse_evidence(run):  # a rollback that is refused gathers no newer facts
+                keep_facts(evidence)
             way = LayoutRun(
                 build_rollback_request(run.request, rollback.target),
                 backend,
