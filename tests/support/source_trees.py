@@ -2,15 +2,16 @@
 
 import ast
 import functools
+from pathlib import Path
 
 
 @functools.cache
-def tree(path):
+def tree(path: Path) -> ast.Module:
     """The tree of a file."""
     return ast.parse(path.read_text())
 
 
 @functools.cache
-def nodes(path):
+def nodes(path: Path) -> list[ast.AST]:
     """Every node of it."""
     return list(ast.walk(tree(path)))
