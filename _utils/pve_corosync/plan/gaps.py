@@ -7,7 +7,11 @@ from collections.abc import Collection
 
 from pve_corosync.cluster import writes
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import list_regained_networks, runs_links_of
+from pve_corosync.cluster.layouts.active_layout import (
+    list_regained_networks,
+    prefers_other_link,
+    runs_links_of,
+)
 from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.cluster.networks import quality, reach
 from pve_corosync.conf.links import goal_links
@@ -107,9 +111,9 @@ def may_hide_loss(request: Request, observed: Cluster) -> bool:
 
 
 def _may_readmit_link(request: Request, observed: Cluster) -> bool:
-    """Return whether the layout takes the timers from a link that is down; they may keep a lossy one out."""
+    """Return whether the layout ends what may keep a lossy link out: its rank, or timers while it is down."""
     quick = {n for n, (_, options) in goal_links(request.layout).items() if not is_slow_to_return(options)}
-    return any(
+    return prefers_other_link(observed, request.layout) or any(
         not node.seen(peer, number)
         for node in observed.answered.values()
         for number in quick.intersection(node.slow_links)

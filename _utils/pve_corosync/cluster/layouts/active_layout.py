@@ -109,10 +109,10 @@ def _is_outranked(cluster: Cluster, layout: Layout) -> bool:
     record = cluster.find_newest_note(layout.cluster_name)
     if layout.avoids or not layout.has_home_links or layout.name in (layout.home, record and record.layout):
         return False
-    return _prefers_other_link(cluster, layout)
+    return prefers_other_link(cluster, layout)
 
 
-def _prefers_other_link(cluster: Cluster, layout: Layout) -> bool:
+def prefers_other_link(cluster: Cluster, layout: Layout) -> bool:
     """Return whether all daemons prefer another link than the layout does."""
     preferred = rank_links({number: link.options for number, link in layout.links.items()})[:1]
     return all(
@@ -133,7 +133,7 @@ def _has_left(cluster: Cluster, record: LayoutRecord | None, layout: Layout) -> 
     if record.wanted != layout.name or record.layout == layout.name:
         return False
     is_latest = all(node.version == record.version for node in cluster.answered.values() if node.runs)
-    return is_latest or _prefers_other_link(cluster, layout)
+    return is_latest or prefers_other_link(cluster, layout)
 
 
 def list_regained_networks(cluster: Cluster) -> list[str]:
@@ -143,7 +143,8 @@ def list_regained_networks(cluster: Cluster) -> list[str]:
     """
     layout = cluster.layout
     record = cluster.find_newest_note(layout.cluster_name)
-    if record and record.layout == record.wanted == layout.name:  # a failback has reached the links
+    # a failback has reached the links, or the pillar now wants the layout of the failover
+    if record and record.layout == layout.name and layout.name in (record.wanted, layout.home):
         return list_replaced_networks(cluster)
     if not record or (record.derived is False and record.layout == layout.name):
         return []
