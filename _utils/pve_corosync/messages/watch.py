@@ -77,6 +77,8 @@ watch-same-network/unstable | {cause}; layout {layout} prefers {network}, which 
 watch-too-many | {cause}; {used} failovers in 24 hours, at most {most} are allowed
 watch-between | no layout of the pillar is active
     -> {salt-run:corosync.plan}
+watch-between/names | the links of layout {layout} run, but some node names are on {networks:and}, which the watch cannot test
+    -> {salt-run:corosync.status}
 watch-by-hand | layout {layout} was set manually; the watch leaves it
     -> to fail back: {salt-run:corosync.failback}
 watch-unseen | cannot see when {networks:and} {networks:is|are} repaired: layout {layout} has no link there, and a ping shows nothing

@@ -52,6 +52,13 @@ KNOWN_FAILURES = {
         "That node could not rejoin unaided after the change, so the watch leaves it to the operator.",
         seeds=(298, 3_000_052),
     ),
+    "a node has missed a renumbering, and its old network fails": KnownFailure(
+        """guide/3/generated: add_ring public; operator; renumber private; the minion of pve3 stops;
+        the last command is repeated; the minion of pve3 starts; private fails; the watch checks""",
+        "watch: it did not end this: traffic: names of pve1-pve3 is on private, which is down, "
+        "though public works",
+        "The pillar no longer has that network. The watch warns that it cannot test it, and applies no edit.",
+    ),
     "a failover is repeated by a name whose network was renumbered, and interrupted": KnownFailure(
         """recommended/2/old: ring1 fails; ring0 fails; operator; renumber ring0 unapplied; ring0 returns;
         Ctrl-C after change 2; the last command is repeated""",
