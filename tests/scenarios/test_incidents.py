@@ -28,6 +28,15 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "the pillar adopts a failover while filters hide the loss": """home lab, spare card/2/old:
+        add_ring cable; operator; echoes are filtered; the pillar wants degraded; highstate;
+        cable loses 20 % on pve1; operator; the pillar wants nominal; highstate""",
+    "announced work would prefer a link whose loss filters hide": """recommended/3/old:
+        echoes are filtered; failover degraded; ring0 loses 10 %; operator; work on bulk is announced;
+        expect refused""",
+    "a node would rejoin over a lossy fallback": """recommended/3/generated:
+        pve1 goes off; leave_lossy_links is on; apply skip=pve1; ring1 loses 40 %; pve1 boots;
+        highstate on pve1; operator; expect working""",
     "a skipped node has kept its name on a network that fails": """home lab/3/generated:
         the pillar wants degraded; the pillar skips pve3; operator; lan loses 30 %; failover;
         the pillar skips no node; the watch checks""",

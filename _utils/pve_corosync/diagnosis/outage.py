@@ -166,10 +166,9 @@ def _can_start_stopped(diagnosis: Diagnosis) -> bool:
         return bool(diagnosis.stopped_on) and {*diagnosis.stopped_on} <= {*diagnosis.rejoining}
     if _is_stopped_node_apart(diagnosis):
         return False
+    cluster = diagnosis.topology.cluster
     for node in diagnosis.stopped_on:
-        if not rejoin.choose_start_file(diagnosis.topology.cluster, node, diagnosis.name, diagnosis.members)[
-            0
-        ]:
+        if not rejoin.choose_start_file(cluster, node, diagnosis.layout, diagnosis.members)[0]:
             return False
     return bool(diagnosis.stopped_on)
 
@@ -190,6 +189,8 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
     """Return the advice if no failover helps: what to repair, or what to run on the nodes."""
     if diagnosis.hung:
         return advise_restart(diagnosis)
+    if lift := _advise_timer_lift(diagnosis):
+        return lift
     blocking = group_obstacles(diagnosis, failover)
     if readdressing := detached_nodes.advise_new_addresses(diagnosis):
         text, command = readdressing
@@ -282,7 +283,19 @@ def _advise_file_update(diagnosis: Diagnosis) -> tuple[str, Command] | None:
         text = format_message("blocked/moved", nodes=moved)
     else:
         return None
-    others = [name for name in diagnosis.members if name not in quorate]
+    return _advise_run_on_quorate(diagnosis, text)
+
+
+def _advise_timer_lift(diagnosis: Diagnosis) -> tuple[str, Command] | None:
+    """Return the advice if only the timers of ``leave_lossy_links`` make a node's start unsafe."""
+    cluster, layout = diagnosis.topology.cluster, diagnosis.layout
+    held = [name for name in diagnosis.list_inquorate() if rejoin.must_lift_timers(cluster, name, layout)]
+    return _advise_run_on_quorate(diagnosis, format_message("blocked/timers", nodes=held)) if held else None
+
+
+def _advise_run_on_quorate(diagnosis: Diagnosis, text: str) -> tuple[str, Command] | None:
+    """Return a text with the command that applies the layout on the nodes with quorum, if that has a plan."""
+    others = [name for name in diagnosis.members if name not in diagnosis.with_quorum]
     failover = diagnosis.search_to(diagnosis.layout.name, without=others)
     if not failover.layout:
         return None

@@ -6,6 +6,7 @@ unresponsive daemon does not count as stopped, and is never started.
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Collection, Iterable
 
 from pve_corosync import conf
@@ -17,6 +18,8 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology, address_sets
 from pve_corosync.conf import startup_settings
 from pve_corosync.messages import format_message
+from pve_corosync.pillar import lossy_links
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.rules.next_boot import AUTHKEY_CODES, find_rejoin_problems
 
 
@@ -26,7 +29,7 @@ def list_local_files(nodes: dict[str, Node]) -> list[Text]:
 
 
 def choose_start_file(
-    cluster: Cluster, name: str, cluster_name: str, peers: Collection[str]
+    cluster: Cluster, name: str, layout: Layout, peers: Collection[str]
 ) -> tuple[Text | None, list[str]]:
     """Return ``(the file to start a node's Corosync with, [])``, or ``(None, why it is not safe)``.
 
@@ -57,7 +60,7 @@ def choose_start_file(
     version = file.version
     if name not in doc.nodes():
         obstacles.append(format_message("no-start-unlisted", node=name))
-    if doc.cluster_name != cluster_name:
+    if doc.cluster_name != layout.cluster_name:
         obstacles.append(format_message("no-start-cluster", cluster=doc.cluster_name))
     if not quorate:
         unseen = set(doc.nodes()) - {name, *others, *peers}
@@ -70,19 +73,46 @@ def choose_start_file(
         for other in others
         if versions[other] > version
     ]
-    obstacles += list_network_obstacles(cluster, name)
+    obstacles += list_network_obstacles(cluster, name, layout)
     return (None, obstacles) if obstacles else (file, [])
 
 
-def list_network_obstacles(cluster: Cluster, name: str) -> list[str]:
+def list_network_obstacles(cluster: Cluster, name: str, layout: Layout) -> list[str]:
     """Return the faults of a node's paths by which its start would harm the quorate nodes."""
-    quorate = [node for node in cluster.answered.values() if node.name != name and node.runs and node.quorate]
+    quorate = _list_quorate_peers(cluster, name)
     obstacles = []
     if stalled := [node.name for node in quorate if _would_stall(cluster, name, node)]:
         obstacles.append(format_message("no-start-unstable", node=name, nodes=stalled))
+    if must_lift_timers(cluster, name, layout):
+        obstacles.append(format_message("no-start-timers", node=name))
     if cut := _list_cut_members(cluster, name, quorate):
         obstacles.append(format_message("no-start-cut", node=name, nodes=cut))
     return obstacles
+
+
+def must_lift_timers(cluster: Cluster, name: str, layout: Layout) -> bool:
+    """Return whether the timers of ``leave_lossy_links`` would make a node start on a lossy fallback.
+
+    That counts only if the fallback is lossy between the others too, so that a run without the node lifts the
+    timers. A node whose watchdog runs cannot wait for that run.
+    """
+    if cluster.node(name).armed:
+        return False
+    for peer, other in itertools.permutations(_list_quorate_peers(cluster, name), 2):
+        counting = [
+            number
+            for number, addresses in peer.running.items()
+            if lossy_links.has_count(
+                peer.interfaces.get(number, {}), lossy_links.get_own_options(layout, addresses)
+            )
+        ]
+        if counting and all(_would_stall(cluster, end, peer, counting) for end in (name, other.name)):
+            return not _would_stall(cluster, name, peer)
+    return False
+
+
+def _list_quorate_peers(cluster: Cluster, name: str) -> list[Node]:
+    return [node for node in cluster.answered.values() if node.name != name and node.runs and node.quorate]
 
 
 def _list_cut_members(cluster: Cluster, name: str, quorate: Iterable[Node]) -> list[str]:
@@ -99,15 +129,18 @@ def _list_cut_members(cluster: Cluster, name: str, quorate: Iterable[Node]) -> l
     return [] if all(is_cut.values()) else sorted(filter(is_cut.__getitem__, is_cut))
 
 
-def _would_stall(cluster: Cluster, name: str, peer: Node) -> bool:
-    """Return whether a peer can write now, and would send to a node over an unstable path."""
+def _would_stall(cluster: Cluster, name: str, peer: Node, without: Collection[int] = ()) -> bool:
+    """Return whether a peer can write now, and would send to a node over an unstable path.
+
+    :param without: links that it could not use.
+    """
     if not quality.has_losses(cluster) or quality.is_quorum_disturbed(cluster):
         return False
     usable = {}
     for number, addresses in peer.running.items():
         ends = {node: addresses.get(node, "") for node in (name, peer.name)}
         is_down = addresses == cluster.node(name).running.get(number) and not peer.seen(name, number)
-        if _may_carry(cluster, ends, is_down):
+        if number not in without and _may_carry(cluster, ends, is_down):
             usable[number] = ends
     return any(_is_proven_unstable(cluster, peer, usable[n]) for n in traffic.choose_links(peer, [*usable]))
 
@@ -163,7 +196,7 @@ def list_rejoinable(cluster: Cluster, view: Topology) -> list[str]:
             continue
         if any(reason.known and reason.reason in AUTHKEY_CODES for reason in reasons.get(name, ())):
             continue
-        file, _ = choose_start_file(cluster, name, cluster.layout.cluster_name, ())
+        file, _ = choose_start_file(cluster, name, cluster.layout, ())
         if not file or _is_running_file(node, file) or _is_isolated(view, name):
             continue
         if _has_other_encryption(node, file) or _can_reach(started, name, quorate):

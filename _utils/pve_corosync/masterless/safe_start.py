@@ -22,9 +22,7 @@ def report_unreadable(node: Node) -> Finding:
 def plan_safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | None, list[str]]:
     """Return ``(the step that starts this node's Corosync, [])``, or ``(None, why it is not safe)``: see
     :func:`.diagnosis.rejoin.choose_start_file`."""
-    file, reasons = rejoin.choose_start_file(
-        observed, request.node_name, request.layout.cluster_name, request.peers
-    )
+    file, reasons = rejoin.choose_start_file(observed, request.node_name, request.layout, request.peers)
     if file is None:
         return None, reasons
     others = [node for name, node in observed.answered.items() if name != request.node_name]
@@ -95,6 +93,6 @@ def explain_unsafe_start(
     variant = ""
     if local_name in find_not_joined(request.view(observed), request.layout):
         variant = "removed"
-    elif rejoin.list_network_obstacles(observed, local_name):
+    elif rejoin.list_network_obstacles(observed, local_name, request.layout):
         variant = "network"
     return found("alone-not-started", variant, node=local_name, why=reasons, words=details), next_commands

@@ -112,6 +112,7 @@ no-start-version | this node's file has version {own}, newer than version {versi
 no-start-newer | {node} has a file of version {own}, newer than {version}
 no-start-unread | no corosync.conf can be read on {nodes}
 no-start-unstable | the path from {node} to {nodes:and} is unstable, so the writes of all nodes would stall
+no-start-timers | until a run lifts the timers of leave_lossy_links, {node} would start on a fallback that loses packets, and stall all writes
 no-start-cut | {node} reaches {nodes:and} on no link, so its start could cost a member its quorum
 no-start-differ | the files of {nodes} differ
 no-start-behind | corosync on {nodes} runs another version than {version}

@@ -103,6 +103,7 @@ blocked | Repair this first: {why}.
 blocked/or | Or repair what keeps layout {layout} from helping: {why}.
 blocked/differ | First make corosync.conf equal on {nodes:and}:
 blocked/moved | First give the other nodes the new addresses of {nodes:and}:
+blocked/timers | First lift the timers of leave_lossy_links, or {nodes:and} would start on the lossy fallback:
 blocked/start | Start Corosync on {nodes:and} first:
 blocked/code | Give {nodes:and} the code first:
 blocked/key | Accept its key first:
