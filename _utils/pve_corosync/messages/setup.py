@@ -110,7 +110,7 @@ setup-edit/some | {minions:and} {minions:lacks|lack} the pillar `corosync` of {m
 setup-edit/pillar | your pillar is not in a folder of `{environment}`, so setup does not write to it
     -> save these lines there as {path}:
 setup-edit/protect | setup does not edit the existing pillar of {cluster}
-    -> for the protection, merge these lines below `corosync:`. A link replaces the one of its number, and no key may appear twice:
+    -> for the protection, merge these lines below `corosync:`. Links of `degraded` replace all its links, and no key may appear twice:
 
 # the removal
 setup-in-use | your top file assigns {states:and}, so every highstate would fail after the removal

@@ -76,7 +76,7 @@ def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> di
     ranks = link_options.rank_links({number: link.options for number, link in failover.items()})
     preferred = {failover[number].network: failover[number] for number in ranks}
     order = [*(preferred | numbers)]
-    first = normal[min(normal)].network
+    first = normal[link_options.rank_links({n: link.options for n, link in normal.items()})[0]].network
     if first not in [*preferred][:-1]:  # no added link ranks below the network that the failover leaves
         order.sort(key=lambda name: name == first)
     links = {}

@@ -10,6 +10,7 @@ from pve_corosync import pillar_generator
 from pve_corosync.cluster.boot_addresses import ELSEWHERE, make_fate
 from pve_corosync.cluster.networks.external_servers import describe_servers
 from pve_corosync.pillar.config import load_config
+from pve_corosync.pillar.layout import Link
 from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.plan import protection
 from pve_corosync.tools import datacenter
@@ -105,6 +106,13 @@ def test_a_network_that_a_written_failover_has_left_gets_the_lowest_priority(wri
     links = protection._align_links(layouts["degraded"].links, layouts["nominal"].links)
     ranked = sorted(links.values(), key=lambda link: -link.get("priority", 1))
     assert [link["network"] for link in ranked] == order
+
+
+def test_the_network_that_a_failover_leaves_is_the_one_with_the_highest_priority():
+    normal = {0: Link("public", {}), 1: Link("vrack", {}, {"knet_link_priority": "20"})}
+    links = protection._align_links({0: Link("third", {}), 1: Link("public", {})}, normal)
+    ranked = sorted(links.values(), key=lambda link: -link.get("priority", 1))
+    assert [link["network"] for link in ranked] == ["third", "public", "vrack"]
 
 
 def test_the_failover_keeps_the_port_of_a_link():
