@@ -84,7 +84,9 @@ def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[st
         is_derived = record and record.layout not in layouts and layouts.has(record.layout)
         if record and is_derived and runs_links_of(cluster, layouts[record.layout]):
             return [record.layout]
-        layouts = {name: row for name, row in layouts.items() if not _has_left(cluster, record, row)}
+        recorded = record and layouts.get(record.layout)
+        may_run = bool(recorded and runs_links_of(cluster, recorded))
+        layouts = {name: row for name, row in layouts.items() if not _has_left(cluster, record, row, may_run)}
     exact = [name for name, layout in layouts.items() if _runs_exactly(cluster, layout)]
     names = exact or [name for name, layout in layouts.items() if runs_links_of(cluster, layout)]
     return [name for name in names if len(names) == 1 or not _is_outranked(cluster, layouts[name])] or names
@@ -122,18 +124,20 @@ def prefers_other_link(cluster: Cluster, layout: Layout) -> bool:
     )
 
 
-def _has_left(cluster: Cluster, record: LayoutRecord | None, layout: Layout) -> bool:
+def _has_left(cluster: Cluster, record: LayoutRecord | None, layout: Layout, may_run: bool = True) -> bool:
     """Return whether the last change of the links was a failover away from this layout.
 
     Without some node, a failover keeps the links that it can, and may move only the names or migration.
     A join raises the version, and then only the priorities show a failover that has kept all links.
+
+    :param may_run: False if the links of the recorded layout are known to be gone.
     """
     if not record or record.derived is not False:
         return False
     if record.wanted != layout.name or record.layout == layout.name:
         return False
     is_latest = all(node.version == record.version for node in cluster.answered.values() if node.runs)
-    return is_latest or prefers_other_link(cluster, layout)
+    return is_latest or (may_run and prefers_other_link(cluster, layout))
 
 
 def list_regained_networks(cluster: Cluster) -> list[str]:
