@@ -7,7 +7,7 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts, find_record
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members import join_harm, qdevice
 from pve_corosync.members.guest_survey import read_inventory
@@ -78,9 +78,6 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     layouts = request.with_base(cluster).config.layouts
     derived = [name for name in find_active_layouts(cluster, layouts) if name not in layouts]
     active_layouts = [name for name in derived or layouts if join.matches_layout(layouts[name])]
-    record = find_record(cluster, layouts)
-    if record and record.layout in active_layouts:  # a failover may have the links of the pillar's layout
-        active_layouts = [record.layout]
     request = run.request = select_active_layout(request, cluster, active_layouts)
     join = replace(join, host=_choose_host(run, join))
     run.report.update(describe_request(request) | {"links": join.links})

@@ -94,6 +94,18 @@ def test_a_node_joins_during_a_failover_that_keeps_the_dead_network_as_link_0(co
         assert world.ask_status()["kind"] == "healthy"
 
 
+def test_a_repeated_rebuild_keeps_a_failover_that_has_moved_only_the_names():
+    with open_cluster(2, "recommended") as world:
+        layouts = world.pillar["layouts"]
+        layouts["degraded"] = layouts["nominal"] | {"primary": "ring1"}
+        assert world.run("corosync.failover", "degraded")["retcode"] == 0
+        reinstall(world, "pve2")
+        for _ in range(2):
+            report = world.run("corosync.rebuild", "pve2")
+            assert (report["retcode"], report["layout"]) == (0, "degraded")
+        assert {world.sim.nets[row.published] for row in world.sim.daemons.values()} == {"ring1"}
+
+
 @pytest.mark.parametrize(
     ("reachable", "chosen"),
     [(["ring0", "ring1", "lan"], "lan"), (["ring0", "ring1"], "ring0"), (["ring1"], "ring1"), ([], "lan")],
