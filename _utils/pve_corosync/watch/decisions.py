@@ -206,7 +206,8 @@ class Situation:
         record = self.seen.diagnosis.observed.find_newest_note(self.layouts[self.home].cluster_name)
         if not record or record.by == WATCH or record.layout == goal.layout:
             return False
-        if goal.links:  # its own record was replaced, and a run that moves only names raises no version
+        # a run that moves only names raises no version: it shows in the record that it has replaced
+        if goal.links or (goal.origin and goal.origin != record.layout == self.layout):
             return record.version >= (goal.version or 0)
         return goal.version is not None and record.version > goal.version
 
@@ -527,7 +528,7 @@ class Situation:
         due = self.now + BACK_OFF_S[0]
         goal = self.state.goal
         if not goal or goal.layout != layout:  # the failed tries of another move do not count
-            goal = Goal(layout, do, due)
+            goal = Goal(layout, do, due, origin=self.layout)
         goal = replace(goal, kind=kind or do, skip=[*self.seen.skipped], next=due, faults=sorted(self.faults))
         goal = replace(goal, version=self.seen.diagnosis.observed.highest)
         if self.state.suspect and self.state.suspect.is_unstable:

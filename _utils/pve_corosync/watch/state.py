@@ -44,6 +44,7 @@ class Goal:
     #: the faults that its last try was to end, as far as they last: only they wait for the next one.
     faults: list[str] | None = None
     version: int | None = None  #: the highest ``config_version`` of its last try; None before 0.11.0
+    origin: str | None = None  #: the layout that it leaves, if that is known
 
 
 @dataclass(frozen=True)

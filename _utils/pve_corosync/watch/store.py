@@ -50,7 +50,7 @@ _STATE_SHAPE = {
         "due tries! next!": response_schemas.number,
     },
     "goal": {
-        "layout! kind!": response_schemas.text,
+        "layout! kind! origin": response_schemas.text,
         "next! tries version": response_schemas.number,
         "skip faults": response_schemas.TEXTS,
     },

@@ -3,6 +3,7 @@
 import dataclasses
 
 import pytest
+from pve_corosync.watch.action import WatchAction
 from pve_corosync.watch.store import WatchStore
 
 from tests.support.incidents.world import Master
@@ -67,6 +68,20 @@ def test_a_failback_after_the_last_try_ends_the_move(design_world, monkeypatch, 
     world.nodes.sleep(120)
     assert world.type("salt-run corosync.failback")[0]["retcode"] == 0
     shift_records(world, -3600)
+    assert not read_goal_while_paused(world)
+
+
+def test_a_failover_of_only_the_names_ends_a_move_that_has_changed_nothing(design_world, monkeypatch):
+    world = design_world("recommended/3/generated")
+    world.pillar["watch"] = {"failover": "auto"}
+    set_down(world, "lan")
+    with monkeypatch.context() as patch:
+        patch.setattr(WatchAction, "_move", lambda *_: {"retcode": 2, "result": "refused", "summary": ""})
+        world.run("corosync.watch_look")
+    goal = read_goal_while_paused(world)
+    other = min({"avoid-lan-via-bulk", "avoid-lan-via-ring1"} - {goal.layout})
+    assert world.run("corosync.failover", other)["retcode"] == 0
+    assert world.nodes.reached["pve1"]["version"] == goal.version
     assert not read_goal_while_paused(world)
 
 
