@@ -99,6 +99,13 @@ def beacon(config: list[dict]) -> list[dict]:
     return [{"tag": kind, "changes": changes, "wrong": _SEEN["wrong"], "look": look, "time": time.time()}]
 
 
+def close(config: list[dict]) -> None:
+    """
+    Do nothing. Salt looks for this function at each refresh of the pillar or the modules. If it is
+    missing, the minion loads every other beacon, and answers no job meanwhile.
+    """
+
+
 def _options(config: list) -> dict:
     options: dict = {}
     for row in config:
