@@ -87,11 +87,15 @@ def _find_name_addresses(
 ) -> dict[str, list[str]]:
     """Return ``{member: addresses}`` of the names: what pmxcfs publishes, else what the hosts file has.
 
-    This node's own line always counts, because pmxcfs publishes it at its next start.
+    This node's own line always counts, because pmxcfs publishes it at its next start. Of several, that is
+    the one which the resolver prefers.
     """
     names = {}
     for name, listed in hosts.names(hosts_file, members).items():
         published = nodelist.get(name, {}).get("ip")
+        if name == files.host():
+            with contextlib.suppress(files.Failed):
+                listed = [*primary_network.ask_resolver(hosts_file, name).values()] or listed
         names[name] = _drop_unusable([published, *(listed if not published or name == files.host() else ())])
     return names
 

@@ -48,7 +48,7 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pilla
     interface = _find_interface(wanted[name])
     path = os.path.realpath(files.path(HOSTS))
     old = files.read(path) or b""
-    new = hosts.move(old, wanted, _ask_resolver(old, name))
+    new = hosts.move(old, wanted, ask_resolver(old, name))
     access = firewall_access.plan_access(wanted, list_own_addresses, pillar)
     guard = build_guard(wanted, force, is_planned=bool(access.move))
     if refusal := guard.check_names(wanted):
@@ -275,7 +275,7 @@ def _find_interface(address: str) -> str:
     )
 
 
-def _ask_resolver(data: bytes, name: str) -> dict[str, str]:
+def ask_resolver(data: bytes, name: str) -> dict[str, str]:
     """Return ``{name: the address that pmxcfs would take now}`` if the hosts file has several."""
     listed = [address for address in hosts.names(data, [name])[name] if ip.unusable(address) != "loopback"]
     resolved = map(ip.canonical, resolve(name) if len(listed) > 1 else ())

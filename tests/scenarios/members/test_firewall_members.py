@@ -148,6 +148,15 @@ def test_a_second_address_of_a_name_keeps_no_other_address_open(world, cluster_f
 
 
 @BACKENDS
+def test_a_line_of_the_hosts_file_that_is_not_published_changes_no_rule(world, cluster_fw):
+    """A failover takes the name from such a line, and the failback restores it."""
+    world.nodes.cluster_fw = cluster_fw
+    apply_state(world)
+    world.sim.daemons["pve1"].hosts["pve1.example.com pve1"] = "2001:db8::1"
+    assert is_settled(world)
+
+
+@BACKENDS
 def test_an_address_that_only_some_daemons_run_stays_until_the_last_has_left_it(world, cluster_fw):
     world.nodes.cluster_fw = cluster_fw
     daemons = world.sim.daemons
