@@ -456,8 +456,6 @@ class Situation:
         cluster = self.seen.view.cluster
         if cluster.skip and all(node.lost_quorum for node in cluster.members.values()):
             return case._do_nothing("watch-silent", "skipped", nodes=sorted(cluster.skip))
-        if networks := self.seen.list_untested_names():
-            return case._do_nothing("watch-between", "names", layout=self.layout, networks=networks)
         return case._do_nothing("watch-healthy", layout=self.layout)
 
     # -- the failover layout is active

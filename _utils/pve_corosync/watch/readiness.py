@@ -45,6 +45,17 @@ def check_readiness(request: Request, seen: WatchedCluster, findings: Collection
     return found(BLOCKED, "forecast", remedy=commands.command("status"), words={"forecast": forecast})
 
 
+def check_names(seen: WatchedCluster) -> Finding | None:
+    """Return the warning if only some nodes' names are on a network that the pillar lacks."""
+    usages = [row for name, row in seen.view.usage.items() if name not in seen.diagnosis.layout.networks]
+    networks = [row.network for row in usages if row.names and seen.daemons.keys() - row.addresses.keys()]
+    return (
+        found("watch-between", "names", words={"layout": seen.layout, "networks": networks})
+        if networks
+        else None
+    )
+
+
 def describe_block(
     outage: Mapping[str, Any] | None, config: ClusterConfig, cluster: Cluster, active: Collection[str]
 ) -> str:

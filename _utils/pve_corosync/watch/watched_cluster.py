@@ -80,11 +80,6 @@ class WatchedCluster:
         left = list_regained_networks(self.diagnosis.observed.as_seen_by(*self.daemons).toward(home))
         return left if self.diagnosis.layout.primary == home.primary else [*left, home.primary]
 
-    def list_untested_names(self) -> list[str]:
-        """Return the networks that only some nodes' names are on, and that the pillar lacks."""
-        usages = [row for name, row in self.view.usage.items() if name not in self.diagnosis.layout.networks]
-        return [row.network for row in usages if row.names and self.daemons.keys() - row.addresses.keys()]
-
     def list_usages(self, networks: Collection[str]) -> list[Usage]:
         return [usage for name, usage in self.view.usage.items() if name in networks]
 
