@@ -93,8 +93,8 @@ def list_network_obstacles(cluster: Cluster, name: str, layout: Layout) -> list[
 def must_lift_timers(cluster: Cluster, name: str, layout: Layout) -> bool:
     """Return whether the timers of ``leave_lossy_links`` would make a node start on a lossy fallback.
 
-    That counts only if the fallback is lossy between the others too, so that a run without the node lifts the
-    timers. A node whose watchdog runs cannot wait for that run.
+    That counts only if two other nodes have no sound fallback either, so that a run without the node lifts
+    the timers. A node whose watchdog runs cannot wait for that run.
     """
     if cluster.node(name).armed:
         return False
@@ -106,7 +106,12 @@ def must_lift_timers(cluster: Cluster, name: str, layout: Layout) -> bool:
                 peer.interfaces.get(number, {}), lossy_links.get_own_options(layout, addresses)
             )
         ]
-        if counting and all(_would_stall(cluster, end, peer, counting) for end in (name, other.name)):
+        has_fallback = not counting or any(
+            peer.seen(other.name, number)
+            and not _would_stall(cluster, other.name, peer, peer.running.keys() - {number})
+            for number in peer.running.keys() - counting
+        )
+        if not has_fallback and _would_stall(cluster, name, peer, counting):
             return not _would_stall(cluster, name, peer)
     return False
 
