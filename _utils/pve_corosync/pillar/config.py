@@ -10,7 +10,7 @@ from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.pillar import derived_layouts, lossy_links, reader
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout, Link, Member, QuorumDevice
-from pve_corosync.pillar.link_options import FastPing
+from pve_corosync.pillar.link_options import FastPing, rank_links
 from pve_corosync.pillar.validation import networks_of
 
 
@@ -203,11 +203,12 @@ def _resolve_layout(shared: Layout, row: dict[str, Any], default: dict[str, Any]
 def _list_abandoned_networks(row: dict[str, Any], default: dict[str, Any]) -> list[str]:
     """Return the networks that the pillar's layout relies on, and another layout abandons.
 
-    These are its primary network, that of its first link, and those on which the other layout has no link.
+    These are its primary network, that of its preferred link, and those without a link in the other layout.
     """
     if row is default:
         return []
-    first = default["links"][min(default["links"])]["network"]
+    ranks = rank_links({number: link["options"] for number, link in default["links"].items()})
+    first = default["links"][ranks[0]]["network"]
     before = {default["primary"], *(link["network"] for link in default["links"].values())}
     after = {link["network"] for link in row["links"].values()} - {default["primary"], first}
     return sorted(before - after - {row["primary"]})
