@@ -84,9 +84,7 @@ def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[st
         is_derived = record and record.layout not in layouts and layouts.has(record.layout)
         if record and is_derived and runs_links_of(cluster, layouts[record.layout]):
             return [record.layout]
-        recorded = record and layouts.get(record.layout)
-        may_run = bool(recorded and runs_links_of(cluster, recorded))
-        layouts = {name: row for name, row in layouts.items() if not _has_left(cluster, record, row, may_run)}
+        layouts = {name: row for name, row in layouts.items() if not _has_left(cluster, record, row)}
     exact = [name for name, layout in layouts.items() if _runs_exactly(cluster, layout)]
     names = exact or [name for name, layout in layouts.items() if runs_links_of(cluster, layout)]
     return [name for name in names if len(names) == 1 or not _is_outranked(cluster, layouts[name])] or names
@@ -104,40 +102,50 @@ def is_active(cluster: Cluster, layout: Layout) -> bool:
 
 
 def _is_outranked(cluster: Cluster, layout: Layout) -> bool:
-    """Return whether no run has reached this failover layout, and all daemons prefer another of its links.
+    """Return whether all daemons prefer another link than this failover layout, and not by a run to it.
 
     Only that tells it from the pillar's layout, if both have the same links.
     """
     record = cluster.find_newest_note(layout.cluster_name)
-    if layout.avoids or not layout.has_home_links or layout.name in (layout.home, record and record.layout):
+    if layout.avoids or not layout.has_home_links or layout.name == layout.home:
         return False
-    return prefers_other_link(cluster, layout)
+    is_reached = record and record.layout == layout.name and _is_latest(cluster, record)
+    return not is_reached and prefers_other_link(cluster, layout)
+
+
+def _is_latest(cluster: Cluster, record: LayoutRecord) -> bool:
+    return all(node.version == record.version for node in cluster.answered.values() if node.runs)
 
 
 def prefers_other_link(cluster: Cluster, layout: Layout) -> bool:
     """Return whether all daemons prefer another link than the layout does."""
     preferred = rank_links({number: link.options for number, link in layout.links.items()})[:1]
-    return all(
-        rank_links({number: node.interfaces.get(number, {}) for number in layout.links})[:1] != preferred
+    return _list_preferred_links(cluster, layout).isdisjoint(preferred)
+
+
+def _list_preferred_links(cluster: Cluster, layout: Layout) -> set[int]:
+    """Return those of a layout's link numbers that some daemon ranks first."""
+    return {
+        first
         for node in cluster.answered.values()
         if node.runs
-    )
+        for first in rank_links({number: node.interfaces.get(number, {}) for number in layout.links})[:1]
+    }
 
 
-def _has_left(cluster: Cluster, record: LayoutRecord | None, layout: Layout, may_run: bool = True) -> bool:
+def _has_left(cluster: Cluster, record: LayoutRecord | None, layout: Layout) -> bool:
     """Return whether the last change of the links was a failover away from this layout.
 
     Without some node, a failover keeps the links that it can, and may move only the names or migration.
     A join raises the version, and then only the priorities show a failover that has kept all links.
-
-    :param may_run: False if the links of the recorded layout are known to be gone.
     """
     if not record or record.derived is not False:
         return False
     if record.wanted != layout.name or record.layout == layout.name:
         return False
-    is_latest = all(node.version == record.version for node in cluster.answered.values() if node.runs)
-    return is_latest or (may_run and prefers_other_link(cluster, layout))
+    preferred = {layout.links[number].network for number in _list_preferred_links(cluster, layout)}
+    has_returned = not preferred.isdisjoint(record.list_left(layout.networks))
+    return _is_latest(cluster, record) or (prefers_other_link(cluster, layout) and not has_returned)
 
 
 def list_regained_networks(cluster: Cluster) -> list[str]:
