@@ -28,6 +28,10 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a console's substitute fails, and filters hide the fault of the other network": """rented/2/old:
+        add_ring public; operator; echoes are filtered; private closes the test ports;
+        private drops packets above 1450 bytes; the master is cut off; public fails after change 1;
+        operator""",
     "the pillar adopts a failover while filters hide the loss": """home lab, spare card/2/old:
         add_ring cable; operator; echoes are filtered; the pillar wants degraded; highstate;
         cable loses 20 % on pve1; operator; the pillar wants nominal; highstate""",

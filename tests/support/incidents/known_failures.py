@@ -94,12 +94,4 @@ KNOWN_FAILURES = {
         "and is named again",
         "Writes hang on both networks, and no simulated reload gets through that loss.",
     ),
-    "a console's substitute fails, and filters hide the fault of the other network": KnownFailure(
-        """rented/2/old: add_ring public; operator; echoes are filtered; private closes the test ports;
-        private drops packets above 1450 bytes; the master is cut off; public fails after change 1;
-        operator""",
-        "progress: salt-call --local corosync.apply avoid-private degraded=True has just changed nothing, "
-        "and is named again",
-        "One network is down, and no reload gets through the other.",
-    ),
 }
