@@ -59,5 +59,5 @@ def build_timer_layout(view: Topology, running: Layout, timers: Mapping[int, Tim
         options = {key: value for key, value in link.options.items() if key not in lossy_links.TIMERS}
         options |= timers.get(number, lossy_links.select_timers(link.options))
         links[number] = replace(link, options=options, optional=number not in sound)
-    # for a network that is left, the planner would set priorities
-    return replace(running, links=links, abandoned_addresses=[])
+    # for a network that is left, the planner would set priorities; no address is from the pillar
+    return replace(running, links=links, abandoned_addresses=[], wrong_addresses=())
