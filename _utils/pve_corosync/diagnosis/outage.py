@@ -288,7 +288,8 @@ def _advise_file_update(diagnosis: Diagnosis) -> tuple[str, Command] | None:
 
 def _advise_timer_lift(diagnosis: Diagnosis) -> tuple[str, Command] | None:
     """Return the advice if only the timers of ``leave_lossy_links`` make a node's start unsafe."""
-    cluster, layout = diagnosis.topology.cluster, diagnosis.layout
+    cluster = diagnosis.topology.cluster
+    layout = diagnosis.layout
     held = [name for name in diagnosis.list_inquorate() if rejoin.must_lift_timers(cluster, name, layout)]
     return _advise_run_on_quorate(diagnosis, format_message("blocked/timers", nodes=held)) if held else None
 
