@@ -37,6 +37,7 @@ from pve_corosync.api import exit_codes
 from pve_corosync.api.arguments import Document, Flag, Name, Seconds, SomeNames, Text
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.api.public_function import internal
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import backend
 from pve_corosync.masterless.apply import apply_on_node
@@ -282,8 +283,14 @@ def _run(
     minion = _get_minion()
     host = __salt__["corosync.node_name"]()
     effective_pillar, warnings = minion.load_pillar(pillar)
+
+    def observe_peers() -> Cluster:
+        unnamed = minion.build_request(effective_pillar, host, **call | {"layout": None})
+        return backend.Sight(unnamed, __salt__).gather()[0]
+
     try:
-        request = minion.build_request(effective_pillar, host, **call).with_findings(warnings)
+        request = minion.build_request(effective_pillar, host, observe_peers=observe_peers, **call)
+        request = request.with_findings(warnings)
         local = backend.LocalBackend(
             request,
             __salt__,

@@ -60,12 +60,14 @@ def build_node_request(
     over_ssh: bool = False,
     *,
     read_facts: Callable[[], dict] | None = None,
+    observe_peers: Callable[[], Cluster] | None = None,
 ) -> NodeRequest:
     """Validate the arguments of a run on one node, and return its request. The node never skips itself.
 
     :param minion: this minion's id. :param host: this node's name in corosync, or its host name.
     :param over_ssh: the report is read on a master that uses salt-ssh.
     :param read_facts: returns this node's facts, if the pillar alone does not explain the layout's name.
+    :param observe_peers: returns the cluster, if those facts do not either: a node may miss a failover.
     :raises reader.LayoutError: bad pillar, or unknown layout.
     :raises RunError: no pillar, or one without this node.
     """
@@ -77,6 +79,8 @@ def build_node_request(
     config, findings = _adopt_minion_id(config, name, str(minion))
     if read_facts and config.layouts.may_derive_later(layout):
         config = rebase_config(config, Cluster({name: Node(name, read_facts())}))
+    if observe_peers and config.layouts.may_derive_later(layout):
+        config = rebase_config(config, observe_peers(), anew=True)
     request = build_request(config, layout, skip=skip, force=force)
     console = Console(name, tuple(request.minions.items()) if over_ssh else ())
     skipped = [other for other in request.skip if other != name]

@@ -42,3 +42,10 @@ def test_a_node_whose_lock_has_hung_stalls_under_a_verdict_too():
     assert "pve-hung" in [item["code"] for item in report["findings"]]
     assert report["verdict"]["kind"] == "unstable"
     assert [row["node"] for row in report["state"] if row.get("stalls")] == ["pve1"]
+
+
+def test_a_node_that_has_missed_a_failover_knows_the_layouts_that_derive_from_it():
+    incident = """home lab, spare card/3/generated: the pillar is protected; operator; lan fails;
+        pve3 loses cable, the network of its minion; operator; lan returns; highstate on pve3"""
+    report = apply_after(incident, "pve3", "avoid-cable-via-bulk degraded=True")
+    assert (report["result"], report.get("layout")) == ("reached", "avoid-cable-via-bulk")
