@@ -14,6 +14,7 @@ from pve_corosync.cluster.networks import reach
 from pve_corosync.cluster.pillar_match import Kind, Mismatch, find_mismatches
 from pve_corosync.findings import ERROR, WARNING, Finding
 from pve_corosync.pillar.layout import WrongAddress
+from pve_corosync.pillar.lossy_links import list_yielding
 from pve_corosync.rules.links import report_missing_address
 
 
@@ -44,7 +45,16 @@ def _grade(cluster: Cluster, wrong: WrongAddress, needed: Collection[str]) -> Fi
 
 
 def _is_rescue(cluster: Cluster) -> bool:
-    """Return whether there is an outage, or the layout is a failover that is active or has a cause."""
+    """Return whether a run cannot wait for a corrected pillar.
+
+    That holds in an outage, for a failover that is active or has a cause, and for a link that must lose the
+    timers of ``leave_lossy_links`` with its fallback.
+    """
+    layout = cluster.layout
     view = reach.view_networks(cluster)
-    is_failover = cluster.layout.name != cluster.layout.home
-    return view.needs_failover or (is_failover and (bool(view.failed) or is_active(cluster, cluster.layout)))
+    if view.needs_failover:
+        return True
+    if layout.name != layout.home:
+        return bool(view.failed) or is_active(cluster, layout)
+    down = [number for number, link in layout.links.items() if link.network in view.down]
+    return list_yielding(layout, down) != list_yielding(layout) and is_active(cluster, layout)
