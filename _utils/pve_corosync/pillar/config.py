@@ -204,11 +204,20 @@ def _list_abandoned_networks(row: dict[str, Any], default: dict[str, Any]) -> li
     """Return the networks that the pillar's layout relies on, and another layout abandons.
 
     These are its primary network, that of its preferred link, and those without a link in the other layout.
+    A link that both layouts raise above their first one stays.
     """
     if row is default:
         return []
-    ranks = rank_links({number: link["options"] for number, link in default["links"].items()})
-    first = default["links"][ranks[0]]["network"]
+    left = {default["primary"]}
+    number, network = _find_preferred_link(default)
+    if number == min(default["links"]) or _find_preferred_link(row) != (number, network):
+        left.add(network)
     before = {default["primary"], *(link["network"] for link in default["links"].values())}
-    after = {link["network"] for link in row["links"].values()} - {default["primary"], first}
+    after = {link["network"] for link in row["links"].values()} - left
     return sorted(before - after - {row["primary"]})
+
+
+def _find_preferred_link(row: dict[str, Any]) -> tuple[int, str]:
+    """Return the number and the network of a layout's preferred link."""
+    number = rank_links({number: link["options"] for number, link in row["links"].items()})[0]
+    return number, row["links"][number]["network"]

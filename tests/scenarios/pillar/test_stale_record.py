@@ -59,3 +59,13 @@ def test_a_failover_leaves_the_network_of_the_link_with_the_highest_priority(des
     assert world.run("corosync.apply")["retcode"] == 0
     assert world.run("corosync.failover", "degraded")["retcode"] == 0
     assert [*world.nodes.reached["pve1"]["left"]] == ["ring1"]
+
+
+def test_a_failover_does_not_leave_a_network_that_its_own_priorities_prefer(design_world):
+    world = design_world("recommended/2/generated")
+    layouts = world.pillar["layouts"]
+    layouts["nominal"]["links"][1]["priority"] = 20
+    layouts["degraded"] = copy.deepcopy(layouts["nominal"]) | {"primary": "bulk"}
+    assert world.run("corosync.apply")["retcode"] == 0
+    assert world.run("corosync.failover", "degraded")["retcode"] == 0
+    assert [*world.nodes.reached["pve1"]["left"]] == ["lan"]
