@@ -5,7 +5,9 @@ from unittest import mock
 import pytest
 from pve_corosync.node import runs
 
-from tests.support.incidents.world import open_plain_world
+from tests.support.incidents.player import Player
+from tests.support.incidents.sequence import Sequence
+from tests.support.incidents.world import build_world, open_plain_world
 from tests.support.simulator.timeline import begins_like, open_watched_cluster
 
 pytestmark = pytest.mark.slow
@@ -45,6 +47,21 @@ def test_a_member_that_the_pillar_lacks_is_reported_by_event_and_metric_until_it
         world.pillar["nodes"]["pve4"], world.node_of[entry["minion"]] = entry, "pve4"
         world.sim.unknown = frozenset()
         assert world.run("corosync.watch_look")["result"] == "watch-healthy" and not list_blocked(world)
+
+
+def test_a_name_on_a_network_that_the_pillar_lacks_hides_no_wrong_pillar():
+    sequence = Sequence.parse(
+        """guide/3/generated: add_ring public; operator; renumber private; the minion of pve3 stops;
+        the last command is repeated; the minion of pve3 starts"""
+    )
+    with build_world(sequence) as world:
+        player = Player(world, sequence, lambda text, reports=(): None)
+        for event in sequence.events:
+            player.happen(event)
+        world.pillar["watch"] = {"failover": "auto"}
+        assert world.run("corosync.watch_look")["decision"]["code"] == "watch-between"
+        world.pillar["nodes"]["pve1"]["addresses"]["public"] += "9"
+        assert world.run("corosync.watch_look")["decision"]["code"] == "watch-pillar"
 
 
 def test_the_timers_are_lifted_and_restored_on_a_member_that_the_pillar_lacks():
