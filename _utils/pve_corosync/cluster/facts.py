@@ -129,7 +129,7 @@ def parse(answer: str, minion: str = "") -> dict:
     """Return the facts of a node that was asked over ssh.
 
     :param answer: what :data:`SCRIPT` printed, perhaps broken off.
-    :raises FactsError: not one line of it is there.
+    :raises FactsError: not one line of it is there, or the connection failed before ``/etc/pve`` was read.
     """
     rows = {}
     for line in split_lines(answer):
@@ -142,6 +142,9 @@ def parse(answer: str, minion: str = "") -> dict:
             rows[words[0]] = Row(int(words[1]), text)
     if not rows:
         raise FactsError(f"no facts in the answer: {answer.strip()[:200] or 'it is empty'}")
+    lost = dict(COMMANDS).keys() - {*rows, "link", *PVE_FILES}
+    if lost and not any(row.late for row in rows.values()):  # files that were not sent would seem missing
+        raise FactsError("the answer broke off")
     return build(rows, minion)
 
 

@@ -2,6 +2,7 @@
 
 import subprocess
 import time
+from dataclasses import replace
 
 import pytest
 from pve_corosync import render
@@ -170,6 +171,20 @@ def test_an_answer_that_breaks_off_keeps_what_came(pair):
     told = pair.call("corosync.observe")["nodes"]["pve2"]
     assert told["runtime"] is None and told["local"]["version"] == 5
     assert any("corosync-cmapctl" in text for text in told["problems"])
+
+
+@pytest.mark.parametrize("lost", ["cmap ", "key ", "watchdog "])
+def test_an_answer_that_a_lossy_network_cuts_short_is_asked_for_at_the_next_address(pair, monkeypatch, lost):
+    ask = Peers._ask
+
+    def ask_with_loss(self, name, address, *arguments):
+        result = ask(self, name, address, *arguments)
+        arrived = result.out[: result.out.index(f"\n{lost}") + 1]
+        return replace(result, rc=None, out=arrived) if address == "10.66.0.2" else result
+
+    monkeypatch.setattr(Peers, "_ask", ask_with_loss)
+    facts = pair.call("corosync.observe")["nodes"]["pve2"]
+    assert facts["authkey"] and facts["problems"] == [] and len(pair.one.calls("ssh ")) == 2
 
 
 def test_nonsense_is_no_answer():
