@@ -98,6 +98,7 @@ def must_lift_timers(cluster: Cluster, name: str, layout: Layout) -> bool:
     """
     if cluster.node(name).armed:
         return False
+    optional = {link.addresses.get(name) for link in layout.links.values() if link.optional}
     for peer, other in itertools.permutations(_list_quorate_peers(cluster, name), 2):
         counting = [
             number
@@ -106,11 +107,11 @@ def must_lift_timers(cluster: Cluster, name: str, layout: Layout) -> bool:
                 peer.interfaces.get(number, {}), lossy_links.get_own_options(layout, addresses)
             )
         ]
-        fallbacks = {later for number in counting for later in lossy_links.list_fallbacks(layout, number)}
         has_fallback = not counting or any(
             peer.seen(other.name, number)
             and not _would_stall(cluster, other.name, peer, peer.running.keys() - {number})
-            for number in fallbacks.difference(counting)
+            for number in peer.running.keys() - counting
+            if optional.isdisjoint(peer.running[number].values())
         )
         if not has_fallback and _would_stall(cluster, name, peer, counting):
             return not _would_stall(cluster, name, peer)
