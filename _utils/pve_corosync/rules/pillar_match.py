@@ -40,21 +40,23 @@ def check_cluster(cluster: Cluster) -> list[Finding]:
 
 
 def _grade(cluster: Cluster, wrong: WrongAddress, needed: Collection[str]) -> Finding:
-    is_error = wrong.node in cluster.members and wrong.network in needed and not _is_rescue(cluster)
+    is_needed = wrong.node in cluster.members and wrong.network in needed
+    is_error = is_needed and not (_is_rescue(cluster) or _would_block_timer_lift(cluster, wrong))
     return Mismatch.from_address(wrong).to_finding(ERROR if is_error else WARNING)
 
 
 def _is_rescue(cluster: Cluster) -> bool:
-    """Return whether a run cannot wait for a corrected pillar.
-
-    That holds in an outage, for a failover that is active or has a cause, and for a link that must lose the
-    timers of ``leave_lossy_links`` with its fallback.
-    """
-    layout = cluster.layout
+    """Return whether there is an outage, or the layout is a failover that is active or has a cause."""
     view = reach.view_networks(cluster)
-    if view.needs_failover:
-        return True
-    if layout.name != layout.home:
-        return bool(view.failed) or is_active(cluster, layout)
-    down = [number for number, link in layout.links.items() if link.network in view.down]
-    return list_yielding(layout, down) != list_yielding(layout) and is_active(cluster, layout)
+    is_failover = cluster.layout.name != cluster.layout.home
+    return view.needs_failover or (is_failover and (bool(view.failed) or is_active(cluster, cluster.layout)))
+
+
+def _would_block_timer_lift(cluster: Cluster, wrong: WrongAddress) -> bool:
+    """Return whether a link of ``leave_lossy_links`` has lost its fallback, and no address would move."""
+    layout = cluster.layout
+    if wrong.network == layout.primary and cluster.node(wrong.node).published.get(wrong.node) != wrong.actual:
+        return False
+    down = reach.view_networks(cluster).down
+    failed = [number for number, link in layout.links.items() if link.network in down]
+    return list_yielding(layout, failed) != list_yielding(layout) and is_active(cluster, layout)

@@ -52,6 +52,17 @@ def test_a_wrong_address_stops_a_run_only_while_the_fallback_works(site, typed):
     assert site.sim.daemons["pve1"].links == links
 
 
+def test_a_dead_fallback_moves_no_name_to_a_guessed_address(site):
+    set_timers(site)
+    site.pillar["layouts"]["nominal"]["primary"] = "bulk"
+    site.pillar["nodes"]["pve1"]["addresses"]["bulk"] += "9"
+    site.sim.dead = {"ring1"}
+    site.world.settle()
+    report = site.type("salt-run corosync.move_primary")
+    assert "pillar-mismatch" in [item["code"] for item in report["findings"] if item["severity"] == "error"]
+    assert site.traffic()["names"] == "lan"
+
+
 def test_a_wrong_address_does_not_keep_a_node_out(site):
     boot_beside_lossy_fallback(site)
     mistype_address(site)
