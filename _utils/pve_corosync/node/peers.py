@@ -25,6 +25,8 @@ CONNECT_TIMEOUT = 5
 #: for one peer and one address: the connection, then 20 commands that a healthy node answers in half a
 #: second.
 ASK_TIMEOUT = 12.0
+#: for all further addresses together, once a part of an answer has used that up: HA's watchdog may run.
+RETRY_TIMEOUT = 4.0
 CHECK_TIMEOUT = 25.0
 READ_TIMEOUT = 3.0
 #: for a Salt that is started there, beyond what it is asked to do.
@@ -188,12 +190,17 @@ class Peers:
         candidates = _candidates(name, Node("", own), self.networks)
         if name in self.addresses:
             candidates.insert(0, self.addresses[name])
+        deadline = float("inf")
         for address in dict.fromkeys(candidates):
-            result = self._run_command(name, address, ["sh", "-s"], ASK_TIMEOUT, node_facts.SCRIPT.encode())
+            if (timeout := min(ASK_TIMEOUT, deadline - time.monotonic())) <= 0:
+                break
+            result = self._run_command(name, address, ["sh", "-s"], timeout, node_facts.SCRIPT.encode())
             try:
                 facts = node_facts.parse(result.out, self.minions[name])
             except node_facts.FactsError as exc:
                 reasons.append(f"{address}: {result.complaint if result.rc else exc}")
+                if result.late and result.out:
+                    deadline = min(deadline, time.monotonic() + RETRY_TIMEOUT)
                 continue
             self.addresses[name] = address
             self.why.pop(name, None)

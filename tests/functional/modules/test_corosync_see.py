@@ -3,6 +3,7 @@
 import subprocess
 import time
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from pve_corosync import render
@@ -12,6 +13,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis import status
 from pve_corosync.node.peers import Peers
+from pve_corosync.node.subprocesses import Result
 from pve_corosync.pillar.config import parse_pillar
 
 pytestmark = pytest.mark.slow
@@ -183,8 +185,24 @@ def test_an_answer_that_a_lossy_network_cuts_short_is_asked_for_at_the_next_addr
         return replace(result, rc=None, out=arrived) if address == "10.66.0.2" else result
 
     monkeypatch.setattr(Peers, "_ask", ask_with_loss)
+    monkeypatch.setattr("pve_corosync.node.peers.RETRY_TIMEOUT", 60)  # the machine may be busy
     facts = pair.call("corosync.observe")["nodes"]["pve2"]
     assert facts["authkey"] and facts["problems"] == [] and len(pair.one.calls("ssh ")) == 2
+
+
+def test_a_peer_that_is_slow_on_four_networks_does_not_cost_four_timeouts(pair, monkeypatch):
+    waits = []
+
+    def ask_slow_peer(self, name, address, command, timeout, data):
+        waits.append(timeout)
+        return Result(None, "time 0 \n", "", timeout)
+
+    own = pair.call("corosync.facts")
+    monkeypatch.setattr("pve_corosync.node.files.root", lambda: str(pair.one.root))
+    monkeypatch.setattr("pve_corosync.node.peers.time", SimpleNamespace(monotonic=lambda: sum(waits)))
+    monkeypatch.setattr(Peers, "_ask", ask_slow_peer)
+    peers = Peers({"pve2": "pve2"}, {f"net{n}": {"pve2": f"10.66.{n}.2"} for n in range(4)})
+    assert peers.facts(own) == {} and waits[1:] == [4]
 
 
 def test_nonsense_is_no_answer():
