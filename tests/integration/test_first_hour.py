@@ -1,6 +1,6 @@
 """docs/master.md typed word for word with a checkout, and with GitFS from an address outside the checkout.
 
-tests/lab/test_main_uses.py does so with the package. ``pytest -s`` shows how long the first sync takes.
+tests/lab/setup/test_main_uses.py does so with the package. ``pytest -s`` shows how long the first sync takes.
 """
 
 import json

@@ -14,8 +14,8 @@ import pytest
 from lab import base
 from lab.cluster import Lab, LabError
 from tests.kept_results import EARLIER
-from tests.lab.ordering import sort_into_units
-from tests.lab.pool import LabPool
+from tests.lab.support.ordering import sort_into_units
+from tests.lab.support.pool import LabPool
 
 SUITES = os.environ.get("LAB_SUITES", base.SUITES[0]).split()
 FOLDER = Path(__file__).resolve().parent
@@ -25,8 +25,8 @@ ARTIFACTS = FOLDER.parents[1] / "artifacts"
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
     """Order the lab tests, and make a group for ``--dist=loadgroup`` of those that belong together."""
-    ours = [item for item in items if item.path.parent == FOLDER]
-    items[:] = [item for item in items if item.path.parent != FOLDER]
+    ours = [item for item in items if FOLDER in item.path.parents]
+    items[:] = [item for item in items if FOLDER not in item.path.parents]
     for number, unit in enumerate(sort_into_units(ours, config.stash[EARLIER]["durations"])):
         for item in unit:
             item.add_marker(pytest.mark.xdist_group(f"unit{number}"))

@@ -33,20 +33,24 @@ RUN_ELSEWHERE = {
         "tests/integration/test_orchestrations.py",
         '"orch.failover"',
     ),
-    "salt-run corosync.rebuild pve2": ("tests/lab/test_rebuild.py", '"One node unreachable"'),
-    "salt pve2 saltutil.sync_all": ("tests/lab/test_failover.py", '"Code differs", 0'),
-    "salt-run saltutil.sync_all": ("tests/lab/test_failover.py", '"Code differs", 1'),
+    "salt-run corosync.rebuild pve2": ("tests/lab/members/test_rebuild.py", '"One node unreachable"'),
+    "salt pve2 saltutil.sync_all": ("tests/lab/failover/test_failover.py", '"Code differs", 0'),
+    "salt-run saltutil.sync_all": ("tests/lab/failover/test_failover.py", '"Code differs", 1'),
     "salt 'pve*' saltutil.refresh_pillar wait=True": (
-        "tests/lab/test_networks.py",
+        "tests/lab/failover/test_networks.py",
         "saltutil.refresh_pillar",
     ),
-    "salt 'pve*' state.apply corosync.firewall": ("tests/lab/test_link_edits.py", '"corosync.firewall"'),
-    "salt pve1 ha_manager.disarm": ("tests/lab/test_ha.py", "disarmed(cluster)"),
-    "salt pve1 ha_manager.arm": ("tests/lab/test_ha.py", "disarmed(cluster, False)"),
-    "salt pve1 pvesr.end_receives 100": ("tests/lab/test_transfers.py", '"pvesr.end_receives"'),
-    "sudo lab/demo": ("tests/lab/test_story.py", "Story"),
+    "salt 'pve*' state.apply corosync.firewall": (
+        "tests/lab/failback/test_link_edits.py",
+        '"corosync.firewall"',
+    ),
+    "salt pve1 ha_manager.disarm": ("tests/lab/failover/test_ha.py", "disarmed(cluster)"),
+    "salt pve1 ha_manager.arm": ("tests/lab/failover/test_ha.py", "disarmed(cluster, False)"),
+    "salt pve1 pvesr.end_receives 100": ("tests/lab/failover/test_transfers.py", '"pvesr.end_receives"'),
+    "sudo lab/demo": ("tests/lab/failover/test_story.py", "Story"),
 } | dict.fromkeys(
-    read_commands("docs/install.md")["Four commands"][:3], ("tests/lab/test_setup.py", '"Four commands"')
+    read_commands("docs/install.md")["Four commands"][:3],
+    ("tests/lab/setup/test_setup.py", '"Four commands"'),
 )
 #: ``{command: why no test runs it}``
 NOT_RUN = {

@@ -44,7 +44,7 @@ def test_the_longest_case_comes_first_unless_its_file_shares_a_fixture(tmp_path)
     assert after[:2] == list_cases(before, "test_link_edits.py")
     files = [path for path, _ in itertools.groupby(test.split("::")[0] for test in after)]
     kinds = ["test_ceph.py", "test_three_nodes.py", "test_paused_daemons.py", "test_story.py"]
-    places = [files.index(f"tests/lab/{name}") for name in kinds]
+    places = [[path.rpartition("/")[2] for path in files].index(name) for name in kinds]
     assert places == sorted(places)
     assert list_cases(after, "test_three_nodes.py")[0] == longest
     on_three = [test for test in list_cases(after, "test_relapse.py") if "two_nodes" not in test]

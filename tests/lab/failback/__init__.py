@@ -1,0 +1,1 @@
+"""Failbacks and planned changes of the links on real daemons."""

@@ -1,0 +1,1 @@
+"""Failovers on real daemons."""

@@ -1,0 +1,1 @@
+"""The states on real daemons."""

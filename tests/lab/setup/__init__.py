@@ -1,0 +1,1 @@
+"""Installations and upgrades, typed as the manual gives them."""

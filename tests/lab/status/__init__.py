@@ -1,0 +1,1 @@
+"""What status and the checklist see on real daemons."""
