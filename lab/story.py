@@ -1,7 +1,7 @@
 """The demo: the vRack of a cluster fails, and the cluster fails over to the public network and back.
 
-lab/demo plays it, and tests/lab/failover/test_story.py plays it and looks behind it. Everything that is typed in it is
-in docs/runbook.md, or leads to what is.
+lab/demo plays it, and tests/lab/failover/test_story.py plays it and looks behind it. Everything that is
+typed in it is in docs/runbook.md, or leads to what is.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """A stand-in for the command ``ceph`` that lags and hangs, and the contract that holds it to the real one.
 
 Each node has a monitor, a manager and an OSD; the pool has a copy on each and needs two. ``check_contract``
-runs on the stand-in in CI, and on real Ceph at night (tests/lab/members/test_ceph.py). A test may start metadata
-servers, which the contract does not cover: their answers follow Ceph's MDSMonitor.cc.
+runs on the stand-in in CI, and on real Ceph at night (tests/lab/members/test_ceph.py). A test may start
+metadata servers, which the contract does not cover: their answers follow Ceph's MDSMonitor.cc.
 """
 
 import json
