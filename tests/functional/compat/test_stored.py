@@ -119,6 +119,8 @@ RUNS = {
     "b0a412d9-timers": {"20261218000000000003": ("nominal", "done")},
     "b0a412d9-switch": {"20261218000000000001": ("avoid-bulk+private-via-public", "reached")},
     "b0a412d9-transfers": {"20261218000000000001": ("degraded", "reached")},
+    "7ea02e5b-rejoin": {"20261218000000000003": ("nominal", "done")},
+    "7ea02e5b-tasks": {"20261218000000000001": ("degraded", "failed")},
 }
 #: the releases that have stored a guard, a stable period and journals on the nodes.
 SINCE_0_7_0 = ["e0095b53", "6e979758"]

@@ -15,6 +15,11 @@ REPO = pathlib.Path(__file__).resolve().parents[3]
 from tests.compat import releases
 
 NEWEST, *OLDER = reversed(releases.IN_MEMORY)
+#: CI loads the last release, each night the last three, and the weekly run all.
+LOADED = [
+    *repeat_nightly(NEWEST, *OLDER[:2]),
+    *(pytest.param(release, marks=[pytest.mark.nightly, pytest.mark.weekly]) for release in OLDER[2:]),
+]
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
@@ -40,7 +45,7 @@ def fresh(tmp_path_factory):
     return found
 
 
-@pytest.mark.parametrize("release", [NEWEST, *repeat_nightly(*OLDER)])
+@pytest.mark.parametrize("release", LOADED)
 def test_a_minion_that_was_not_restarted_has_the_new_code_and_nothing_else(release, fresh, tmp_path):
     old = releases.unpack(release, tmp_path / release)
     assert ended(tmp_path / "x", old, REPO) == fresh

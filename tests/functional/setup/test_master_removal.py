@@ -136,9 +136,9 @@ def test_the_removal_keeps_a_module_that_the_administrator_has_put_in_place_of_o
 
 
 @pytest.fixture
-def stored(master):
-    """The master that setup of 0.10.0 has left, moved into the temporary folder."""
-    source = REPO / "tests/compat/stored/b0a412d9-setup"
+def stored(request, master):
+    """The master that setup of a release has left, by default of 0.10.0, moved into the temporary folder."""
+    source = REPO / f"tests/compat/stored/{getattr(request, 'param', 'b0a412d9')}-setup"
     shutil.copytree(source, master.root, dirs_exist_ok=True)
     shutil.copytree(source / "etc/salt", master.root / "etc", dirs_exist_ok=True)
     shutil.rmtree(master.root / "etc/salt")
@@ -146,9 +146,10 @@ def stored(master):
         if path.is_file():
             master.write({path: re.sub(r"/srv/|/opt/|(?<=root_dir: )/", r"HERE\g<0>", path.read_text())})
     link = master.root / "opt/pve-corosync/current"
-    copy = link.read_text()  # the link is stored as a file
-    link.unlink()
-    link.symlink_to(copy)
+    if link.exists():
+        copy = link.read_text()  # the link is stored as a file
+        link.unlink()
+        link.symlink_to(copy)
     master.facts = answers(simulation.Sim({0: "vrack"}, ["pve1", "pve2", "pve3"]).observed())
     return master
 
@@ -165,6 +166,16 @@ def test_a_master_of_0_10_0_is_upgraded_and_removed_whole(stored):
     }
     assert {name for name in before if after.get(name) != before[name]} == gone
     assert gone.isdisjoint(after) and (stored.root / SERVED / "orch/reboot.sls").exists()
+    assert stored.type("remove")["result"] == "done"
+    assert stored.read_files() == {"etc/master": before["etc/master"]}
+
+
+@pytest.mark.parametrize("stored", ["7ea02e5b"], indirect=True)
+def test_a_protected_master_of_0_11_0_keeps_its_files_and_is_removed_whole(stored):
+    before, options = stored.read_files(), stored.read_options()
+    report = stored.type()
+    assert (report["result"], list_codes(report), stored.read_options()) == ("done", [], options)
+    assert before.items() <= stored.read_files().items()
     assert stored.type("remove")["result"] == "done"
     assert stored.read_files() == {"etc/master": before["etc/master"]}
 
