@@ -47,7 +47,7 @@ WAYS = {
     ),
 }
 MARKS = {
-    ("master", "names", "loss"): [],
+    ("master", "names", "loss"): NIGHTLY,
     ("highstate", "links", "loss"): NIGHTLY,
     ("master", "last", "loss"): NIGHTLY,
 }

@@ -81,6 +81,7 @@ def test_status_notices_the_migration_network_without_a_link(site):
     wait_for(lambda: show_status(site)[0] == 0, 30, what="status to see the repair")
 
 
+@pytest.mark.nightly
 def test_a_second_ring_is_added_by_following_the_screen(site):
     number, network = re.search(
         r"add a second link: `(\d): \{network: (\w+)\}`", show_status(site)[1]
@@ -161,7 +162,7 @@ def disturb_public(lab, match):
 @pytest.mark.parametrize(
     ("moment", "fault"),
     [
-        ("names", "loss"),
+        pytest.param("names", "loss", marks=pytest.mark.nightly),
         pytest.param("links", "loss", marks=pytest.mark.nightly),
         pytest.param("certificates", "cut", marks=[pytest.mark.nightly, pytest.mark.weekly]),
         pytest.param("certificates", "large", marks=[pytest.mark.nightly, pytest.mark.weekly]),

@@ -13,10 +13,10 @@ import yaml
 
 from lab import package, seed
 from lab.cluster import MASTER, Lab, wait_for
-from lab.runbook import commands, read_section
+from lab.runbook import commands
 from tests.lab.conftest import SUITES
 from tests.lab.support.highstates import all_unmet, changes, layout_state
-from tests.lab.support.installed import reinstall_with_minion, type_line
+from tests.lab.support.installed import read_yaml, reinstall_with_minion, type_line
 from tests.lab.support.phases import PUBLIC, VRACK, heal, members
 from tests.lab.support.reinstalled import DATA, DISK, GUESTS, add_replicated_guest
 
@@ -70,10 +70,6 @@ def type_highstate(lab, line):
         row = layout_state(rows)
         print(f"master# {line}", node, row["comment"], row["changes"].get("steps"), sep="\n")
     return nodes
-
-
-def read_yaml(section):
-    return re.findall(r"```yaml\n(.*?)```", read_section(section, "uses.md"), re.S)
 
 
 def install(lab):
@@ -142,6 +138,7 @@ def assert_cluster(lab, *links):
         assert lab.exec(node, ["getent", "ahostsv4", node]).stdout.split()[0] == links[0][node]
 
 
+@pytest.mark.nightly
 def test_failover_rebuild_and_return(lab):
     highstate, nominal = commands("Return by the pillar", "uses.md")
     install(lab)

@@ -3,7 +3,6 @@
 No machine sees the checkout. Run with both suites, the tests cover Salt 3008 and 3006.
 """
 
-import contextlib
 import json
 import subprocess
 import sys
@@ -13,24 +12,33 @@ import pytest
 import yaml
 
 from lab import package, requirements
-from lab.cluster import MASTER, Lab, wait_for
+from lab.cluster import MASTER, wait_for
 from lab.patience import patient
 from lab.runbook import commands
 from lab.stability import StabilityMonitor
 from tests.compat import releases
-from tests.lab.conftest import SUITES
-from tests.lab.support.installed import reinstall_with_minion, type_line, upload
+from tests.lab.support.installed import (
+    HIGHSTATE,
+    PILLAR,
+    PIP,
+    PROBE,
+    SETUP,
+    has_beacon,
+    has_timers,
+    protect,
+    reinstall_with_minion,
+    type_line,
+    type_pip,
+    upload,
+)
 from tests.lab.support.phases import PUBLIC, VRACK, codes, heal, members, run
 from tests.lab.support.watching import acted, said
 
 pytestmark = pytest.mark.timeout(3000)
 
-PIP, SETUP, HIGHSTATE, PROBE = commands("Four commands", "install.md")
 REMOVE, UNINSTALL = commands("Uninstall", "upgrade.md")
-WHEEL = f"{package.FOLDER}/*.whl"
 MAIN = "/etc/salt/master"
 DROP_IN = "/etc/salt/master.d/zz-pve-corosync.conf"
-PILLAR = "/srv/pillar/corosync.sls"
 BEACONS = "/etc/salt/minion.d/beacons.conf"
 LIST_FOREIGN_FILES = "find /var/cache/salt/master ! -user salt"
 COMMIT = "git init -qb master && git add . && git -c user.name=a -c user.email=a@lab.internal commit -qm a"
@@ -71,29 +79,6 @@ http.server.HTTPServer(("127.0.0.1", 8099), Handler).serve_forever()
 """
 
 
-@pytest.fixture(scope="session")
-def wheel(tmp_path_factory):
-    return package.build_wheel(tmp_path_factory.mktemp("wheel"))
-
-
-@pytest.fixture
-def boot(request, lab_prefix, wheel):
-    """A function that boots two nodes with one link, and a bare master that runs as some user."""
-    with contextlib.ExitStack() as stack:
-
-        def boot_lab(user, packages=()):
-            lab = Lab(f"{lab_prefix}-setup", SUITES[0], wheel=wheel, bare_user=user, packages=packages)
-            request.node.funcargs["lab"] = lab  # a failure saves its journals
-            return stack.enter_context(lab)
-
-        yield boot_lab
-
-
-def type_pip(lab, line, source=WHEEL, **variables):
-    """Type a line of the manual with another source in place of the clone."""
-    type_line(lab, line.removesuffix(".") + source, package.build_pip_variables() | variables)
-
-
 def call(lab, line):
     """Type a call of corosync_master, and return its report."""
     done = lab.exec(MASTER, ["sh", "-c", f"{line} --out=json"], timeout=patient(200))
@@ -123,28 +108,6 @@ def read_options(lab):
     return json.loads(lab.exec(MASTER, ["/opt/salt/bin/python", "-c", PRINT_OPTIONS], check=True).stdout)
 
 
-def has_timers(lab):
-    return [
-        "knet_pong_count (u32) = 100" in lab.exec(node, ["corosync-cmapctl", "totem."], check=True).stdout
-        for node in lab.nodes
-    ]
-
-
-def has_beacon(lab):
-    beacons = lab.call("pve*", "beacons.list", "return_yaml=False")
-    return ["corosync" in (beacons[node] or {}) for node in lab.nodes]
-
-
-def protect(lab):
-    """Type the commands after pip, without a pause."""
-    conf = lab.read("pve1", "/etc/pve/corosync.conf")
-    screen = type_line(lab, f"umask 077; {SETUP}")
-    assert "protect-public" in screen and HIGHSTATE in screen and PROBE in screen
-    assert lab.read("pve1", "/etc/pve/corosync.conf") == conf
-    type_line(lab, f"{HIGHSTATE} && {PROBE}")
-    assert has_timers(lab) == [True, True]
-
-
 def survive_cut_without_package(lab):
     type_line(lab, f"{UNINSTALL} -y && systemctl restart salt-master")  # as a new Python does
     lab.wait_minions()
@@ -161,6 +124,7 @@ def survive_cut_without_package(lab):
     lab.exec("pve1", ["pvesr", "run", "--id", "100-0"], check=True)
 
 
+@pytest.mark.nightly
 def test_four_commands_protect_a_cluster(boot):
     lab = boot("root")
     type_pip(lab, PIP)

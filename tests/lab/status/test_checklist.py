@@ -1,5 +1,7 @@
 """The exit checklist finds what is broken on real nodes; that all of it can be true, the story shows."""
 
+import pytest
+
 from lab.cluster import wait_for
 from tests.lab.support.links import cut_off
 from tests.lab.support.phases import PUBLIC, VRACK, arm_ha, run
@@ -16,6 +18,7 @@ def look(lab, wanted):
     assert not {item: rows[item] for item, words in wanted.items() if words not in rows[item]["seen"]}
 
 
+@pytest.mark.nightly
 def test_each_item_is_found_when_it_is_broken(lab):
     def on(node, *argv):
         lab.exec(node, list(argv), check=True)

@@ -22,6 +22,7 @@ GUESSES = {
     "test_measurement.py": 200,
     "test_ordinary_installation.py": 150,
     "test_reboot_ha.py": 300,
+    "test_recommended.py": 400,
     "test_relapse.py": 120,
     "test_story.py": 200,
     "test_upgrade.py": 250,

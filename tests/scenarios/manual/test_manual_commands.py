@@ -50,7 +50,7 @@ RUN_ELSEWHERE = {
     "sudo lab/demo": ("tests/lab/failover/test_story.py", "Story"),
 } | dict.fromkeys(
     read_commands("docs/install.md")["Four commands"][:3],
-    ("tests/lab/setup/test_setup.py", '"Four commands"'),
+    ("tests/lab/support/installed.py", '"Four commands"'),
 )
 #: ``{command: why no test runs it}``
 NOT_RUN = {
