@@ -49,6 +49,8 @@ primary-dead | {network}, the primary network of layout {layout}, is down betwee
     -> repair {network}, then check: {salt-run:corosync.status}; to use the other links of the layout: {add:force=primary-dead} (the run then ends with `layout-not-reached`)
 primary-dead/avoided | layout {layout} would use {network} again, which is still down between {between}
     -> repair {network}, then check: {salt-run:corosync.status}
+primary-dead/preferred | layout {layout} would make Corosync prefer {network}, which is down between {between}
+    -> repair {network}, then check: {salt-run:corosync.status}
 primary-dead/later | {network}, the primary network of layout {layout}, is down between {between}; the plan ends when the nodes are connected
 no-live-path | no sequence of reloads keeps all nodes connected
     -> strategy=restart: {outage}

@@ -50,6 +50,7 @@ class Request:
     chooses_layout: bool = False
     #: the command is no failover: if its layout is derived and active, it takes over the pillar's edits.
     applies_edits: bool = False
+    is_rollback: bool = False  #: it undoes a run
     backup: BackupPolicy = BackupPolicy.REMOVE_LAST
     #: the relapses that the watch has counted; with them in the record, all wait equally long to fail back.
     relapses: int = 0

@@ -8,11 +8,13 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, check_force, errors, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.rules import conf_copies, knet, links, networks, next_boot, nodes, settings, totem, votes
+from pve_corosync.rules.entered_networks import check_entered_networks
 from pve_corosync.rules.packet_size import check_packet_size
 from pve_corosync.rules.pillar_match import check_addresses
 
 RULES = (
     *nodes.RULES,
+    check_entered_networks,
     check_addresses,
     *links.RULES,
     networks.check_stability,

@@ -8,13 +8,14 @@ from typing import Any
 
 from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.cluster import Cluster, Pair
-from pve_corosync.cluster.layouts.active_layout import list_regained_networks, list_replaced_networks
+from pve_corosync.cluster.layouts.active_layout import list_replaced_networks
 from pve_corosync.cluster.networks import quality, reach, traffic
 from pve_corosync.conf.links import goal_links
 from pve_corosync.corosync_timers import is_slow_to_return
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.link_options import rank_links
+from pve_corosync.rules.entered_networks import find_entered, list_sources
 from pve_corosync.tools.link_log import WINDOW_S
 from pve_corosync.tools.packets import PORTS
 
@@ -159,13 +160,7 @@ def _would_spoil_traffic(view: reach.NetworkView, network: str) -> bool:
         is_restored = layout.name == layout.home and network in list_replaced_networks(view.cluster)
         carriers = [name for name, usage in view.usage.items() if usage.migration or usage.replication]
         return is_restored and any(all(view.is_up(name, pair) for name in carriers) for pair in pairs)
-    abandoned = set(layout.abandoned_addresses)
-    sources = [
-        name
-        for name, usage in view.usage.items()
-        if usage.names or (usage.has_movable_users and not abandoned.isdisjoint(usage.addresses.values()))
-    ]
-    return any(view.is_up(name, pair) for name in sources for pair in pairs)
+    return any(view.is_up(name, pair) for name in list_sources(view) for pair in pairs)
 
 
 def _carries_traffic(view: reach.NetworkView, network: str) -> bool:
@@ -202,7 +197,7 @@ def _is_entered(view: reach.NetworkView, network: str) -> bool:
     """Return whether the layout relies on a network for something that does not use it now."""
     layout = view.cluster.layout
     usage = view.usage[network]
-    if network in list_regained_networks(view.cluster) or (network == layout.primary and not usage.names):
+    if network in find_entered(view):
         return True
     if not set(layout.abandoned_addresses).isdisjoint(usage.addresses.values()):
         return False

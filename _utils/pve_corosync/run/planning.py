@@ -30,6 +30,7 @@ def plan_request(
     :param findings: findings about the nodes' responses; they are added to the plan's own.
     """
     cluster = observed.toward(request.layout, request.skip, request.strategy)
+    cluster = replace(cluster, is_rollback=request.is_rollback)
     plan = planner.plan(
         cluster, request.force, request.config.fast_ping, request.restart_all, escape, request.backup
     )

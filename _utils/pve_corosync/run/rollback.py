@@ -212,7 +212,8 @@ def describe_target(target: RollbackTarget) -> str:
 
 def build_rollback_request(request: AnyRequest, target: RollbackTarget) -> AnyRequest:
     """Return the request that undoes a run."""
-    return replace(request, config=target.config, backup=BackupPolicy.NONE).with_layout(target.layout)
+    request = replace(request, config=target.config, backup=BackupPolicy.NONE, is_rollback=True)
+    return request.with_layout(target.layout)
 
 
 def decide_rollback(pending: dict | None, now: float, lock: dict | None, quorate: bool) -> str:

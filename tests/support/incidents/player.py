@@ -18,6 +18,7 @@ from tests.support.incidents import (
     pillar_edits,
     pillar_mistakes,
     power_cuts,
+    preference,
     watch_duty,
 )
 from tests.support.incidents.rules import GRAVE_RULES, BrokenRule
@@ -75,6 +76,7 @@ class Player(
     node_faults.NodeFaults,
     power_cuts.PowerCuts,
     pillar_mistakes.PillarMistakes,
+    preference.Preferences,
 ):
     """The events of a sequence, and the operator who responds to them.
 
@@ -252,7 +254,8 @@ class Player(
     def highstate(self, node):
         for name in self.world.running:
             if node in (None, name):
-                results = self.world.highstate(name)
+                with self.judge_preference():
+                    results = self.world.highstate(name)
                 self.log(
                     f"    {name}: " + " | ".join(row["comment"] for row in results.values() if row["comment"])
                 )
@@ -422,8 +425,9 @@ class Player(
         self.substitutes.update(SUBSTITUTE.findall(line))
         verdicts = [report.get("verdict") or {} for report in self.reports]
         applies_edit = any(row.get("kind") == "pillar-changed" and row["command"] == line for row in verdicts)
-        self.reports = self.world.type(line, consoles)
-        self.log(f"  $ {line}" + "".join(f" @{name}" for name in consoles if name), self.reports)
+        with self.judge_preference(line):
+            self.reports = self.world.type(line, consoles)
+            self.log(f"  $ {line}" + "".join(f" @{name}" for name in consoles if name), self.reports)
         self.calm.check(is_automatic="watch_look" in line or bool(FAILBACK.search(line)))
         if ASKING.search(line):
             return self.reports

@@ -13,7 +13,8 @@ truth     What a screen calls healthy, up, down or writable is so (``truth.py``)
 return    When all is repaired, one failback restores every file.
 
 ``instability.py``, ``node_faults.py`` and ``watch_duty.py`` have the rules for unstable networks, for sound
-ones, and for the watch; ``lossy_links.py`` has that for links that count pongs.
+ones, and for the watch; ``lossy_links.py`` has that for links that count pongs, and ``preference.py`` those
+for the preferred link and the active layout.
 """
 
 import collections

@@ -6,6 +6,7 @@ its message, so the wording is free.
 
 import itertools
 
+from tests.support.incidents.preference import check_active_layouts
 from tests.support.incidents.rules import BrokenRule, find_routes
 
 #: the messages that call their ``networks`` up, between all members unless they name some nodes.
@@ -19,6 +20,8 @@ def check_truth(world, report):
     falsehoods = [] if is_misnamed else [*_check_tables(world, report)]
     for verdict in [report.get("verdict") or {}, *report.get("clusters", ())]:
         falsehoods += _check_verdict(world, verdict)
+    for row in () if is_misnamed else [report, *report.get("clusters", ())]:
+        falsehoods += check_active_layouts(world, row.get("in_force") or ())
     if report.get("result") == "watch-healthy":
         falsehoods += _check_health(world, world.pillar.get("skip", ()))
     if falsehoods:

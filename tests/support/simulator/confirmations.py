@@ -4,6 +4,7 @@ import functools
 
 from pve_corosync.masterless import rollback_timer
 
+from tests.support.simulator.simulated_machine import replaced
 from tests.support.simulator.simulated_minion import Minion
 
 
@@ -15,5 +16,6 @@ def let_confirmation_expire(site):
         site.backend.sleep(record["due"])
         minion = Minion(site.backend, name, site.pillar, is_local=True)
         functions = {"corosync.apply": functools.partial(minion.call, "corosync.apply")}
-        reports.append(rollback_timer._roll_back(functions, record, RuntimeError))
+        with replaced([(site.backend, "rolling_back", name)]):
+            reports.append(rollback_timer._roll_back(functions, record, RuntimeError))
     return reports

@@ -305,7 +305,11 @@ def test_what_was_begun_with_a_lost_address_goes_on(now, goal):
     """The address stays in every copy on the way, or it would be taken for one that was never there."""
     sim = simulation.Sim(now, NODES[2])
     sim.gone = {("public", "pve2")}
-    goes_on(sim, simulation.layout(goal, NODES[2], primary="vrack"))
+    layout = simulation.layout(goal, NODES[2], primary="vrack")
+    if now.get(0) == "vrack" != goal[0]:  # it would prefer the link that is down, so only force begins it
+        assert codes(plan_to(layout, sim))["primary-dead"] == "error"
+        sim.take(plan_to(layout, sim, force=["primary-dead"]).steps[0])
+    goes_on(sim, layout)
 
 
 def codes(plan):

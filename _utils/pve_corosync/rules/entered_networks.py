@@ -1,0 +1,102 @@
+"""The networks that gain a role in a change, and the rule that none of them is down."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Iterable, Iterator
+
+from pve_corosync.cluster import absent_members
+from pve_corosync.cluster.cluster import Cluster, Pair
+from pve_corosync.cluster.layouts.active_layout import is_active, list_regained_networks
+from pve_corosync.cluster.networks import traffic
+from pve_corosync.cluster.networks.reach import NetworkView, view_networks
+from pve_corosync.cluster.topology import Links, address_sets, links_in
+from pve_corosync.findings import Finding, found
+from pve_corosync.pillar.link_options import rank_links
+
+
+class Role(enum.Enum):
+    """What a network gains; the values are the variants of the message."""
+
+    REGAINED = "avoided"  #: whatever a failover has taken from it
+    NAMES = ""
+    PREFERRED = "preferred"
+
+
+def find_entered(view: NetworkView) -> dict[str, Role]:
+    """Return the networks on which the layout relies for something that does not use them now."""
+    layout = view.cluster.layout
+    entered = {}
+    preferred = layout.links[rank_links({number: link.options for number, link in layout.links.items()})[0]]
+    is_linked = bool(view.linked.get(preferred.network))  # a run tests a new link before it adds it
+    if is_linked and not preferred.optional and not _is_preferred(view, preferred.network):
+        entered[preferred.network] = Role.PREFERRED
+    if not view.usage[layout.primary].names:
+        entered[layout.primary] = Role.NAMES
+    return entered | dict.fromkeys(list_regained_networks(view.cluster), Role.REGAINED)
+
+
+def check_entered_networks(cluster: Cluster) -> Iterator[Finding]:
+    """A planned move gives no role to a network that is down. ``rules.networks`` judges an unstable one."""
+    if cluster.is_rolling_back or not all(node.quorate for node in cluster.members.values()):
+        return
+    view = view_networks(cluster)
+    if not view.cut and not cluster.skip:
+        return
+    for network, role in find_entered(view).items():
+        pairs = view.cut.get(network, []) if role is Role.REGAINED or _is_planned_move(view) else []
+        if network == cluster.layout.primary and not pairs:
+            pairs = _list_cut_skipped(view, network)
+        if pairs:
+            words = {"layout": cluster.layout.name, "between": ", ".join(map("-".join, pairs))}
+            yield found("primary-dead", role.value, words=words, network=network, pairs=[*map(list, pairs)])
+
+
+def has_begun(goal: Links, maps: Iterable[Links]) -> bool:
+    """Return whether link maps are on the way to a goal: its networks on numbers that it does not use."""
+    networks = address_sets(goal)
+    return any(number not in goal and sig.addresses in networks for number, sig in links_in(maps))
+
+
+def list_sources(view: NetworkView) -> list[str]:
+    """Return the networks whose names, migration or replication the layout has on its primary network."""
+    abandoned = set(view.cluster.layout.abandoned_addresses)
+    return [
+        name
+        for name, usage in view.usage.items()
+        if usage.names or (usage.has_movable_users and not abandoned.isdisjoint(usage.addresses.values()))
+    ]
+
+
+def _is_preferred(view: NetworkView, network: str) -> bool:
+    """Return whether some daemon sends on a network whenever that is up."""
+    for name, node in view.cluster.members.items():
+        for number in traffic.choose_links(node, [*node.running]):
+            if node.running[number].get(name) == view.usage[network].addresses.get(name):
+                return True
+    return False
+
+
+def _is_planned_move(view: NetworkView) -> bool:
+    """Return whether the layout is neither reached nor begun, and ends no outage."""
+    cluster, topology = view.cluster, view.topology
+    layout = cluster.layout
+    if view.is_outage or any(name in view.down for name in list_sources(view) if name != layout.primary):
+        return False
+    if topology.apart(topology.goal) or has_begun(topology.goal, topology.current.values()):
+        return False  # the planner refuses the first, and resumes the second
+    record = cluster.find_newest_note(layout.cluster_name)
+    return bool(record and record.layout != layout.name) or not is_active(cluster, layout)
+
+
+def _list_cut_skipped(view: NetworkView, network: str) -> list[Pair]:
+    """Return the pairs with a skipped member between which a failback would put the names on a dead network.
+
+    In other runs, a link may be down only because that member has not received it.
+    """
+    cluster = view.cluster
+    record = cluster.find_newest_note(cluster.layout.cluster_name)
+    is_failback = record and record.layout != record.wanted == cluster.layout.name
+    if not is_failback or not cluster.skip or view.failed or view.usage[network].names:
+        return []
+    return absent_members.find_faults(view).get(network, [])
