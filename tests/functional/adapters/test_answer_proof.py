@@ -99,6 +99,8 @@ def test_an_event_of_another_minion_does_not_replace_the_answer(master, event):
 
 
 def test_an_event_of_another_minion_is_no_answer_of_an_offline_node(master):
+    for name in ("master", "pid"):  # a master that has just started waits for its minions to connect
+        os.utime(master.folder / name, (time.time() - 60,) * 2)
     assert master.ask_pve2(master.send_foreign_event) is None
 
 
