@@ -47,6 +47,7 @@ RUN_ELSEWHERE = {
     "salt pve1 ha_manager.disarm": ("tests/lab/failover/test_ha.py", "disarmed(cluster)"),
     "salt pve1 ha_manager.arm": ("tests/lab/failover/test_ha.py", "disarmed(cluster, False)"),
     "salt pve1 pvesr.end_receives 100": ("tests/lab/failover/test_transfers.py", '"pvesr.end_receives"'),
+    "salt pve2 state.apply": ("tests/lab/setup/test_recommended.py", '"Rebuild a node"'),
     "sudo lab/demo": ("tests/lab/failover/test_story.py", "Story"),
 } | dict.fromkeys(
     read_commands("docs/install.md")["Four commands"][:3],

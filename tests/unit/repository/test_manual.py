@@ -57,6 +57,13 @@ def test_the_readme_installs_with_the_four_commands_that_the_lab_types():
     assert read_commands("README.md")["Install"] == commands("Four commands", "install.md")
 
 
+def test_the_readme_shows_the_three_main_uses_that_the_lab_types():
+    failover, rebuild, failback = read_commands("README.md")["The three main uses"]
+    assert failover in commands("Fail over", "uses.md")
+    assert rebuild in commands("Rebuild a node", "uses.md")
+    assert failback in commands("Return by the pillar", "uses.md")
+
+
 def test_the_pillar_of_the_readme_loads():
     (pillar,) = read_yaml_blocks((REPO / "README.md").read_text())
     assert set(load_config(pillar["corosync"]).layouts) == {"nominal", "degraded"}
