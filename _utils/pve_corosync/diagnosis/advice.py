@@ -12,12 +12,11 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from pve_corosync.cluster import absent_members
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_search import CUT_OFF, Failover, Reason, find_skippable
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.layout import choose_reference_layout
 
 
 @dataclass(frozen=True)
@@ -60,8 +59,8 @@ def advise_failover(diagnosis: Diagnosis) -> Advice:
 def _advise_all(diagnosis: Diagnosis) -> Advice:
     down = tuple(diagnosis.failed_networks)
     if diagnosis.is_split():
-        with_quorum = diagnosis.observed.as_seen_by(*diagnosis.with_quorum)
-        first = choose_reference_layout(find_active_layouts(with_quorum, diagnosis.layouts), diagnosis.wanted)
+        position = locate(diagnosis.observed.as_seen_by(*diagnosis.with_quorum), diagnosis.layouts)
+        first = position.current if position.active else diagnosis.wanted
         return Advice("quorum", down, failover_choice.choose_failover(diagnosis, first))
     if diagnosis.networks.disturbing:  # writes stall, so even a move of the names would hang
         return Advice("quorum", down, irreplaceable=tuple(diagnosis.networks.disturbing))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 import time
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
@@ -13,7 +13,8 @@ from pve_corosync import commands, timespec
 from pve_corosync.cluster import pauses
 from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.layouts import pinned_layout
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_layouts
+from pve_corosync.cluster.layouts.active_layout import rebase_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks.reach import NetworkView
 from pve_corosync.cluster.node import Presence
 from pve_corosync.cluster.topology import Topology
@@ -112,13 +113,14 @@ class Diagnosis:
         self.planned_text = ""
         if planned and self.now < planned["until"]:
             self.planned_text = on_purpose(planned, self.now)
-        self.active_layouts = find_active_layouts(observed, self.layouts)
-        if self.skip and not self.active_layouts:
-            self.active_layouts = find_active_layouts(observed.without(self.skip), self.layouts)
+        self.position = locate(observed, self.layouts)
+        if self.skip and not self.position.active:
+            active = locate(observed.without(self.skip), self.layouts).active
+            self.position = replace(self.position, active=active)
+        self.active_layouts = self.position.active
+        is_away = self.active_layouts and wanted not in self.active_layouts
         #: the active layout, if it is not the pillar's.
-        self.active_layout = (
-            self.active_layouts[0] if self.active_layouts and wanted not in self.active_layouts else ""
-        )
+        self.active_layout = self.position.current if is_away else ""
         self.layout = self.layouts[self.active_layout or (edit.layout if edit else wanted)]
         self.name = self.layout.cluster_name
         removed = [item["data"]["node"] for item in self.findings if item["code"] == "node-not-in-cluster"]

@@ -11,7 +11,7 @@ import itertools
 from collections.abc import Collection, Iterable, Iterator
 from functools import cached_property
 
-from pve_corosync.cluster.layouts.active_layout import find_record, runs_links_of
+from pve_corosync.cluster.layouts.active_layout import runs_links_of
 from pve_corosync.cluster.layouts.layout_record import ASKED, LayoutRecord
 from pve_corosync.cluster.networks import reach, substitutes
 from pve_corosync.cluster.networks.network_usage import Usage
@@ -118,7 +118,7 @@ class _Choice:
     def record(self) -> LayoutRecord | None:
         """The record of the failover that the cluster is on."""
         diagnosis = self.diagnosis
-        record = find_record(diagnosis.observed, diagnosis.layouts)
+        record = diagnosis.position.record
         is_current = record and record.layout in (diagnosis.active_layouts or [record.layout])
         return record if is_current else None
 

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from pve_corosync.cluster.layouts.active_layout import find_record, name_recorded_layout
+from pve_corosync.cluster.layouts.active_layout import name_recorded_layout
 from pve_corosync.diagnosis import outage
 from pve_corosync.diagnosis.diagnosis import Conclusion, Diagnosis
 
 
 def diagnose_missed_failover(diagnosis: Diagnosis) -> Conclusion | None:
     """Name the failback at once. To complete the failover first would move the node's names twice."""
-    record = find_record(diagnosis.observed, diagnosis.layouts)
-    if not record or record.wanted != diagnosis.wanted or record.layout == diagnosis.wanted:
-        return None
-    if diagnosis.wanted in diagnosis.active_layouts or diagnosis.planned_text or diagnosis.unreachable:
+    record = diagnosis.position.pin
+    if not record or diagnosis.planned_text or diagnosis.unreachable:
         return None
     home = diagnosis.layouts[diagnosis.wanted]
     primary = diagnosis.layout.primary_addresses

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_record
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.findings import Finding, found
@@ -14,7 +13,7 @@ from pve_corosync.pillar.layout import Layout
 
 def diagnose_rewritten_hosts(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose nodes on which another program has pointed the names away from the failover's network."""
-    record = find_record(diagnosis.observed, diagnosis.layouts)
+    record = diagnosis.position.record
     if not record or record.layout == diagnosis.wanted != commands.FAILOVER:
         return None
     if record.layout not in diagnosis.active_layouts or diagnosis.unreachable:

@@ -10,8 +10,9 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts import effective_layout, pinned_layout
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_config
+from pve_corosync.cluster.layouts import effective_layout
+from pve_corosync.cluster.layouts.active_layout import rebase_config
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.messages import format_message, join_names
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.plan import phases
@@ -56,9 +57,10 @@ def find_failover_edit(config: ClusterConfig, observed: Cluster) -> FailoverEdit
     """Return the edit that a derived failover lacks; None if there is none, or no such failover is active."""
     config = rebase_config(config, observed)
     layouts = config.layouts
-    pin = pinned_layout.find_pin(config, observed)
+    position = locate(observed, layouts)
+    pin = position.pin
     base, edited = layouts.base, layouts[layouts.base.name]
-    if not pin or not pin.base or base is edited or pin.layout not in find_active_layouts(observed, layouts):
+    if not pin or not pin.base or base is edited or not position.active:
         return None
     active = layouts[pin.layout]
     rebased = layouts.with_base(edited)
@@ -75,11 +77,10 @@ def find_pillar_edit(config: ClusterConfig, observed: Cluster, skip: Iterable[st
     If links and names both differ, and no run has recorded this layout on the nodes, someone may have failed
     over by hand to a network of the pillar. That is no edit.
     """
-    config = rebase_config(config, observed)
-    layouts = config.layouts
-    if find_active_layouts(observed, layouts):
+    position = locate(observed, config.layouts)
+    if position.active:
         return None
-    pinned = pinned_layout.get_enforced_layout(config, observed)
+    layouts, pinned, record = position.layouts, position.enforced, position.record
     cluster = observed.toward(
         effective_layout.adapt_layout(observed.toward(layouts[pinned], skip), layouts[pinned]), skip
     )
@@ -87,7 +88,6 @@ def find_pillar_edit(config: ClusterConfig, observed: Cluster, skip: Iterable[st
         return None
     changes = _find_link_changes(cluster)
     moves_names = bool(phases.movers(cluster))
-    record = pinned_layout.find_newest_record(config, observed)
     is_renumbered = any(change.old and change.old not in cluster.layout.networks for change in changes)
     if not changes or (moves_names and not is_renumbered and not (record and record.layout == pinned)):
         return None

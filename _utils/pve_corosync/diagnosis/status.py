@@ -10,12 +10,8 @@ from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import pinned_layout
-from pve_corosync.cluster.layouts.active_layout import (
-    find_active_layouts,
-    find_record,
-    rebase_config,
-    rebase_layouts,
-)
+from pve_corosync.cluster.layouts.active_layout import rebase_config
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks.traffic import find_traffic_links
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.diagnosis import verdict
@@ -30,7 +26,7 @@ from pve_corosync.findings import Finding, alarms, errors, ordered
 from pve_corosync.pillar.config import ParsedPillar
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.last_good import restore_validation_errors
-from pve_corosync.pillar.layout import Layout, choose_reference_layout
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.report import PastRun, Report, Verdict
 from pve_corosync.rules import all_rules
 from pve_corosync.verification.guest_disks import check_guest_disks
@@ -114,23 +110,12 @@ def compare_layouts(
     layouts: dict[str, Layout], wanted: str, cluster: Cluster, skip: Collection[str] = ()
 ) -> tuple[list[str], list[Finding]]:
     """Return the names of the active layouts, and the findings against the reference layout."""
-    layouts = rebase_layouts(Layouts(layouts, wanted), cluster)
-    active = find_active_layouts(cluster, layouts)
-    reference = layouts[choose_reference_layout(active or _list_recorded(layouts, wanted, cluster), wanted)]
+    position = locate(cluster, Layouts(layouts, wanted))
+    reference = position.layout
     findings = [*all_rules.check(cluster.toward(reference, skip)), *check_ha_released(reference, cluster)]
     findings += check_services(cluster.toward(reference, skip))
     findings += check_stalls(cluster.toward(reference, skip))
-    return active, findings + check_open_subnets(cluster, layouts, wanted)
-
-
-def _list_recorded(layouts: dict[str, Layout], wanted: str, cluster: Cluster) -> list[str]:
-    """Return the layout that the last run reached, if any.
-
-    After a failover without some node the links keep their numbers, so no layout is active once it is back.
-    """
-    known = Layouts(layouts, wanted)
-    record = find_record(cluster, known)
-    return [record.layout] if record and record.wanted == wanted and known.has(record.layout) else []
+    return position.active, findings + check_open_subnets(cluster, position.layouts, wanted)
 
 
 def conclude_status(

@@ -9,7 +9,7 @@ import shlex
 from dataclasses import replace
 
 from pve_corosync import commands
-from pve_corosync.cluster.layouts.active_layout import find_record, list_replaced_networks
+from pve_corosync.cluster.layouts.active_layout import list_replaced_networks
 from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.cluster.networks.write_guard import count_down_to_rollback
 from pve_corosync.diagnosis import failover_choice
@@ -143,7 +143,7 @@ def _is_superseded(diagnosis: Diagnosis, run: PastRun) -> bool:
     active = diagnosis.active_layouts
     if not _is_to_layout(run) or run["layout"] in active:
         return False
-    record = find_record(diagnosis.observed, diagnosis.layouts)  # a console's run is in no journal here
+    record = diagnosis.position.record  # a console's run is in no journal here
     is_overtaken = record is not None and record.layout in active and record.since > run["begun_at"]
     return is_overtaken or diagnosis.wanted in active
 

@@ -14,7 +14,6 @@ from pve_corosync import commands
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_record
 from pve_corosync.cluster.layouts.layout_record import WATCH
 from pve_corosync.cluster.node import Presence
 from pve_corosync.commands import Console
@@ -489,7 +488,7 @@ def unchecked(case: Diagnosis) -> Conclusion | None:
 
 def away(case: Diagnosis) -> Conclusion | None:
     """Not on the wanted layout, and the way back."""
-    record = find_record(case.observed, case.layouts)
+    record = case.position.record
     has_left = case.active_layout or case.networks.left or (record and record.layout != case.wanted)
     if case.wanted in case.active_layouts or not has_left:
         return None

@@ -11,11 +11,11 @@ from collections.abc import Iterator
 from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.node import Node
 from pve_corosync.fleet import node_view
 from pve_corosync.pillar.derived_layouts import Layouts
-from pve_corosync.pillar.layout import Layout, choose_reference_layout
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.tools.counters import Counters
 
 #: metric, labels, value; None is left out.
@@ -79,9 +79,11 @@ def text(
     """
     node = Node("", facts)
     cluster = Cluster({facts.get("node") or "": Node(facts.get("node") or "", facts)})
-    layouts = rebase_layouts(layouts, cluster) if isinstance(layouts, Layouts) else layouts
-    in_force = find_active_layouts(cluster, layouts)
-    goal = layouts[choose_reference_layout(in_force, wanted or "")] if in_force else Layout()
+    in_force, goal = [], Layout()
+    if layouts:
+        position = locate(cluster, Layouts(layouts, wanted or min(layouts)))
+        layouts, in_force = position.layouts, position.active
+        goal = position.layout if in_force else goal
     samples = [*_of_daemon(node), *_of_links(node, goal), ("written_time_seconds", {}, now)]
     samples.append(("orphaned_imports", {}, facts.get("orphaned_imports")))
     samples += _sample_counters(node, counters) if counters else ()

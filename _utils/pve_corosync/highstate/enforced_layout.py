@@ -8,6 +8,7 @@ from dataclasses import replace
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import layout_record, pinned_layout
 from pve_corosync.cluster.layouts.active_layout import rebase_config
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.diagnosis.pillar_edit import find_failover_edit
 from pve_corosync.findings import Finding, found
 from pve_corosync.masterless.node_request import NodeRequest
@@ -59,7 +60,7 @@ def check_record(request: NodeRequest, observed: Cluster, home: bool = False) ->
     words = {"failback": format_master_command(replace(request, layout=config.get_layout()))}
     if layout := pinned_layout.find_unknown_layout(config, observed):
         return [found("record-unreadable", "layout", node=node.name, words=words | {"layout": layout})]
-    if pinned_layout.find_newest_record(config, observed):
+    if locate(observed, config.layouts).record:
         return []
     return [
         found("record-unreadable", node=node.name, words={"path": file["path"]})

@@ -11,6 +11,7 @@ from pve_corosync.cluster import compat
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.layouts.layout_record import LayoutRecord
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks import quality
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import diagnose_request
@@ -27,7 +28,7 @@ def choose_on_console(request: NodeRequest, observed: Cluster) -> LayoutChoice:
         return LayoutChoice(begun.layout.name)
     if layout := _find_peers_failover(request, observed):
         return LayoutChoice(layout, format_message("choice/joined", layout=layout))
-    return choose_layout(request, observed, usual=pinned_layout.get_enforced_layout(request.config, observed))
+    return choose_layout(request, observed, usual=locate(observed, request.config.layouts).enforced)
 
 
 def join_other_console(

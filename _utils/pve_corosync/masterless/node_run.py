@@ -16,6 +16,7 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.layouts.layout_record import LayoutRecord
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.diagnosis import rejoin
@@ -167,7 +168,7 @@ class NodeRun(LayoutRun):
         else:
             if self.local_node.quorate:  # without quorum, the facts have this node's pings
                 self.observed = complete_facts(self.request, self.backend, self.observed, Purpose.CHOICE)
-            self.record_at_choice = pinned_layout.find_newest_record(self.request.config, self.observed)
+            self.record_at_choice = locate(self.observed, self.request.config.layouts).record
             choice = console_choice.choose_on_console(self.request, self.observed)
         if not choice:
             return
@@ -189,7 +190,7 @@ class NodeRun(LayoutRun):
     def save_layout_record(self, has_moved_names: bool = False) -> None:
         """Record the layout on this node if its record differs: another node may have made the change."""
         self.has_later_phases = self.names is not NameScope.NONE and not has_moved_names
-        self.previous_record = pinned_layout.find_newest_record(self.request.config, self.observed)
+        self.previous_record = locate(self.observed, self.request.config.layouts).record
         self.started_by = self.by
         record = self.build_record(self.local_node.version, self.wanted)
         if self.names is not NameScope.NONE and not self.follows_peer and self._is_failover(record["wanted"]):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.findings import Finding, found
 from pve_corosync.masterless import safe_start
 from pve_corosync.masterless.layout_change import change_layout
@@ -64,9 +64,9 @@ def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
 
 def end_as_member(run: NodeRun, result: Result, summary: str) -> Result:
     """End the run with this node among the quorate nodes, on whichever layout they run."""
-    active = find_active_layouts(run.observed, run.request.config.layouts)
+    position = locate(run.observed, run.request.config.layouts)
     run.joined = True
-    run.report["layout"] = active[0] if active else ""
+    run.report["layout"] = position.current if position.active else ""
     return run.ends(result, format_message(summary, version=run.local_node.version))
 
 

@@ -17,7 +17,7 @@ from typing import Any
 
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import errors, found, refusal
 from pve_corosync.members.arbiter import INSTALL_WAIT, QNETD, Arbiter
@@ -57,14 +57,14 @@ def device(run: Procedure, test: bool = False) -> Result:
         run.refused([found("device-none")])
         return "refused"
     cluster = run.take_over_dead_runs(test)
-    active_layouts = find_active_layouts(cluster, request.config.layouts)
+    active_layouts = locate(cluster, request.config.layouts).active
     view = Topology(cluster.toward(request.layout, request.skip))
     problems = [*busy(cluster), *check_all_healthy(view, active_layouts)]
     if wanted:
         problems += check_device(view, request.layout, wanted)
     if run.refused(problems):
         return "refused"
-    request = run.request = select_active_layout(request, cluster, active_layouts)
+    request = run.request = select_active_layout(request, cluster)
     run.report.update(describe_request(request))
     services = run.query_nodes(request.nodes, "corosync.device")
     if wanted:

@@ -7,7 +7,7 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members import join_harm, qdevice
 from pve_corosync.members.guest_survey import read_inventory
@@ -59,7 +59,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     if (
         joining.version and joining.quorate and joining.writable
     ):  # an earlier rebuild was interrupted after the join
-        if not find_active_layouts(cluster, request.config.layouts):  # its names and checks need one
+        if not locate(cluster, request.config.layouts).active:  # its names and checks need one
             allowed = sorted(request.config.layouts)
             if run.refused([found("layout-not-in-force", "member", allowed=allowed, words={"node": node})]):
                 return "refused"
@@ -76,7 +76,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     others = [name for name in request.nodes if name != node]
     join = plan_join(request.layout, node, others, fresh, cluster)
     layouts = request.with_base(cluster).config.layouts
-    derived = [name for name in find_active_layouts(cluster, layouts) if name not in layouts]
+    derived = [name for name in locate(cluster, layouts).active if name not in layouts]
     active_layouts = [name for name in derived or layouts if join.matches_layout(layouts[name])]
     request = run.request = select_active_layout(request, cluster, active_layouts)
     join = replace(join, host=_choose_host(run, join))

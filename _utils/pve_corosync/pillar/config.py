@@ -185,7 +185,6 @@ def _resolve_layout(shared: Layout, row: dict[str, Any], default: dict[str, Any]
         number: Link(link["network"], networks[link["network"]], link["options"], bool(link.get("optional")))
         for number, link in sorted(row["links"].items())
     }
-    home_links = {number: link["network"] for number, link in default["links"].items()}
     abandoned: list[str] = []
     for network in _list_abandoned_networks(row, default):
         abandoned += networks[network].values()
@@ -196,7 +195,6 @@ def _resolve_layout(shared: Layout, row: dict[str, Any], default: dict[str, Any]
         primary=row["primary"],
         totem=shared.totem | row["totem"],
         abandoned_addresses=abandoned,
-        has_home_links={number: link.network for number, link in links.items()} == home_links,
     )
 
 

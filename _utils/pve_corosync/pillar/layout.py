@@ -72,7 +72,6 @@ class Layout:
     #: the pillar's layout, and the addresses of the networks to which it returns migration and replication
     home: str = field(default="", compare=False)
     home_addresses: list[str] = field(default_factory=list, compare=False, repr=False)
-    has_home_links: bool = field(default=False, compare=False, repr=False)  #: each on the same network
     leaves_lossy_links: bool = False  #: see ``pillar.lossy_links``
     #: the pillar's addresses that were replaced here; see ``cluster.layouts.corrected_layouts``.
     wrong_addresses: tuple[WrongAddress, ...] = field(default=(), compare=False)
@@ -98,11 +97,14 @@ class Layout:
         text = json.dumps([links, self.primary_addresses], sort_keys=True)
         return hashlib.sha256(text.encode()).hexdigest()[:16]
 
+    def abandons(self, link: Link) -> bool:
+        """Return whether a link is on a network that this layout leaves."""
+        return not set(self.abandoned_addresses).isdisjoint(link.addresses.values())
+
+    def relies_on(self, link: Link) -> bool:
+        """Return whether a link can be a fallback: it is meant to be up."""
+        return not link.optional and not self.abandons(link)
+
     def minion(self, node: str) -> str:
         """Return a node's minion id; for an unknown node, its name."""
         return self.nodes[node].minion if node in self.nodes else node
-
-
-def choose_reference_layout(names: list[str], wanted: str) -> str:
-    """Return the layout that findings go by: the wanted one if it is in force, or none is; else the first."""
-    return names[0] if names and wanted not in names else wanted

@@ -10,8 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
-from pve_corosync.cluster.layouts.pinned_layout import find_newest_record
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks import reach
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -99,9 +98,10 @@ def _has_failover_begun(request: Request, observed: Cluster) -> bool:
     config = request.config
     if request.layout.name == config.default_layout:
         return False
-    if active := find_active_layouts(observed, config.layouts):
-        return request.layout.name in active
-    record = find_newest_record(config, observed)
+    position = locate(observed, config.layouts)
+    if position.active:
+        return request.layout.name in position.active
+    record = position.record
     return not record or any(
         node.version != record.version for node in observed.answered.values() if node.runs
     )

@@ -7,12 +7,9 @@ from collections.abc import Collection
 
 from pve_corosync.cluster import writes
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import (
-    list_regained_networks,
-    prefers_other_link,
-    runs_links_of,
-)
+from pve_corosync.cluster.layouts.active_layout import list_regained_networks, runs_links_of
 from pve_corosync.cluster.layouts.backup_link import find_backup_links
+from pve_corosync.cluster.layouts.position import prefers_other_link
 from pve_corosync.cluster.networks import quality, reach
 from pve_corosync.conf.links import goal_links
 from pve_corosync.corosync_timers import is_slow_to_return

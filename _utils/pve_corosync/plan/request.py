@@ -10,7 +10,8 @@ from pve_corosync import timespec
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import effective_layout
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_config
+from pve_corosync.cluster.layouts.active_layout import rebase_config
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.commands import FAILOVER, Console
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.pillar.layout import Layout
@@ -93,11 +94,7 @@ class Request:
             return self
         name = self.layout.name
         config = rebase_config(self.config, observed, anew)
-        if (
-            self.applies_edits
-            and self.layout.avoids
-            and name in find_active_layouts(observed, config.layouts)
-        ):
+        if self.applies_edits and self.layout.avoids and name in locate(observed, config.layouts).active:
             edited = config.layouts.with_base(config.layouts[config.layouts.base.name])
             config = replace(config, layouts=edited) if edited.has(name) else config
         is_corrected = config.networks != self.config.networks

@@ -13,8 +13,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts import pinned_layout
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_config
+from pve_corosync.cluster.layouts.active_layout import rebase_config
 from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.cluster.layouts.base_layout import (
     find_free_name,
@@ -22,6 +21,7 @@ from pve_corosync.cluster.layouts.base_layout import (
     read_link_options,
     read_own_options,
 )
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import PRECISION, has_options
 from pve_corosync.pillar import link_options, lossy_links, reader
@@ -53,16 +53,15 @@ def find_rollback_target(
         run has left links that no layout can describe, such as a temporary one.
     """
     config = _correct_pillar(rebase_config(config, cluster, anew=True), cluster)
-    active = find_active_layouts(cluster, config.layouts)
-    others = [name for name in active if name != cluster.layout.name]
+    position = locate(cluster, config.layouts)
+    others = [name for name in position.active if name != cluster.layout.name]
     for name in others:
         if _has_running_settings(config.layouts[name], cluster):
             # the run replaces the record that has a derived layout's base, so the nodes get its links
             spelled_out = name not in config.layouts and _restore_running_links(config, cluster, name)
             return RollbackTarget(replace(config, raw_pillar=(spelled_out or config).raw_pillar), name)
-    name = active[0] if active else pinned_layout.get_enforced_layout(config, cluster)
-    if restored := _restore_running_links(config, cluster, name):
-        return RollbackTarget(restored, name, is_in_pillar=False)
+    if restored := _restore_running_links(config, cluster, position.current):
+        return RollbackTarget(restored, position.current, is_in_pillar=False)
     down = Topology(cluster).dead()
     for name in others or origins:
         if name == cluster.layout.name or not config.layouts.has(name):
@@ -75,7 +74,7 @@ def find_rollback_target(
 def is_running(config: ClusterConfig, cluster: Cluster) -> bool:
     """Return whether the requested layout runs already, so that a rollback would restore nothing."""
     layout = cluster.layout
-    is_active = layout.name in find_active_layouts(cluster, config.layouts)
+    is_active = layout.name in locate(cluster, config.layouts).active
     return is_active and _has_running_settings(layout, cluster)
 
 

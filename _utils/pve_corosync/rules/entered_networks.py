@@ -7,7 +7,8 @@ from collections.abc import Iterable, Iterator
 
 from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.cluster import Cluster, Pair
-from pve_corosync.cluster.layouts.active_layout import is_active, list_regained_networks
+from pve_corosync.cluster.layouts.active_layout import list_regained_networks
+from pve_corosync.cluster.layouts.position import is_active
 from pve_corosync.cluster.networks import traffic
 from pve_corosync.cluster.networks.reach import NetworkView, view_networks
 from pve_corosync.cluster.topology import Links, address_sets, links_in

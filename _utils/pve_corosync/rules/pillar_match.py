@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import is_active
+from pve_corosync.cluster.layouts.position import is_active
 from pve_corosync.cluster.networks import reach
 from pve_corosync.cluster.pillar_match import Kind, Mismatch, find_mismatches
 from pve_corosync.findings import ERROR, WARNING, Finding

@@ -14,6 +14,7 @@ from typing import Any, cast
 from pve_corosync import commands
 from pve_corosync.api.settings import build_facts_call, compute_facts_timeout
 from pve_corosync.cluster.layouts import pinned_layout
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.findings import Finding, errors
@@ -307,7 +308,7 @@ def _note_active(run: LayoutRun, version: int) -> None:
     changed = bool(request.purpose) and any(known.get(key) != record[key] for key in pinned_layout.WORK)
     changed = changed or (request.applies_edits and known.get("base") != record["base"])
     changed = changed or pinned_layout.is_record_outdated(request.config, run.observed)
-    if changed or pinned_layout.get_enforced_layout(request.config, run.observed) != request.layout.name:
+    if changed or locate(run.observed, request.config.layouts).enforced != request.layout.name:
         run.give_back(request.nodes, reached=record)
 
 

@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.commands import FAILOVER
 from pve_corosync.diagnosis import failover_choice
@@ -83,7 +82,7 @@ def _find_begun_failover(request: Request, diagnosis: Diagnosis, down: list[str]
     """Return the layout of a failover that has restored quorum, so that the same command resumes it."""
     if diagnosis.active_layout and (down or diagnosis.layout.avoids):
         return diagnosis.active_layout
-    if pin := pinned_layout.find_pin(request.config, diagnosis.observed):
+    if pin := diagnosis.position.pin:
         return pin.layout
     if diagnosis.active_layouts or diagnosis.edit or not down:
         return ""

@@ -8,10 +8,9 @@ from dataclasses import replace
 from pve_corosync import commands
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts, find_record, prefers_other_link
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks.write_guard import find_opposing_guard, make_failure_finding
 from pve_corosync.findings import Finding, found, ordered
-from pve_corosync.pillar.layout import choose_reference_layout
 from pve_corosync.plan import planner
 from pve_corosync.plan.broken_pillar import grade_findings
 from pve_corosync.plan.escape import Escape
@@ -43,23 +42,17 @@ def plan_request(
 
 
 def select_active_layout(request: Request, observed: Cluster, active: list[str] | None = None) -> Request:
-    """Return the request for the active layout, for a command that names none.
-
-    Of layouts with the same links, it is the pillar's, unless the recorded one is pinned or alone has the
-    running priorities.
+    """Return the request for the current layout, for a command that names none.
 
     :param active: the names of the layouts that match what the nodes run, if the caller knows better.
     :raises RunError: no layout is active, and a restart would move the cluster to the pillar's by surprise.
     """
     request = request.with_base(observed)
-    active = find_active_layouts(observed, request.config.layouts) if active is None else active
-    name = request.layout.name
-    if not active and request.strategy == "restart":
+    position = locate(observed, request.config.layouts)
+    if active is not None:
+        position = replace(position, active=[name for name in position.active if name in active] or active)
+    if not position.active and request.strategy == "restart":
+        name = request.layout.name
         details = {"restart": commands.command("restart", name), "apply": commands.command("apply", name)}
         raise RunError(found("layout-not-in-force", allowed=sorted(request.config.layouts), words=details))
-    record = find_record(observed, request.config.layouts) if len(active) > 1 else None
-    if record and record.layout in active:
-        runs_recorded = not prefers_other_link(observed, request.config.get_layout(record.layout))
-        if runs_recorded and (record.wanted == name or prefers_other_link(observed, request.layout)):
-            name = record.layout
-    return replace(request, layout=request.config.get_layout(choose_reference_layout(active, name)))
+    return replace(request, layout=position.layout)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TypeVar
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.diagnosis import firewall_rules, next_outage, verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.findings import errors, found
@@ -147,7 +147,7 @@ def _merge_rows(known: list[Row], new: list[Row]) -> list[Row]:
 def _is_active(request: Request, observed: Cluster) -> bool:
     """Return whether the layout's links and its primary network are active."""
     moved = phases.movers(request.view(observed))
-    return not moved and request.layout.name in find_active_layouts(observed, request.config.layouts)
+    return not moved and request.layout.name in locate(observed, request.config.layouts).active
 
 
 def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Result:

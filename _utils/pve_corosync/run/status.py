@@ -6,7 +6,8 @@ from collections.abc import Collection
 from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_config
+from pve_corosync.cluster.layouts.active_layout import rebase_config
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks import reach
 from pve_corosync.diagnosis.status import build_status
 from pve_corosync.diagnosis.verdict import DIRE
@@ -42,8 +43,7 @@ def examine_cluster(
     if not pillar.config:
         return build_status(name, pillar, observed, findings, skip=skip, **history), observed
     config = rebase_config(pillar.config, observed)
-    active = find_active_layouts(observed, config.layouts)
-    request = build_request(config, next(iter(active), None), skip=list(skip))
+    request = build_request(config, locate(observed, config.layouts).current, skip=list(skip))
     request = request.with_effective_layout(observed)
     observed = complete_facts(request, backend, observed)
     observed = add_missing_disks(backend, observed)

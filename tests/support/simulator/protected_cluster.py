@@ -18,10 +18,14 @@ def open_cluster(setup="guide/2", protect=True):
     """
     with build_world(Sequence.parse(f"{setup}/generated")) as world:
         if protect:
-            answers = {minion: world.nodes.report_facts(name) for minion, name in world.node_of.items()}
-            world.pillar.update(pillar_generator.adopt(answers, "pve*", protect=True)[0])
+            world.pillar.update(generate_pillar(world, protect=True))
             succeed(world, "apply")
         yield world
+
+
+def generate_pillar(world, protect=False):
+    answers = {minion: world.nodes.report_facts(name) for minion, name in world.node_of.items()}
+    return pillar_generator.adopt(answers, "pve*", protect=protect)[0]
 
 
 def run(world, call):

@@ -1,7 +1,8 @@
 """Which values of a valid pillar the nodes contradict, and which they do not."""
 
 import pytest
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_config
+from pve_corosync.cluster.layouts.active_layout import rebase_config
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.pillar_match import Kind, find_mismatches
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
@@ -133,7 +134,7 @@ def test_the_layouts_get_the_address_that_the_node_has():
     config = rebase_config(load_config(build_pillar(pve2={"vrack": "10.66.0.22"})), observed)
     right = load_config(build_pillar())
     assert (config.layouts, config.networks) == (right.layouts, right.networks)
-    assert find_active_layouts(observed, config.layouts) == ["nominal"]
+    assert locate(observed, config.layouts).active == ["nominal"]
     assert [row.value for row in find_mismatches(observed.toward(config.get_layout()))] == ["10.66.0.22"]
 
 

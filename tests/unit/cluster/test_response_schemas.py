@@ -7,9 +7,10 @@ import pytest
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster import response_schemas, state_rows
 from pve_corosync.cluster.facts import Row
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
+from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.plan import planner
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.rules import all_rules
@@ -35,7 +36,7 @@ def look(nodes):
     all_rules.check(cluster.toward(LAYOUTS["degraded"]))
     planner.plan(cluster.toward(LAYOUTS["degraded"]))
     planner.plan(cluster.toward(LAYOUTS["nominal"], strategy="restart"))
-    find_active_layouts(cluster, LAYOUTS)
+    locate(cluster, Layouts(LAYOUTS, "nominal"))
     state_rows.has_unhealthy_node(state_rows.list_node_states(cluster))
     quorum_history.list_ring_ids(cluster, [], cluster)
     choose_writer(MINIONS, cluster)

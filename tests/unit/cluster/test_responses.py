@@ -5,12 +5,12 @@ import json
 import pytest
 from pve_corosync import commands, conf
 from pve_corosync.cluster import state_rows
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.node import Node, Presence
 from pve_corosync.cluster.responses import decode_cluster, extract_error
 from pve_corosync.cluster.run_locks import describe_held_lock
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.layout import choose_reference_layout
+from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.verification import checklist
 
@@ -94,8 +94,8 @@ def test_observe_takes_the_last_line_of_a_traceback():
 
 def test_in_force_needs_all_links_on_all_nodes():
     nominal = {"name": "nominal", "nodes": LAYOUT["nodes"], "links": {0: LAYOUT["links"][1]}}
-    layouts = {"degraded": as_layout(LAYOUT), "nominal": as_layout(nominal)}
-    assert find_active_layouts(as_cluster({"nodes": {"pve1": facts(), "pve2": facts("pve2")}}), layouts) == [
+    layouts = Layouts({"degraded": as_layout(LAYOUT), "nominal": as_layout(nominal)}, "nominal")
+    assert locate(as_cluster({"nodes": {"pve1": facts(), "pve2": facts("pve2")}}), layouts).active == [
         "nominal"
     ]
     other = {
@@ -103,18 +103,12 @@ def test_in_force_needs_all_links_on_all_nodes():
         "pve2": {"addresses": {0: "10.66.0.2"}},
     }
     assert (
-        find_active_layouts(
+        locate(
             as_cluster({"nodes": {"pve1": facts(), "pve2": facts("pve2", runtime={"nodes": other})}}), layouts
-        )
+        ).active
         == []
     )
-    assert find_active_layouts(as_cluster({"nodes": {"pve1": facts(runtime=None)}}), layouts) == []
-
-
-def test_a_cluster_is_held_to_the_wanted_layout_or_to_the_first_in_force():
-    assert choose_reference_layout(["one", "two"], "two") == "two"
-    assert choose_reference_layout(["one", "two"], "three") == "one"
-    assert choose_reference_layout([], "three") == "three"
+    assert locate(as_cluster({"nodes": {"pve1": facts(runtime=None)}}), layouts).active == []
 
 
 def test_in_force_compares_addresses_not_their_spelling():
@@ -125,9 +119,8 @@ def test_in_force_compares_addresses_not_their_spelling():
         "links": {0: {"network": "six", "addresses": addresses}},
     }
     seen = {"pve1": {"addresses": {0: "2001:DB8:0::1"}}, "pve2": {"addresses": {0: "2001:db8::0002"}}}
-    assert find_active_layouts(
-        as_cluster({"nodes": {"pve1": facts(runtime={"nodes": seen})}}), {"six": as_layout(layout)}
-    ) == ["six"]
+    cluster = as_cluster({"nodes": {"pve1": facts(runtime={"nodes": seen})}})
+    assert locate(cluster, Layouts({"six": as_layout(layout)}, "six")).active == ["six"]
 
 
 @pytest.mark.parametrize(

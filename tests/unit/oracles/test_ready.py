@@ -11,11 +11,10 @@ import os
 import random
 
 import pytest
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.members import ready
 from pve_corosync.pillar.config import load_config
-from pve_corosync.pillar.layout import choose_reference_layout
 
 from tests.support.builders.clusters import as_cluster
 from tests.support.repeats import repeat_nightly
@@ -95,9 +94,7 @@ class Site:
             facts["refused"] = refused(self.sim.daemons[node].local)
         observed = as_cluster(seen)
         layouts = dict(config.layouts)
-        layout = layouts[
-            choose_reference_layout(find_active_layouts(observed, layouts), config.default_layout)
-        ]
+        layout = layouts[locate(observed, layouts).current]
         own = (
             ready.RebootFacts.from_dict(checked(QUIET, ready.FACTS_SCHEMA)[0])
             if name in observed.answered

@@ -1,7 +1,7 @@
 """A copy of corosync.conf that the plan replaces stops no plan: what the daemons run counts."""
 
 import pytest
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
 from pve_corosync.masterless import safe_start
@@ -105,7 +105,7 @@ def removed(dead=()):
 def test_a_node_that_only_an_old_runtime_knows_stops_no_plan(name, dead):
     known = layouts_of(simulated_cluster.pillar())
     seen = removed(dead)
-    assert find_active_layouts(as_cluster(seen), known) == ["nominal"]
+    assert locate(as_cluster(seen), known).active == ["nominal"]
     made = plan_to(known[name], seen)
     assert errors(made.findings) == [] and made.complete
     (left,) = [item["data"] for item in made.findings if "left" in item["data"]]

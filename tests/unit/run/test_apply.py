@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
@@ -31,9 +31,7 @@ def test_failover_reaches_and_returns():
     report = run(backend)
     assert (report["result"], report["retcode"]) == ("reached", 0), report
     assert [item["code"] for item in report["findings"]] == ["link-dead"]
-    assert find_active_layouts(as_cluster(backend.sim.observed()), backend.request.config.layouts) == [
-        "degraded"
-    ]
+    assert locate(as_cluster(backend.sim.observed()), backend.request.config.layouts).active == ["degraded"]
     assert not backend.locks
     assert report["seconds"]["quorate"] < report["seconds"]["total"]
     assert "takes_over" not in backend.calls[0][2]
@@ -43,7 +41,7 @@ def test_failover_reaches_and_returns():
     back = SimulatedCluster(build_request(load_config(pillar()), None), backend.sim)
     backend.sim.dead.clear()
     assert run(back)["result"] == "reached"
-    assert find_active_layouts(as_cluster(backend.sim.observed()), back.request.config.layouts) == ["nominal"]
+    assert locate(as_cluster(backend.sim.observed()), back.request.config.layouts).active == ["nominal"]
     assert not backend.sim.lost
 
 
@@ -103,9 +101,7 @@ def test_a_refused_file_writes_nothing_and_gives_the_locks_back():
     functions = [call[0] for call in backend.calls if call[0] != "corosync.ping"]
     assert functions == ["corosync.stage", "corosync.finish"]
     assert not backend.locks
-    assert find_active_layouts(as_cluster(backend.sim.observed()), backend.request.config.layouts) == [
-        "nominal"
-    ]
+    assert locate(as_cluster(backend.sim.observed()), backend.request.config.layouts).active == ["nominal"]
 
 
 @pytest.mark.parametrize("number, dead", [(1, ["vrack"]), (2, ["vrack"]), (3, ["vrack"]), (1, [])])
@@ -348,8 +344,8 @@ def test_a_restart_keeps_the_layout_that_is_in_force():
     request = build_request(load_config(pillar()), strategy="restart")
     request = select_active_layout(request, Cluster(), ["degraded"])
     assert request.layout.name == "degraded"
-    request = select_active_layout(request, Cluster(), ["nominal", "degraded"])
-    assert request.layout.name == "degraded"
+    request = select_active_layout(request, Cluster(), ["degraded", "nominal"])
+    assert request.layout.name == "nominal", "the pillar's layout breaks a tie"
 
 
 def test_a_restart_where_no_layout_is_in_force_has_to_be_told_which():

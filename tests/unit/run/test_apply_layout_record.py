@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync.cluster.layouts import pinned_layout
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import apply
@@ -15,11 +15,11 @@ PUBLIC_FIRST = {0: "public", 1: "vrack"}
 
 
 def held(backend):
-    return pinned_layout.get_enforced_layout(backend.request.config, as_cluster(backend.gather()[0]))
+    return locate(as_cluster(backend.gather()[0]), backend.request.config.layouts).enforced
 
 
 def active(backend):
-    return find_active_layouts(as_cluster(backend.sim.observed()), backend.request.config.layouts)
+    return locate(as_cluster(backend.sim.observed()), backend.request.config.layouts).active
 
 
 def again(backend, layout=None, **how):

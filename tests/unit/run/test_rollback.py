@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 from pve_corosync import render
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.findings import errors
 from pve_corosync.masterless import local_step, node_request
 from pve_corosync.masterless.node_planning import plan_on_node
@@ -29,7 +29,7 @@ def homeward(cuts=(), back=True):
 
 
 def in_force(backend):
-    return find_active_layouts(as_cluster(backend.sim.observed()), backend.request.config.layouts)
+    return locate(as_cluster(backend.sim.observed()), backend.request.config.layouts).active
 
 
 def quorate(backend):

@@ -1,4 +1,4 @@
-"""The active layout: which of the pillar's layouts the daemons run."""
+"""The layouts on their observed base, the newest record, and whose links run. ``position`` weighs these."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
-from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.tools import datacenter
 
 
@@ -33,7 +32,7 @@ def rebase_layouts(layouts: Layouts, cluster: Cluster) -> Layouts:
         failover = _derive_recorded(record, recorded)
         if failover and runs_links_of(cluster, failover):
             return recorded
-        if record.base and not any(_runs_exactly(cluster, layout) for layout in layouts.values()):
+        if record.base and not any(runs_exactly(cluster, layout) for layout in layouts.values()):
             return recorded  # a run has stopped halfway, or the links have drifted
     running = read_running_base(cluster, layouts)
     return layouts.with_base(resolve_base(running, layouts)) if running else layouts
@@ -69,83 +68,6 @@ def _derive_recorded(record: LayoutRecord, layouts: Layouts) -> Layout | None:
     networks = layouts.base.networks
     avoided = record.list_avoided(networks)
     return layouts.derive(avoided, record.find_substitute(networks)) or layouts.derive(avoided, "")
-
-
-def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[str]:
-    """Return the layouts whose links and addresses all running daemons have now; if none is, those that
-    they have as far as nodes that do not answer allow.
-
-    A derived layout can have the links of the pillar's. It is active only if the nodes have noted it, and
-    is then the only one. After a failover that kept its links, the pillar's layout is not active.
-    """
-    if isinstance(layouts, Layouts):
-        layouts = rebase_layouts(layouts, cluster)
-        record = find_record(cluster, layouts)
-        is_derived = record and record.layout not in layouts and layouts.has(record.layout)
-        if record and is_derived and runs_links_of(cluster, layouts[record.layout]):
-            return [record.layout]
-        layouts = {name: row for name, row in layouts.items() if not _has_left(cluster, record, row)}
-    exact = [name for name, layout in layouts.items() if _runs_exactly(cluster, layout)]
-    names = exact or [name for name, layout in layouts.items() if runs_links_of(cluster, layout)]
-    return [name for name in names if len(names) == 1 or not _is_outranked(cluster, layouts[name])] or names
-
-
-def is_active(cluster: Cluster, layout: Layout) -> bool:
-    """Return whether the daemons run the links of a layout, and no derived layout replaces it."""
-    if _is_outranked(cluster, layout):
-        return False
-    record = cluster.find_newest_note(layout.cluster_name)
-    if not record:
-        return not layout.avoids and runs_links_of(cluster, layout)
-    is_recorded = record.can_describe(layout) and not _has_left(cluster, record, layout)
-    return is_recorded and runs_links_of(cluster, layout)
-
-
-def _is_outranked(cluster: Cluster, layout: Layout) -> bool:
-    """Return whether all daemons prefer another link than this failover layout, and not by a run to it.
-
-    Only that tells it from the pillar's layout, if both have the same links.
-    """
-    record = cluster.find_newest_note(layout.cluster_name)
-    if layout.avoids or not layout.has_home_links or layout.name == layout.home:
-        return False
-    is_reached = record and record.layout == layout.name and _is_latest(cluster, record)
-    return not is_reached and prefers_other_link(cluster, layout)
-
-
-def _is_latest(cluster: Cluster, record: LayoutRecord) -> bool:
-    return all(node.version == record.version for node in cluster.answered.values() if node.runs)
-
-
-def prefers_other_link(cluster: Cluster, layout: Layout) -> bool:
-    """Return whether all daemons prefer another link than the layout does."""
-    preferred = rank_links({number: link.options for number, link in layout.links.items()})[:1]
-    return _list_preferred_links(cluster, layout).isdisjoint(preferred)
-
-
-def _list_preferred_links(cluster: Cluster, layout: Layout) -> set[int]:
-    """Return those of a layout's link numbers that some daemon ranks first."""
-    return {
-        first
-        for node in cluster.answered.values()
-        if node.runs
-        for first in rank_links({number: node.interfaces.get(number, {}) for number in layout.links})[:1]
-    }
-
-
-def _has_left(cluster: Cluster, record: LayoutRecord | None, layout: Layout) -> bool:
-    """Return whether the last change of the links was a failover away from this layout.
-
-    Without some node, a failover keeps the links that it can, and may move only the names or migration.
-    A join raises the version, and then only the priorities show a failover that has kept all links.
-    """
-    if not record or record.derived is not False:
-        return False
-    if record.wanted != layout.name or record.layout == layout.name:
-        return False
-    preferred = {layout.links[number].network for number in _list_preferred_links(cluster, layout)}
-    has_returned = not preferred.isdisjoint(record.list_left(layout.networks))
-    return _is_latest(cluster, record) or (prefers_other_link(cluster, layout) and not has_returned)
 
 
 def list_regained_networks(cluster: Cluster) -> list[str]:
@@ -192,16 +114,21 @@ def list_replaced_networks(cluster: Cluster) -> list[str]:
 
 
 def runs_links_of(cluster: Cluster, layout: Layout) -> bool:
-    """Return whether the daemons run the links of a layout, as far as nodes that do not answer allow.
+    return match_links(cluster, layout) is not None
+
+
+def match_links(cluster: Cluster, layout: Layout) -> Layout | None:
+    """Return a layout if the daemons run its links, adapted if nodes that do not answer require that.
 
     A backup link may run beside them.
     """
-    if _runs_exactly(cluster, layout):
-        return True
-    return _runs_exactly(cluster, add_backup_links(cluster, adapt_layout(cluster, layout)))
+    if runs_exactly(cluster, layout):
+        return layout
+    adapted = adapt_layout(cluster, layout)
+    return adapted if runs_exactly(cluster, add_backup_links(cluster, adapted)) else None
 
 
-def _runs_exactly(cluster: Cluster, layout: Layout) -> bool:
+def runs_exactly(cluster: Cluster, layout: Layout) -> bool:
     """Return whether the daemons run exactly these links. A node that the layout lacks is left to a rule."""
     running = [node.running.items() for node in cluster.answered.values() if node.runs]
     known = layout.nodes

@@ -8,7 +8,6 @@ from typing import Any
 
 from pve_corosync import timespec
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts, find_record, rebase_config
 from pve_corosync.cluster.layouts.layout_record import (
     ASKED,
     FORMAT,
@@ -17,6 +16,7 @@ from pve_corosync.cluster.layouts.layout_record import (
     LayoutRecord,
     describe_networks,
 )
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.pillar.config import ClusterConfig
 
 #: the fields of a layout record that describe a planned failover.
@@ -27,34 +27,16 @@ WORK = ("why", "until", "offset", "announced")
 RELAPSE_S = 86400
 
 
-def find_newest_record(config: ClusterConfig, cluster: Cluster) -> LayoutRecord | None:
-    """Return the newest layout record of all reachable nodes."""
-    return find_record(cluster, config.layouts)
-
-
 def find_pin(config: ClusterConfig, cluster: Cluster) -> LayoutRecord | None:
-    """Return the record of the run that left the pillar's layout; None if no other layout is pinned.
-
-    Changing ``layout`` in the pillar ends the pin. So does a failback that left no record, by hand or by a
-    master with older code: another layout is active then.
-    """
-    config = rebase_config(config, cluster)
-    record = find_newest_record(config, cluster)
-    wanted = config.default_layout
-    if not record or record.wanted != wanted or record.layout == wanted:
-        return None
-    if not config.layouts.has(record.layout):
-        return None
-    active = find_active_layouts(cluster, config.layouts)
-    return record if record.layout in active or not active else None
+    return locate(cluster, config.layouts).pin
 
 
 def find_unknown_layout(config: ClusterConfig, cluster: Cluster) -> str:
     """Return the layout of a recorded failover if the pillar has no such layout; else ""."""
-    config = rebase_config(config, cluster)
-    record = find_newest_record(config, cluster)
+    position = locate(cluster, config.layouts)
+    record = position.record
     is_failover = record and record.wanted == config.default_layout
-    return record.layout if record and is_failover and not config.layouts.has(record.layout) else ""
+    return record.layout if record and is_failover and not position.layouts.has(record.layout) else ""
 
 
 def is_record_outdated(config: ClusterConfig, cluster: Cluster, named: str | None = None) -> bool:
@@ -65,23 +47,17 @@ def is_record_outdated(config: ClusterConfig, cluster: Cluster, named: str | Non
 
     :param named: the layout that a state names; defaults to the pillar's.
     """
-    config = rebase_config(config, cluster)
-    record = find_newest_record(config, cluster)
+    position = locate(cluster, config.layouts)
+    record = position.record
     if record is None:
         return False
-    return record.wanted != (named or config.default_layout) or not config.layouts.has(record.layout)
+    return record.wanted != (named or config.default_layout) or not position.layouts.has(record.layout)
 
 
 def get_planned_failover(config: ClusterConfig, cluster: Cluster) -> dict[str, Any] | None:
     """Return the :data:`PLANNED` fields of a planned failover, even an expired one; else None."""
     record = find_pin(config, cluster)
     return {key: getattr(record, key) for key in PLANNED} if record and record.until else None
-
-
-def get_enforced_layout(config: ClusterConfig, cluster: Cluster) -> str:
-    """Return the name of the layout that highstate enforces."""
-    record = find_pin(config, cluster)
-    return record.layout if record else config.default_layout
 
 
 def build_record(

@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync.cluster.layouts import effective_layout
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 
 from tests.support.builders.clusters import as_cluster, layouts_of, plan_to
 from tests.support.simulator import simulated_daemon, simulation
@@ -96,7 +96,7 @@ def test_the_node_that_waited_meets_the_others_and_the_next_run_does_the_rest():
         assert not step.remove
         sim.take(step)
     assert sim.partitions() == [["pve1", "pve2"], ["pve3"]]
-    assert find_active_layouts(as_cluster(sim.observed()), layouts()) == ["degraded"]
+    assert locate(as_cluster(sim.observed()), layouts()).active == ["degraded"]
     again = plan_to(wanted, sim, skip=["pve3"])
     assert again.complete and not again.steps
     sim.dead.clear()

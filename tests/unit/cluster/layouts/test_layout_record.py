@@ -3,8 +3,8 @@
 import json
 
 import pytest
-from pve_corosync.cluster.layouts import pinned_layout
-from pve_corosync.cluster.layouts.active_layout import is_active, rebase_config
+from pve_corosync.cluster.layouts.active_layout import rebase_config
+from pve_corosync.cluster.layouts.position import is_active, locate
 from pve_corosync.pillar.config import load_config
 
 from tests.support.simulator.network_designs import ADDRESSES, DESIGNS, build_site
@@ -26,7 +26,7 @@ def edit(site, *replacements):
 def find_enforced(site):
     observed = site.backend.gather()[0]
     config = rebase_config(load_config(site.pillar), observed)
-    name = pinned_layout.get_enforced_layout(config, observed)
+    name = locate(observed, config.layouts).enforced
     assert is_active(observed, config.get_layout(name))
     return name
 
