@@ -98,7 +98,7 @@ def must_lift_timers(cluster: Cluster, name: str, layout: Layout) -> bool:
     """
     if cluster.node(name).armed:
         return False
-    optional = {link.addresses.get(name) for link in layout.links.values() if link.optional}
+    spare = {link.addresses.get(name) for link in layout.links.values() if not layout.relies_on(link)}
     for peer, other in itertools.permutations(_list_quorate_peers(cluster, name), 2):
         counting = [
             number
@@ -111,7 +111,7 @@ def must_lift_timers(cluster: Cluster, name: str, layout: Layout) -> bool:
             peer.seen(other.name, number)
             and not _would_stall(cluster, other.name, peer, peer.running.keys() - {number})
             for number in peer.running.keys() - counting
-            if optional.isdisjoint(peer.running[number].values())
+            if spare.isdisjoint(peer.running[number].values())
         )
         if not has_fallback and _would_stall(cluster, name, peer, counting):
             return not _would_stall(cluster, name, peer)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pve_corosync import commands, conf
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.effective_layout import find_not_joined
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis import rejoin
 from pve_corosync.findings import Finding, found
@@ -22,7 +23,8 @@ def report_unreadable(node: Node) -> Finding:
 def plan_safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | None, list[str]]:
     """Return ``(the step that starts this node's Corosync, [])``, or ``(None, why it is not safe)``: see
     :func:`.diagnosis.rejoin.choose_start_file`."""
-    file, reasons = rejoin.choose_start_file(observed, request.node_name, request.layout, request.peers)
+    layout = locate(observed, request.config.layouts).layout  # the node starts with the others' file
+    file, reasons = rejoin.choose_start_file(observed, request.node_name, layout, request.peers)
     if file is None:
         return None, reasons
     others = [node for name, node in observed.answered.items() if name != request.node_name]
@@ -93,6 +95,6 @@ def explain_unsafe_start(
     variant = ""
     if local_name in find_not_joined(request.view(observed), request.layout):
         variant = "removed"
-    elif rejoin.list_network_obstacles(observed, local_name, request.layout):
+    elif rejoin.list_network_obstacles(observed, local_name, locate(observed, request.config.layouts).layout):
         variant = "network"
     return found("alone-not-started", variant, node=local_name, why=reasons, words=details), next_commands

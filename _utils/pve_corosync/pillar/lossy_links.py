@@ -28,12 +28,7 @@ def list_fallbacks(layout: Layout, number: int) -> list[int]:
     if number not in links:
         return []
     order = rank_links({n: link.options for n, link in links.items()})
-    abandoned = set(layout.abandoned_addresses)
-    return [
-        other
-        for other in order[order.index(number) + 1 :]
-        if not links[other].optional and abandoned.isdisjoint(links[other].addresses.values())
-    ]
+    return [other for other in order[order.index(number) + 1 :] if layout.relies_on(links[other])]
 
 
 def list_yielding(layout: Layout, failed: Collection[int] = ()) -> list[int]:

@@ -85,7 +85,7 @@ class PacketSize:
 
     def is_spare(self, link: Link) -> bool:
         """Return whether the layout works without a link."""
-        return link.optional or link.kept or {*link.addresses.values()} <= {*self.layout.abandoned_addresses}
+        return link.kept or not self.layout.relies_on(link)
 
     def is_added(self, link: Link) -> bool:
         return not self.cluster.base or link.addresses not in self.cluster.base.links.values()
