@@ -202,20 +202,24 @@ def _list_abandoned_networks(row: dict[str, Any], default: dict[str, Any]) -> li
     """Return the networks that the pillar's layout relies on, and another layout abandons.
 
     These are its primary network, that of its preferred link, and those without a link in the other layout.
-    A link that both layouts raise above their first one stays.
+    If a priority raises a link above the lowest one, it stays where the other layout prefers it too. The
+    lowest link's network is then left if it gets a higher number, and is not preferred.
     """
     if row is default:
         return []
     left = {default["primary"]}
-    number, network = _find_preferred_link(default)
-    if number == min(default["links"]) or _find_preferred_link(row) != (number, network):
-        left.add(network)
+    lowest = min(default["links"])
+    first = default["links"][lowest]["network"]
+    preferred, now_preferred = _find_preferred_network(default), _find_preferred_network(row)
+    if preferred == first or preferred != now_preferred:
+        left.add(preferred)
+    numbers = {link["network"]: number for number, link in row["links"].items()}
+    if numbers.get(first, lowest) > lowest and first != now_preferred:
+        left.add(first)
     before = {default["primary"], *(link["network"] for link in default["links"].values())}
-    after = {link["network"] for link in row["links"].values()} - left
-    return sorted(before - after - {row["primary"]})
+    return sorted(before - (numbers.keys() - left) - {row["primary"]})
 
 
-def _find_preferred_link(row: dict[str, Any]) -> tuple[int, str]:
-    """Return the number and the network of a layout's preferred link."""
+def _find_preferred_network(row: dict[str, Any]) -> str:
     number = rank_links({number: link["options"] for number, link in row["links"].items()})[0]
-    return number, row["links"][number]["network"]
+    return row["links"][number]["network"]

@@ -183,6 +183,31 @@ def test_resolve_names_the_networks_that_a_layout_leaves(links, primary, left):
     assert config.get_layout().abandoned_addresses == []
 
 
+@pytest.mark.parametrize(
+    ("links", "preferred", "left"),
+    [
+        ({0: "storage", 1: "vrack"}, "storage", {"vrack"}),
+        ({0: "storage", 1: "vrack"}, "vrack", {"storage"}),
+        ({0: "vrack", 1: "storage"}, "vrack", {"storage"}),
+        ({0: "vrack", 1: "storage"}, "storage", set()),
+        ({0: "public", 1: "vrack", 2: "storage"}, "public", {"vrack", "storage"}),
+    ],
+)
+def test_a_layout_leaves_a_lowest_link_that_it_renumbers_and_never_its_preferred_one(links, preferred, left):
+    """The pillar's layout has the vRack as link 0, and prefers storage."""
+
+    def row(links, preferred):
+        rows = {n: {"network": name, "priority": 5 if name == preferred else 1} for n, name in links.items()}
+        return {"links": rows, "primary": "public"}
+
+    data = pillar()
+    for number, name in enumerate(data["nodes"], 1):
+        data["nodes"][name]["addresses"]["storage"] = f"10.77.0.{number}"
+    data["layouts"] = {"nominal": row({0: "vrack", 1: "storage"}, "storage"), "other": row(links, preferred)}
+    layout = load_config(data).get_layout("other")
+    assert {link.network for link in layout.links.values() if layout.abandons(link)} == left
+
+
 def test_resolve_writes_addresses_in_one_spelling():
     data = pillar()
     data["nodes"]["pve1"]["addresses"]["vrack"] = "FD00:0::1"
