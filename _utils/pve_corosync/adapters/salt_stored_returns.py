@@ -16,7 +16,7 @@ from typing import Any
 
 import salt.payload
 import salt.utils.jid
-from pve_corosync.node import files
+from pve_corosync.node import files, free_space
 from salt.exceptions import SaltDeserializationError
 
 log = logging.getLogger(__name__)
@@ -91,8 +91,6 @@ class LocalJobCache:
 
     def _is_disk_full(self) -> bool:
         try:
-            disk = os.statvfs(self.folder)
+            return bool(free_space.find_write_error(str(self.folder), MIN_FREE_BYTES))
         except OSError:
             return True
-        free_blocks = disk.f_bavail if os.geteuid() else disk.f_bfree
-        return free_blocks * disk.f_frsize < MIN_FREE_BYTES or disk.f_ffree == 0 < disk.f_files

@@ -11,7 +11,6 @@ nodes, and the version of a package.
 from __future__ import annotations
 
 import contextlib
-import errno
 import fcntl
 import functools
 import gzip
@@ -28,7 +27,7 @@ import zlib
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from pve_corosync.node import upgrade
+from pve_corosync.node import free_space, upgrade
 
 STATE_DIR = "/var/lib/pve-corosync"
 RUN_DIR = "/run/pve-corosync"
@@ -41,8 +40,6 @@ CLUSTER_COPIES = "corosync.conf.cluster"
 WRITTEN = (os.path.dirname(LOCAL_CONF), RUN_DIR, STATE_DIR)
 
 BACKUPS_KEPT = 20
-#: bytes that a change of the links needs at least in each directory.
-ROOM = 65536
 #: nobody writes on a temporary file any more at this age, in seconds.
 OLD_S = 600
 
@@ -198,15 +195,11 @@ def try_disk(folder: str, size: int) -> None:
 def find_unwritable(folders: Iterable[str]) -> tuple[str, str]:
     """Return the first directory on a full or read-only file system, and its error; both "" if there is none.
 
-    Unlike :func:`try_disk` this writes nothing.
+    Unlike :func:`try_disk` this writes only to a disk that seems full.
     """
-    for folder in map(pathlib.Path, folders):
-        there = next(parent for parent in [folder, *folder.parents] if parent.is_dir())
-        state = os.statvfs(there)
-        if state.f_flag & os.ST_RDONLY:
-            return str(folder), f"{folder}: {os.strerror(errno.EROFS)}"
-        if state.f_bfree * state.f_frsize < ROOM or state.f_files and not state.f_ffree:
-            return str(folder), f"{folder}: {os.strerror(errno.ENOSPC)}"
+    for folder in folders:
+        if error := free_space.find_write_error(folder):
+            return folder, f"{folder}: {error}"
     return "", ""
 
 

@@ -1,9 +1,11 @@
-"""The file systems of this node that will soon be too full for a failover."""
+"""The free space of a node or the master: whether a disk is full, and which ones soon will be."""
 
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
+import tempfile
 from collections.abc import Iterable
 from typing import TypedDict
 
@@ -11,6 +13,8 @@ from typing import TypedDict
 LOW_SHARE = 0.1
 #: so many free bytes are enough on a file system of any size.
 ENOUGH_BYTES = 10 * 2**30
+#: bytes that a change of the links needs at least in each directory.
+NEEDED_BYTES = 2**16
 
 
 class LowDisk(TypedDict):
@@ -19,6 +23,32 @@ class LowDisk(TypedDict):
     folder: str  #: its mount point
     lacks: str  #: ``space`` or ``inodes``
     percent: int  #: what is free of that
+
+
+def find_write_error(folder: str, needed_bytes: int = NEEDED_BYTES) -> str:
+    """Return why a folder's file system takes no more data: it is full or read-only. Otherwise return "".
+
+    No counter proves that a disk is full. Root can often write while ``f_bavail`` is 0, and ext4 counts
+    blocks in ``f_bfree`` that even root cannot use. So a disk without available space gets a test write.
+
+    :param folder: it need not exist.
+    :raises OSError: the file system cannot be examined.
+    """
+    existing = os.path.abspath(folder)
+    while not os.path.isdir(existing):
+        existing = os.path.dirname(existing)
+    state = os.statvfs(existing)
+    if state.f_flag & os.ST_RDONLY:
+        return os.strerror(errno.EROFS)
+    has_inodes = state.f_favail or not state.f_files  # Btrfs has no number of inodes
+    if has_inodes and state.f_bavail * state.f_frsize >= needed_bytes:
+        return ""
+    try:
+        with tempfile.TemporaryFile(dir=existing) as file:
+            file.write(os.urandom(needed_bytes))  # ZFS would compress zeros
+    except OSError as exc:
+        return exc.strerror or str(exc)
+    return ""
 
 
 def list_low_disks(folders: Iterable[str]) -> list[LowDisk]:

@@ -11,7 +11,9 @@ import salt.config
 import salt.daemons.masterapi
 import salt.loader
 import salt.utils.job
-from pve_corosync.adapters import salt_master, salt_stored_returns
+from pve_corosync.adapters import salt_master
+
+from tests.support.fakes.disks import FULL_EXT4, fake_disk
 
 pytestmark = pytest.mark.releases
 
@@ -127,10 +129,10 @@ def test_an_edited_configuration_keeps_the_proof_if_the_cache_works(master):
     assert master.ask_pve2(master.send_foreign_event, master.send_return) == OWN
 
 
-def test_on_a_full_disk_only_answers_that_grant_access_need_the_proof(master, monkeypatch):
-    monkeypatch.setattr(salt_stored_returns, "MIN_FREE_BYTES", 2**70)
-    assert master.ask_pve2(master.announce_return) == OWN
-    assert master.ask_pve2(master.send_foreign_event, function="pvecm.identity") is None
+def test_on_a_full_disk_only_answers_that_grant_access_need_the_proof(master):
+    with fake_disk(FULL_EXT4, takes_writes=False):
+        assert master.ask_pve2(master.announce_return) == OWN
+        assert master.ask_pve2(master.send_foreign_event, function="pvecm.identity") is None
 
 
 @pytest.mark.parametrize("content", [b"", b"\xc1"], ids=["empty", "garbage"])

@@ -2,10 +2,9 @@ import errno
 import json
 import os
 import stat
-import types
 
 import pytest
-from pve_corosync.node import files
+from pve_corosync.node import files, free_space
 
 
 def test_replace_leaves_the_old_or_the_new_bytes(tmp_path, monkeypatch):
@@ -118,21 +117,10 @@ def test_an_error_of_the_disk_names_the_path(tmp_path, monkeypatch):
         assert caught.value.filename.startswith(str(tmp_path)) and os.listdir(tmp_path) == []
 
 
-@pytest.mark.parametrize(
-    "change, why",
-    [
-        ({}, ""),
-        ({"f_bfree": 3}, "No space left on device"),
-        ({"f_ffree": 0}, "No space left on device"),
-        ({"f_ffree": 0, "f_files": 0}, ""),  # btrfs counts no inodes
-        ({"f_flag": os.ST_RDONLY}, "Read-only file system"),
-    ],
-)
-def test_whether_a_disk_has_room_is_seen_without_a_write(tmp_path, monkeypatch, change, why):
-    state = {"f_bfree": 10**6, "f_frsize": 4096, "f_files": 10**6, "f_ffree": 10**6, "f_flag": 0} | change
-    monkeypatch.setattr(os, "statvfs", lambda path: types.SimpleNamespace(**state, path=path))
-    folder = str(tmp_path / "not" / "there")
-    assert files.find_unwritable([folder]) == ((folder, f"{folder}: {why}") if why else ("", ""))
+def test_the_first_folder_on_a_full_disk_is_named(monkeypatch):
+    monkeypatch.setattr(free_space, "find_write_error", lambda folder: "" if folder == "/a" else "full")
+    assert files.find_unwritable(["/a"]) == ("", "")
+    assert files.find_unwritable(["/a", "/b", "/c"]) == ("/b", "/b: full")
 
 
 def test_a_disk_that_is_read_only_is_told_with_the_folder(tmp_path, monkeypatch):

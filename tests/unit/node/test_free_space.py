@@ -1,10 +1,13 @@
-"""Which file systems are reported as low."""
+"""Which file systems are reported as full or low."""
 
+import errno
 import os
 from types import SimpleNamespace
 
 import pytest
 from pve_corosync.node import free_space
+
+from tests.support.fakes.disks import FULL_EXT4, fake_disk
 
 GIB = 2**30
 
@@ -28,3 +31,22 @@ def test_a_file_system_is_reported_once_for_each_thing_that_it_lacks(
     rows = free_space.list_low_disks([str(tmp_path), str(tmp_path / "not/made/yet")])
     assert sorted((row["lacks"], row["percent"]) for row in rows) == sorted(lacking.items())
     assert all(os.path.ismount(row["folder"]) for row in rows)
+
+
+@pytest.mark.parametrize(
+    ("counters", "takes_writes", "error", "writes"),
+    [
+        pytest.param({}, True, None, 0, id="free space"),
+        pytest.param(FULL_EXT4, False, errno.ENOSPC, 1, id="ext4 keeps blocks even from root"),
+        pytest.param(FULL_EXT4, True, None, 1, id="root has its reserve"),
+        pytest.param({"f_bfree": 3, "f_bavail": 3}, False, errno.ENOSPC, 1, id="tmpfs"),
+        pytest.param({"f_ffree": 0, "f_favail": 0}, False, errno.ENOSPC, 1, id="no inodes"),
+        pytest.param({"f_ffree": 0, "f_favail": 0, "f_files": 0}, True, None, 0, id="Btrfs"),
+        pytest.param({"f_flag": os.ST_RDONLY}, False, errno.EROFS, 0, id="read-only"),
+    ],
+)
+def test_only_a_failed_write_proves_a_full_disk(tmp_path, counters, takes_writes, error, writes):
+    with fake_disk(counters, takes_writes) as attempts:
+        found = free_space.find_write_error(str(tmp_path / "not/made/yet"))
+    assert found == (os.strerror(error) if error else "")
+    assert len(attempts) == writes and os.listdir(tmp_path) == []
