@@ -48,6 +48,13 @@ def read(state_dir: str) -> dict[str, str | None]:
     return minions if all(name is None or isinstance(name, str) for name in minions.values()) else {}
 
 
+def find_recorded_cluster(state_dir: str, minion: str) -> str | None:
+    """Return the cluster of which a minion was a node when that cluster's pillar last compiled."""
+    name = read(state_dir).get(minion)
+    members = get(state_dir, MEMBERS).get(name)
+    return name if isinstance(members, list) and minion in members else None
+
+
 def get(state_dir: str, name: str) -> dict:
     """Return what :func:`put` kept under a name; empty where nothing usable is there."""
     path = os.path.join(state_dir, name)
@@ -180,8 +187,8 @@ class _Lookup:
             put(self.master.state_dir(), MEMBERS, self.members | {name: minions})
 
     def keep(self) -> None:
-        """Write what the look taught into the index."""
-        if self.known != self.before:
+        """Write what the look taught into the index, unless it has not waited for the pillars."""
+        if self.known != self.before and last_good.LATE not in self.broken.values():
             put(self.master.state_dir(), FILE, self.known)
 
     def unknown(self) -> list[str]:
@@ -382,7 +389,7 @@ class _Lookup:
         return [
             found(
                 "pillar-render",
-                "unrelated" if is_unrelated else "no-grains" if self.master.without_grains(have) else "",
+                "unrelated" if is_unrelated else self._choose_variant(text, have),
                 severity=severity,
                 words={"error": text, "used": next(filter(None, map(since.get, have)), "")},
                 minions=have,
@@ -390,6 +397,11 @@ class _Lookup:
             )
             for text, have in same.items()
         ]
+
+    def _choose_variant(self, error: str, minions: list[str]) -> str:
+        if error == last_good.LATE:
+            return "late"
+        return "no-grains" if self.master.without_grains(minions) else ""
 
     def _by_grains(self, item: Finding) -> Finding:
         """Return the finding on a cluster that is not found, with what may hide it; what the index says of

@@ -8,9 +8,10 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.adapters import base, lookup
+from pve_corosync.adapters import base, lookup, terminal
 from pve_corosync.adapters.master import Master
 from pve_corosync.adapters.master_backend import MasterRunBackend
+from pve_corosync.adapters.pillar_compiler import PillarCompiler
 from pve_corosync.api.errors import RunError
 from pve_corosync.api.settings import build_facts_call, parse_settings
 from pve_corosync.cluster import compat, sync_state
@@ -250,8 +251,20 @@ def load_with_request(
     except reader.LayoutError as exc:
         raise reader.LayoutError([*managed.pillar_errors, *errors(managed.findings), *exc.findings]) from exc
     managed.skip = built.skip
-    if managed.pillar_errors:
-        observed = managed.gather()[0]
-        if can_wait(built.with_effective_layout(observed), managed, observed):
-            managed.require_valid_pillar()
+    if managed.pillar_errors and _can_wait(managed, built):
+        managed.require_valid_pillar()
     return managed, built
+
+
+def load_for_failover(master: Master, *wanted: Any) -> tuple[ManagedCluster, Request]:
+    """Like :func:`load_with_request`; in an outage, the last good pillar also stands in for a slow one."""
+    pillars = PillarCompiler(master, terminal.write_line)
+    return pillars.run(
+        lambda: load_with_request(master, *wanted),
+        lambda loaded: None if pillars.is_late and _can_wait(*loaded) else loaded,
+    )
+
+
+def _can_wait(managed: ManagedCluster, request: Request) -> bool:
+    observed = managed.gather()[0]
+    return can_wait(request.with_effective_layout(observed), managed, observed)

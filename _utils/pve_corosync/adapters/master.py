@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from typing import Any
 
+from pve_corosync.adapters.background_task import BackgroundTask
 from pve_corosync.adapters.job_publisher import JobPublisher
 from pve_corosync.adapters.minion_restart import await_restarts
 from pve_corosync.api.settings import compute_facts_timeout
@@ -51,6 +52,9 @@ class Master(JobPublisher):
         if uncalled := {*ids} - self.called - {*options.get("optional", ())}:
             await_restarts(self, self.read_mines(uncalled))
         return super().publish(ids, *args, **options)
+
+    def start_task(self, work: Callable[[], Any]) -> BackgroundTask:
+        return BackgroundTask(work)
 
     def state_dir(self) -> str:
         """Return the directory of locks and journals on the master."""

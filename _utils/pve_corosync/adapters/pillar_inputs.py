@@ -111,6 +111,8 @@ class PillarInputs:
         for name, value in answers.items():
             if row := _parse_environments(value):
                 self.reported[name] = row | {"asked": asked}
+            else:
+                self.offline.add(name)  # it would give the same answer again
         stored = self.stored | self.reported
         if one_is_enough and answers and lacking[0] in self.offline:
             stored.pop(lacking[0], None)  # the next command waits for another one

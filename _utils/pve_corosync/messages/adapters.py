@@ -45,6 +45,9 @@ pillar-invalid | the pillar is invalid: {error}{used}
 pillar-render | the pillar of {minions} does not compile: {error}{used}
     -> correct it; salt-run pillar.show_pillar {minions[0]}
 pillar-render/unrelated | the pillar of {minions} does not compile, but its key `corosync` is unchanged: {error}
+pillar-render/late | the pillar of {minions} is slow to compile{used}
+    -> check the servers that it reads from: time salt-run pillar.show_pillar {minions[0]}
+waiting-for-pillar | waiting for the pillar, which is slow to compile
 pillar-render/no-grains | the pillar of {minions} may need grains; the master has none, and {minions:and} did not answer: {error}
     -> salt {minions[0]} test.ping; then run this command again
 pillar-render/of-node | the pillar does not compile: {error}

@@ -15,6 +15,8 @@ from pve_corosync.texts import lasting
 
 #: the code of the warning that the last good pillar stands in for an invalid one.
 INVALID = "pillar-invalid"
+#: in ``_errors``, in place of a pillar that the master is still compiling.
+LATE = "late"
 UNKNOWN_KEY = ("pillar-unknown-key", "option-unknown")
 #: what people write to turn the watch or its failover off, in lower case. Most of it is invalid.
 OFF = frozenset({"false", "off", "no", "0", "never", "disabled", "manual", "ask"})

@@ -31,7 +31,7 @@ def outranks(decision: Decision, observed: Cluster, store: WatchStore) -> bool:
     """Return whether a decision that all is well must not be reported, because a disk is in danger."""
     if decision.do != "nothing" or decision.why["severity"] != "info":
         return False
-    nodes = _list_importing_nodes(observed)
+    nodes = list_importing_nodes(observed)
     return any(node.receiving_guests for node in nodes) or bool(nodes and store.read_import_note())
 
 
@@ -40,7 +40,7 @@ def guard_disks(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore,
 
     Return the keys that replace those in the report of the check.
     """
-    nodes = _list_importing_nodes(observed)
+    nodes = list_importing_nodes(observed)
     if not nodes:
         store.remove_import_note()
         return {}
@@ -57,7 +57,7 @@ def guard_disks(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore,
     return _conclude(store, item, _report_danger(store, item)) | {"findings": [*ended, *dangers]}
 
 
-def _list_importing_nodes(observed: Cluster) -> list[Node]:
+def list_importing_nodes(observed: Cluster) -> list[Node]:
     return [
         node
         for node in observed.answered.values()

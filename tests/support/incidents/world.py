@@ -44,6 +44,7 @@ from tests.support.simulator.simulated_machine import Clock, replace_everywhere,
 from tests.support.simulator.simulated_minion import Minion, load_folder, set_dunders
 from tests.support.simulator.simulated_samples import SimulatedSampler
 from tests.support.simulator.simulated_steps import HangingSteps
+from tests.support.simulator.simulated_task import SimulatedTask
 
 #: the functions of nodes by which a run changes the cluster.
 CHANGING = {"corosync.step", "pve_node.names", "pve_node.restart_pve_cluster", "pve_node.data_network"}
@@ -233,6 +234,9 @@ class Master(master.Master):
             command=command,
         )
         vars(self).update(world.master_fields)
+
+    def start_task(self, work):
+        return SimulatedTask(self.world.nodes, work)
 
     def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, **_more):  # noqa: PLR0913
         world = self.world

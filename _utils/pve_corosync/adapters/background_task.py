@@ -1,0 +1,36 @@
+"""Work that may hang, done beside the caller."""
+
+from __future__ import annotations
+
+import contextvars
+import threading
+from collections.abc import Callable
+from typing import Any
+
+
+class BackgroundTask:
+    """Calls a function in a thread. Unlike that of a ``ThreadPoolExecutor``, it keeps no process alive."""
+
+    def __init__(self, work: Callable[[], Any]):
+        self._value: Any = None
+        self._error: BaseException | None = None
+        context = contextvars.copy_context()  # Salt's loader keeps its dunders there
+        self._thread = threading.Thread(target=context.run, args=(self._run, work), daemon=True)
+        self._thread.start()
+
+    def _run(self, work: Callable[[], Any]) -> None:
+        try:
+            self._value = work()
+        except BaseException as exc:
+            self._error = exc
+
+    def wait(self, seconds: float) -> bool:
+        """Wait for the end of the work, and return whether it has ended."""
+        self._thread.join(seconds)
+        return not self._thread.is_alive()
+
+    def get_result(self) -> Any:
+        """Return what the work has returned, or raise what it has raised."""
+        if self._error:
+            raise self._error
+        return self._value
