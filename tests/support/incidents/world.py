@@ -42,11 +42,13 @@ from tests.support.simulator.node_pillars import NodePillars
 from tests.support.simulator.simulated_cluster import SimulatedCluster
 from tests.support.simulator.simulated_machine import Clock, replace_everywhere, replaced
 from tests.support.simulator.simulated_minion import Minion, load_folder, set_dunders
+from tests.support.simulator.simulated_qdevice import DeviceFunctions
 from tests.support.simulator.simulated_samples import SimulatedSampler
 from tests.support.simulator.simulated_steps import HangingSteps
 
 #: the functions of nodes by which a run changes the cluster.
 CHANGING = {"corosync.step", "pve_node.names", "pve_node.restart_pve_cluster", "pve_node.data_network"}
+CHANGING |= {"corosync.device_start", "corosync.device_stop", "pvecm.add", "pvecm.delnode"}
 #: seconds after which the lock of a dead run expires on a node.
 LOCK_TTL_S = 900
 #: seconds that it takes to start a command, and to get the answers to a call.
@@ -61,7 +63,7 @@ class Killed(BaseException):
     """The process of a run is gone: nothing that it does from here on has an effect."""
 
 
-class Nodes(HangingSteps, SimulatedCluster):
+class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
     """Nodes whose steps fail as real ones do if a network fails during a run, and that hold locks."""
 
     def __init__(self, request, sim):
@@ -224,7 +226,7 @@ class Master(master.Master):
             {"cachedir": world.cache, "pve_corosync": {}, "conf_file": "/etc/salt/master"},
             client=None,
             bus=None,
-            accepted=lambda target, kind: {id for id in world.node_of if kind != "list" or id in target},
+            accepted=world.list_accepted,
             pillar=lambda minion: {
                 "corosync": copy.deepcopy(world.pillars.compile(world.node_of.get(minion)))
             },
@@ -236,6 +238,9 @@ class Master(master.Master):
 
     def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, **_more):  # noqa: PLR0913
         world = self.world
+        if arbiters := [row for row in world.sim.arbiters.values() if row.minion in ids]:
+            world.nodes.sleep(CALL_S)
+            return {row.minion: row.respond(fun, kwarg) for row in arbiters if row.is_up}
         names = [world.node_of[minion] for minion in ids if world.is_connected(world.node_of[minion])]
         if not world.is_killed:
             world.nodes.await_job(names, fun, kwarg, lambda: self.on_wait(ids))
@@ -335,6 +340,9 @@ class Scenario:
         daemon.published = daemon.hosts[name]
         daemon.disk = {path: data for path, data in daemon.disk.items() if not path.startswith(files.RUN_DIR)}
         daemon.start(daemon.local)
+        self.sim.stop_qdevice(name)
+        if daemon.qdevice["enabled"]:
+            self.sim.start_qdevice(name)
         self.sim.silent.discard(name)
         self.nodes.due.discard(name)
         self.nodes.busy.pop(name, None)
@@ -379,6 +387,12 @@ class Scenario:
         os.mkdir(self.cache)
 
     # ---- Salt
+
+    def list_accepted(self, target, kind):
+        """Return the minions that a target selects; any but a list selects the nodes."""
+        if kind != "list":
+            return {*self.node_of}
+        return {*self.node_of, *(row.minion for row in self.sim.arbiters.values())} & {*target}
 
     def publish(self, minions, function, kwarg, on_response=None):
         """Return ``{minion: return event}`` of the minions that the master reaches."""

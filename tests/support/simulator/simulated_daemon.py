@@ -9,6 +9,17 @@ import re
 NODEIDS = {1: 7, 2: 3, 3: 5, 4: 2, 5: 9}
 #: the seconds for which the nodes have run when the clock begins.
 UPTIME_S = 500.0
+#: what ``corosync.device`` returns on a node that has never had a QDevice.
+NO_QDEVICE = {
+    "installed": False,
+    "active": False,
+    "enabled": False,
+    "authority": "",
+    "cluster": "",
+    "arbiter": "",
+    "tie_breaker": "",
+    "store": False,
+}
 
 
 def nodeid(number):
@@ -41,6 +52,16 @@ def read(text):
     return version, links, options
 
 
+@functools.lru_cache
+def count_section_votes(text):
+    """The votes of a file's QDevice; 0 if it has none."""
+    section = re.search(r"^  device \{\n(.*?)^  \}", text, re.M | re.S)
+    if not section:
+        return 0
+    votes = re.search(r"^    votes: (\d+)$", section[1], re.M)
+    return int(votes[1]) if votes else 1
+
+
 def votes_of(text):
     """``({node: votes}, votes that make a quorum)`` of a file."""
     votes = {}
@@ -48,7 +69,7 @@ def votes_of(text):
         keys = dict(re.findall(r"(\S+): (\S+)", block))
         votes[keys["name"]] = int(keys.get("quorum_votes", 1))
     said = re.search(r"^\s*expected_votes: (\d+)$", text, re.M)
-    expected = int(said.group(1)) if said else sum(votes.values())
+    expected = int(said.group(1)) if said else sum(votes.values()) + count_section_votes(text)
     return votes, 1 if re.search(r"^\s*two_node: 1$", text, re.M) else expected // 2 + 1
 
 
@@ -130,6 +151,7 @@ class Daemon:
         )  # its copy of the other files there
         self.unit = "inactive"  # what systemd says while corosync does not run; "active" of one that hangs
         self.key = "0" * 64  # the digest of the cluster's key on its disk
+        self.qdevice = NO_QDEVICE  # its service; replaced as a whole
         self.starts = 0
         self.start(text)
         self.met = frozenset(self.votes)  # its members since its start, once there were others
@@ -137,6 +159,7 @@ class Daemon:
     def wipe(self):
         """As an installer of Proxmox VE leaves it: in no cluster."""
         self.runs, self.key, self.local, self.cluster, self.hosts = False, None, None, None, {}
+        self.qdevice = NO_QDEVICE
 
     def start(self, text):
         """Start corosync with a file."""

@@ -30,6 +30,7 @@ from tests.support.simulator.simulated_daemon import Daemon, file_facts, nodeid,
 from tests.support.simulator.simulated_firewall import Firewalls
 from tests.support.simulator.simulated_network import DEFAULT_MTU, STALLING_LOSS, Networks
 from tests.support.simulator.simulated_pongs import PongCounts
+from tests.support.simulator.simulated_qdevice import DeviceVotes
 from tests.support.simulator.simulated_stalls import Stalls
 
 TEMPLATE = """logging {{
@@ -52,15 +53,6 @@ totem {{
   secauth: on
   version: 2
 }}
-"""
-QDEVICE = """  device {
-    model: net
-    net {
-      algorithm: ffsplit
-      host: 203.0.113.9
-    }
-    votes: 1
-  }
 """
 #: by the clock of every node
 NOW = 1763900000.0
@@ -136,7 +128,7 @@ FAULTS = {
 }
 
 
-class Sim(Networks, Firewalls, PongCounts, Stalls):
+class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
     """
     A cluster; `dead` holds networks, or ``(network, node, node)`` for one pair, that carry nothing.
 
@@ -158,8 +150,6 @@ class Sim(Networks, Firewalls, PongCounts, Stalls):
     ring = 0x1E
     #: ``(network, node)`` where a node drops Corosync's packets.
     muted: frozenset = frozenset()
-    #: of ``add_qdevice``
-    qdevice = ""
     #: as ``muted``, by the node's guard.
     shunned: frozenset = frozenset()
 
@@ -194,13 +184,6 @@ class Sim(Networks, Firewalls, PongCounts, Stalls):
                 self.silent.add(name)
             if fault == "no address on the second network":
                 self.gone.add(("public", name))
-
-    def add_qdevice(self, state="votes"):
-        """Add a QDevice that "votes", whose arbiter is "mute", or whose daemons are "stopped"."""
-        self.qdevice = state
-        for daemon in self.daemons.values():
-            daemon.cluster = daemon.local.replace("quorum {\n", "quorum {\n" + QDEVICE)
-            daemon.start(daemon.cluster)
 
     # -- networks
 
@@ -365,10 +348,6 @@ class Sim(Networks, Firewalls, PongCounts, Stalls):
         total = sum(votes.get(name, 0) for name in group) + self.count_device_votes(group)
         return bool(daemons) and total >= max(d.needs for d in daemons)
 
-    def count_device_votes(self, group):
-        """The arbiter votes for the first of the largest groups."""
-        return int(self.qdevice == "votes" and group == max(self.partitions(), key=len, default=None))
-
     def find_partition(self, name):
         """The nodes that a node sees, itself among them; none if its daemon is stopped."""
         return next((group for group in self.partitions() if name in group), [])
@@ -489,12 +468,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls):
         group = self.show_group(name, group)
         found = self._facts(name, group or [name])
         me = self.daemons[name]
-        if self.qdevice:
-            quorum, vote = found["quorum"], self.count_device_votes(group)
-            quorum |= dict.fromkeys(("expected", "highest_expected"), quorum["expected"] + 1)
-            quorum["total"] += vote
-            quorum["qdevice_votes"] = None if self.qdevice == "stopped" else vote
-            quorum["flags"] += ["Qdevice"] * (self.qdevice != "stopped")
+        self.show_qdevice(name, group, found)
         if not me.runs:
             unit = {"version": "3.1.7", "state": me.unit}
             found.update(runtime=None, quorum=None, links={}, corosync=unit)
@@ -526,6 +500,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls):
         rows = {
             n: {"id": d.nodeid, "online": n in group, "ip": d.published or names[n]}
             for n, d in self.daemons.items()
+            if n in me.votes
         }
         cluster["quorate"] = self.quorate(group)
         return {"nodename": name, "version": 1, "cluster": cluster, "nodelist": rows}

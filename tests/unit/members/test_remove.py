@@ -134,7 +134,7 @@ def test_a_running_run_goes_first_and_the_lock_of_a_killed_one_is_taken_over():
 
 def test_a_qdevice_must_be_removed_before_a_node():
     backend = leaving()
-    edit(backend, "quorum {\n", "quorum {\n  device {\n    model: net\n  }\n")
+    backend.sim.add_qdevice()
     report = remove(backend)
     assert codes(report) == ["remove-qdevice"] and backend.calls == []
     (item,) = [item for item in report["findings"] if item["code"] == "remove-qdevice"]

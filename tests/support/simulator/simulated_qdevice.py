@@ -1,0 +1,182 @@
+"""The QDevice of a simulated cluster: its votes, its service on each node, and the arbiters.
+
+A daemon expects the device's vote while it runs the section, whether or not the vote is cast. So one node
+with a device needs both votes (corosync, exec/votequorum.c: ``get_total_votes``, ``recalculate_quorum``).
+"""
+
+import dataclasses
+import re
+
+from pve_corosync import conf
+
+from tests.support.simulator.simulated_daemon import count_section_votes
+
+PORT = 5403
+PEM = "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----"
+#: the base64 of a signing request, and of a certificate.
+BLOB = "QQ=="
+SECTION = """  device {
+    model: net
+    net {
+      algorithm: ffsplit
+      host: 203.0.113.9
+    }
+    votes: 1
+  }
+"""
+
+
+@dataclasses.dataclass
+class Arbiter:
+    """A machine with a Salt minion, on which corosync-qnetd can run."""
+
+    minion: str
+    is_up: bool = True
+    authority: str = ""  #: its CA certificate, which the package makes
+    installations: int = 0
+
+    @property
+    def is_serving(self):
+        return self.is_up and bool(self.authority)
+
+    def install(self):
+        self.installations += 1
+        self.authority = PEM.format(f"{self.minion}{self.installations}")
+
+    def reinstall(self):
+        """Install the operating system anew: the package and its CA are gone."""
+        self.authority = ""
+
+    def respond(self, function, kwarg):
+        """Return the return event of one of Salt's own functions."""
+        if function == "pkg.install":
+            self.install()
+        output = self.authority if kwarg.get("cmd", [""])[0] == "certutil" else ""
+        values = {
+            "cmd.has_exec": bool(self.authority),
+            "cmd.run_all": {"retcode": 0, "stdout": output, "stderr": ""},
+        }
+        return {"return": values.get(function, BLOB), "retcode": 0, "success": True}
+
+
+class DeviceVotes:
+    """A part of ``Sim``."""
+
+    #: ``{address: Arbiter}``
+    arbiters: dict = {}
+
+    def add_arbiter(self, host, minion):
+        """Add a machine without the package; return the pillar's ``device`` for it."""
+        self.arbiters = self.arbiters | {host: Arbiter(minion)}
+        return {"host": host, "minion": minion}
+
+    def add_qdevice(self, state="votes"):
+        """Add a QDevice that "votes", whose arbiter is "mute", or whose daemons are "stopped"."""
+        host = re.search(r"host: (\S+)", SECTION)[1]
+        self.add_arbiter(host, "arbiter")
+        arbiter = self.arbiters[host]
+        arbiter.install()
+        arbiter.is_up = state != "mute"
+        for daemon in self.daemons.values():
+            daemon.cluster = daemon.local.replace("quorum {\n", "quorum {\n" + SECTION)
+            daemon.start(daemon.cluster)
+            certificate = {"authority": arbiter.authority, "cluster": daemon.cluster_name, "store": True}
+            daemon.qdevice = daemon.qdevice | certificate | {"installed": True, "enabled": True}
+            if state != "stopped":
+                self.start_qdevice(daemon.name)
+
+    def start_qdevice(self, name):
+        """Start the service, which reads its settings once. Without the section or a certificate it ends."""
+        daemon = self.daemons[name]
+        self.stop_qdevice(name)
+        if daemon.runs and count_section_votes(daemon.text) and daemon.qdevice["cluster"]:
+            file = conf.parse(daemon.text)
+            host = file.get("quorum.device.net.host")
+            tie_breaker = file.get("quorum.device.net.tie_breaker") or "lowest"
+            daemon.qdevice = daemon.qdevice | {"active": True, "arbiter": host, "tie_breaker": tie_breaker}
+
+    def stop_qdevice(self, name):
+        daemon = self.daemons[name]
+        daemon.qdevice = daemon.qdevice | {"active": False, "arbiter": "", "tie_breaker": ""}
+
+    def is_registered(self, name):
+        daemon = self.daemons[name]
+        return daemon.qdevice["active"] and daemon.runs and bool(count_section_votes(daemon.text))
+
+    def is_served(self, name):
+        """Whether a node is a client of its arbiter."""
+        service = self.daemons[name].qdevice
+        arbiter = self.arbiters.get(service["arbiter"])
+        if not arbiter or not self.is_registered(name):
+            return False
+        return arbiter.is_serving and arbiter.authority == service["authority"]
+
+    def count_device_votes(self, group):
+        """The arbiter votes for the largest group of its clients; of equal ones for the lowest nodeid."""
+        if not any(map(self.is_served, group)):
+            return 0
+        served = [other for other in self.partitions() if any(map(self.is_served, other))]
+        winner = max(served, key=self._rank_for_arbiter)
+        return count_section_votes(self.daemons[group[0]].text) if group == winner else 0
+
+    def _rank_for_arbiter(self, group):
+        daemons = [self.daemons[name] for name in group]
+        is_preferred = any(daemon.qdevice["tie_breaker"] == str(daemon.nodeid) for daemon in daemons)
+        return len(group), is_preferred, -min(daemon.nodeid for daemon in daemons)
+
+    def show_qdevice(self, name, group, facts):
+        """Add the device to the facts of a node."""
+        daemon, quorum = self.daemons[name], facts["quorum"]
+        if count_section_votes(daemon.local or "") and not daemon.qdevice["store"]:
+            facts["lacks_qdevice"] = True
+        if not (expected := count_section_votes(daemon.text)):
+            return
+        quorum |= dict.fromkeys(("expected", "highest_expected"), quorum["expected"] + expected)
+        votes = self.count_device_votes(group)
+        quorum["total"] += votes
+        quorum["qdevice_votes"] = None
+        if self.is_registered(name):
+            quorum["qdevice_votes"] = votes if self.is_served(name) else 0
+            quorum["flags"].append("Qdevice")
+
+
+class DeviceFunctions:
+    """The functions of nodes that ``corosync.device`` calls; a part of the nodes of a ``Scenario``."""
+
+    def _update_qdevice(self, name, **changes):
+        daemon = self.sim.daemons[name]
+        daemon.qdevice = daemon.qdevice | changes
+        return self.corosync_device(name)
+
+    def network_connect(self, name, host, port, timeout):
+        if port == PORT and host in self.sim.arbiters:
+            return {"result": self.sim.arbiters[host].is_serving, "comment": ""}
+        return super().network_connect(name, host, port, timeout)
+
+    def pkg_install(self, name, pkgs, refresh):
+        self._update_qdevice(name, installed=True)
+        return {package: {"old": "", "new": "3.0.3"} for package in pkgs}
+
+    def corosync_device(self, name):
+        return dict(self.sim.daemons[name].qdevice)
+
+    def corosync_device_request(self, name, authority, cluster):
+        self._update_qdevice(name, authority=authority, cluster="", store=True)
+        return {"request": BLOB}
+
+    def corosync_device_certificate(self, name, certificate, cluster):
+        self._update_qdevice(name, cluster=cluster)
+        return {"cluster": cluster}
+
+    def corosync_device_start(self, name):
+        self.sim.start_qdevice(name)
+        return self._update_qdevice(name, enabled=True)
+
+    def corosync_device_stop(self, name):
+        self.sim.stop_qdevice(name)
+        return self._update_qdevice(name, enabled=False)
+
+    def corosync_device_forget(self, name):
+        if self.sim.daemons[name].qdevice["active"]:
+            return "corosync-qdevice runs: first corosync.device_stop"
+        return self._update_qdevice(name, authority="", cluster="", store=False)
