@@ -80,6 +80,7 @@ class DeviceVotes:
         for daemon in self.daemons.values():
             daemon.cluster = daemon.local.replace("quorum {\n", "quorum {\n" + SECTION)
             daemon.start(daemon.cluster)
+            daemon.runs = not daemon.off
             certificate = {"authority": arbiter.authority, "cluster": daemon.cluster_name, "store": True}
             daemon.qdevice = daemon.qdevice | certificate | {"installed": True, "enabled": True}
             if state != "stopped":
