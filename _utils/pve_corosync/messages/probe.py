@@ -7,6 +7,8 @@ port-filtered/down | {network} is still down, or all its ports are blocked: noth
     -> repair {network}; if ping works there, open the ports: {command}
 port-busy | link {link} was not tested on {nodes[0]}: {program} uses UDP {port} on {address}
     -> end that program, or choose another link number
+port-busy/corosync |
+    -> {salt-run:corosync.status}
 port-suspect | link {link} ({network}) does not connect {nodes[0]} and {nodes[1]}: UDP {port} is filtered, or the network is down
     -> {rule}
 port-suspect/open | link {link} ({network}) is down, but UDP {tested} arrives both ways: UDP {port} is filtered, or Corosync needs a moment

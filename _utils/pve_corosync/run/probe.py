@@ -234,7 +234,8 @@ def _silent(link: LinkTest, results: dict, cluster: Cluster) -> Iterator[Finding
             words = {"error": result["error"], "minion": cluster.get_minion(node)}
             yield _on(link, "probe-silent", "error" if result["error"] else "", [node], **words)
         elif result.get("busy"):
-            yield _on(link, "port-busy", "", [node], address=address, program=result["busy"])
+            variant = "corosync" if result["busy"] == "corosync" else ""
+            yield _on(link, "port-busy", variant, [node], address=address, program=result["busy"])
 
 
 def _shut(link: LinkTest, ways: list[Way], every: list[Way], cluster: Cluster) -> Iterator[Finding]:
@@ -346,12 +347,16 @@ def _summary(ways: dict[str, list[Way]]) -> str:
 # -- in a run ------------------------------------------------------------------------------------------------
 
 
-def measure(run: Run, links: dict[str, LinkTest], text: str = "") -> tuple[dict, dict]:
-    """Have all nodes test links at once, and return ``results`` and ``heard`` of :func:`judge`."""
+def measure(run: Run, links: dict[str, LinkTest], cluster: Cluster, text: str = "") -> tuple[dict, dict]:
+    """Have all nodes test links at once, and return ``results`` and ``heard`` of :func:`judge`.
+
+    A node that runs a link does not test it: Corosync has the port there, so the others would wait in vain.
+    """
     nodes = run.request.nodes
     function = "pve_probe.links"
     heard: dict[str, float] = {}
-    asked = {key: {"port": link.port, "addresses": link.addresses} for key, link in links.items()}
+    ends = {key: _find_free_ends(cluster, link) for key, link in links.items()}
+    asked = {key: {"port": link.port, "addresses": ends[key]} for key, link in links.items()}
     call = {"txn": run.txn, "links": asked}
 
     def answered(name: str, _event: dict) -> None:
@@ -362,11 +367,20 @@ def measure(run: Run, links: dict[str, LinkTest], text: str = "") -> tuple[dict,
     else:
         wait = WINDOW + run.settings["gather_timeout"]
         good, bad = run.ask(nodes, function, call, wait, answered)
-    results = {
-        key: {name: {"error": bad[name]} if name in bad else good[name]["links"].get(key) for name in nodes}
-        for key in links
-    }
+    results = {}
+    for key in links:
+        results[key] = {name: {"error": error} for name, error in bad.items()}
+        for name, answer in good.items():
+            results[key][name] = answer["links"].get(key) if name in ends[key] else {"peers": {}}
     return results, heard
+
+
+def _find_free_ends(cluster: Cluster, link: LinkTest) -> dict[str, str]:
+    """Return the addresses of the nodes that can test the port of a link; none if only one is left."""
+    if link.own:
+        return link.addresses
+    ends = {name: at for name, at in link.addresses.items() if not _runs(cluster, link, names=[name])}
+    return ends if len(ends) > 1 else {}
 
 
 def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Cluster | None]:
@@ -385,7 +399,7 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     if not links:
         return [], None
     run.backend.report_progress(format_message("probing/new", count=len(links), links=links))
-    tested = _measure_free_ports(run, links, observed)
+    tested = measure(run, links, observed)
     if plan.path != "planned":
         tested = _drop_known_gaps(reach.view_networks(request.view(observed)), links, tested[0]), tested[1]
     ways = judge(links, observed, *tested)["ways"]
@@ -408,21 +422,6 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     run.backend.report_progress(summary)
     run.mark_forced(verdict["findings"])
     return [*verdict["findings"], found("link-probed", links=list(links), words={"summary": summary})], later
-
-
-def _measure_free_ports(run: Run, links: dict[str, LinkTest], cluster: Cluster) -> tuple[dict, dict]:
-    """Return what :func:`measure` does, without the nodes that run a link, as after a step that was given up.
-
-    Corosync has the port there, so the other nodes would wait for them in vain.
-    """
-    free = {}
-    for key, link in links.items():
-        ends = {name: at for name, at in link.addresses.items() if not _runs(cluster, link, names=[name])}
-        free[key] = replace(link, addresses=ends if len(ends) > 1 else {})
-    results, heard = measure(run, free)
-    for key, link in links.items():
-        results[key] |= {name: {"peers": {}} for name in link.addresses.keys() - free[key].addresses.keys()}
-    return results, heard
 
 
 def _drop_known_gaps(view: reach.NetworkView, links: dict[str, LinkTest], results: dict) -> dict:
@@ -497,7 +496,7 @@ def after(run: Run, numbers: set[int], observed: Cluster) -> list[Finding]:
     links = {key: link for key, link in fresh(layout, observed, (), skip).items() if link.link in numbers}
     if links:
         run.backend.report_progress(format_message("probing", links=links))
-        findings += judge(links, observed, *measure(run, links))["findings"]
+        findings += judge(links, observed, *measure(run, links, observed))["findings"]
     numbers = numbers - {link.link for link in links.values()}
     nodes = observed.answered
     for link in of_layout(layout, skip).values():

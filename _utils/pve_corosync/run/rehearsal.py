@@ -54,6 +54,8 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
         return run.ends("already", format_message("test-links/none"))
 
     result = _test_ports(run, links, observed)
+    if run.report.get("untested"):  # as if a node does not run a link that the others have
+        run.add_findings(*errors(plan.findings, request.force))
     if result == "done":
         result = _test_nodes(run, plan, observed)
     if result == "done" and not active and run.add_problems(errors(plan.findings)):
@@ -153,7 +155,7 @@ def _is_active(request: Request, observed: Cluster) -> bool:
 def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Result:
     if not links:
         return "done"
-    results, heard = measure(run, links, format_message("test-links", count=len(links)))
+    results, heard = measure(run, links, observed, format_message("test-links", count=len(links)))
     tested = judge(links, observed, results, heard)
     unstable = judge_stability(run, links, observed, results)
     has_problems = run.add_problems([*tested["findings"], *unstable, *alive(links, tested["ways"])])

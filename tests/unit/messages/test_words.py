@@ -81,6 +81,7 @@ def test_findings_of_a_port_test_match_the_golden_file(written):
         "no address": build_responses(links, silent=[("0 public", "pve2")]),
         "no answer": good | {"0 public": {"pve1": good["0 public"]["pve1"], "pve2": None}},
         "a port in use": good | {"0 public": {"pve1": {"busy": "named", "peers": {}}}},
+        "a port of Corosync": good | {"0 public": {"pve1": {"busy": "corosync", "peers": {}}}},
         "a small MTU": changed(good, "0 public.pve1.peers.pve2.mtu", 1000),
         "one after the other": {"0 public": {name: late | {"busy": "", "peers": {}} for name in NODES}},
     }
