@@ -55,8 +55,8 @@ remove-answers | {node} answers: it must never start Corosync with its old files
 remove-guests | /etc/pve/nodes still has guests of {node}: {paths}. Do not delete their replication jobs
     -> if another node has a copy of their disks, there: salt-call --local pvesr.end_receives {vmid} && mv /etc/pve/nodes/{paths[0]} /etc/pve/nodes/$(hostname)/{guest}; to keep them: {add:force=remove-guests}
 remove-replication | replication jobs go to {node}: {jobs}
-    -> {commands:;}; to keep them (they will fail): {add:force=remove-replication}
-delete-job | pvesr delete {job}
+    -> {commands:;}; that takes up to a minute, and deletes no disk. To keep the jobs (they will fail): {add:force=remove-replication}
+delete-job | pvesr delete {job} --keep
 remove-in-pillar | the pillar still has {node}
     -> remove it from corosync:nodes, then: salt '*' saltutil.refresh_pillar; {salt-run:corosync.verify}
 remove-alive/ssh | {node} answers on {address}: it is only cut off, and its guests may run

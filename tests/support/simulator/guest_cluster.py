@@ -196,6 +196,8 @@ class GuestCluster(Joining):
             if job["source"] != node:
                 job.update(source=node, target=job["source"] if job["target"] == node else job["target"])
             if job.get("remove_job") == "full":
+                if not self.is_member(job["target"]):  # the removal begins there, over SSH
+                    continue
                 for volume in self.list_disks(vmid):
                     if get_storage(volume) == "tank" and self.can_use(job["target"], "tank"):
                         self.delete(volume, job["target"])

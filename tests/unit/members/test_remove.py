@@ -117,7 +117,7 @@ def test_guests_and_jobs_block_the_removal_unless_forced(code):
 def test_each_obstacle_has_its_command():
     found = in_use("pve3", {"pve3/lxc/7.conf": "a"}, {"9-0": {"target": "pve3"}})
     assert "mv /etc/pve/nodes/pve3/lxc/7.conf /etc/pve/nodes/$(hostname)/lxc/7.conf" in found[0]["remedy"]
-    assert found[1]["remedy"].startswith("pvesr delete 9-0;")
+    assert found[1]["remedy"].startswith("pvesr delete 9-0 --keep;")
 
 
 def test_a_running_run_goes_first_and_the_lock_of_a_killed_one_is_taken_over():
