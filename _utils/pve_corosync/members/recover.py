@@ -7,8 +7,9 @@ the service ends in the state ``error`` (pve-ha-manager, ``Manager.pm`` and ``LR
 
 from __future__ import annotations
 
+import dataclasses
 import shlex
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 from pve_corosync import commands
 from pve_corosync.cluster import ha_services
@@ -25,7 +26,7 @@ from pve_corosync.cluster.ha_placement import (
 )
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members.guest_survey import read_inventory
-from pve_corosync.members.nodelist_entry import check_quorum_without
+from pve_corosync.members.nodelist_entry import check_quorum_without, is_listed
 from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.messages import format_message
 from pve_corosync.results import Result
@@ -68,7 +69,7 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
     node = loss.holder if loss and loss.holder else guest["node"]
     service = _HaService(run, vmid, node if loss else writers[0], guest["ha"])
     if loss:
-        findings = _check_recovery(loss, survey, cluster)
+        findings = _check_recovery(loss, survey, cluster, run.request.force)
         # Its remedy ends with a start, so nothing else may stand in the way.
         if service.earlier == "started" and not (loss.lacking or errors(findings, run.request.force)):
             again = commands.command("recover", vmid, force=[item["code"] for item in findings])
@@ -103,7 +104,9 @@ def _explain_no_quorum(cluster: Cluster) -> list[Finding]:
     return [found("recover-refused", "quorum"), *hints]
 
 
-def _check_recovery(loss: DiskLoss, survey: GuestSurvey, cluster: Cluster) -> list[Finding]:
+def _check_recovery(
+    loss: DiskLoss, survey: GuestSurvey, cluster: Cluster, force: Collection[str]
+) -> list[Finding]:
     """Return the obstacles to a move. Only those about which the operator may know better can be forced."""
     service = survey.inventory["guests"][loss.guest]["ha"]
     holder = cluster.node(loss.holder or "")
@@ -113,6 +116,8 @@ def _check_recovery(loss: DiskLoss, survey: GuestSurvey, cluster: Cluster) -> li
     }
     storages = sorted(set(map(get_storage, loss.held)))
     forbidden = [name for name in storages if not is_allowed(loss.pools[name], holder.name)]
+    if _is_gone(loss.node, cluster):
+        return _explain_gone_owner(loss, survey, force)
     if loss.node in survey.errors or loss.node not in survey.volumes:
         reason = "silent"
     elif loss.holder and not loss.held:
@@ -133,15 +138,40 @@ def _check_recovery(loss: DiskLoss, survey: GuestSurvey, cluster: Cluster) -> li
     elif service and service["requested"] != "ignored" and survey.inventory["is_disarmed"]:
         reason = "disarmed"
     else:
-        doubts = {
-            "recover-unasked": loss.unasked,
-            "recover-storage": loss.unreadable,
-            "recover-older": loss.rivals,
-            "recover-unfinished": loss.unfinished,
-            "recover-partial": loss.lacking,
-        }
-        return [found(code, guest=loss.guest, words=words) for code, doubt in doubts.items() if doubt]
+        return _list_doubts(loss)
     return [found("recover-refused", reason, guest=loss.guest, words=words)]
+
+
+def _list_doubts(loss: DiskLoss) -> list[Finding]:
+    """Return why the holder's copy may not have all the newest data."""
+    doubts = {
+        "recover-unasked": loss.unasked,
+        "recover-storage": loss.unreadable,
+        "recover-older": loss.rivals,
+        "recover-unfinished": loss.unfinished,
+        "recover-partial": loss.lacking,
+    }
+    return [found(code, guest=loss.guest, words=list_words(loss)) for code, doubt in doubts.items() if doubt]
+
+
+def _is_gone(node: str, cluster: Cluster) -> bool:
+    """Return whether a node does not answer, and no link reaches it or the cluster has removed it."""
+    return node not in cluster.answered and not (cluster.may_run(node) and is_listed(cluster, node))
+
+
+def _explain_gone_owner(loss: DiskLoss, survey: GuestSurvey, force: Collection[str]) -> list[Finding]:
+    """Return the refusal for a guest whose node is gone, with the move once no doubt about its copy is left.
+
+    The operator types that move: a node that is only cut off looks the same, and its guests run.
+    """
+    folder = survey.inventory["guests"][loss.guest]["folder"]
+    old, new = (f"{node}/{folder}/{loss.guest}.conf" for node in (loss.node, loss.holder))
+    words = list_words(loss) | {"old": old, "new": new, "program": PROGRAMS[folder]}
+    if not loss.held:
+        return [found("recover-refused", "gone-no-copy", guest=loss.guest, words=words)]
+    doubts = _list_doubts(dataclasses.replace(loss, unreadable=[]))
+    variant = "gone-doubt" if errors(doubts, force) else "gone"
+    return [found("recover-refused", variant, guest=loss.guest, words=words), *doubts]
 
 
 def _check_failback(

@@ -94,7 +94,13 @@ recover-refused/unknown | the cluster has no guest {guest}
 recover-refused/quorum | no node has quorum, so no guest can move
     -> {salt-run:corosync.status}
 recover-refused/silent | guest {guest} may still have its disks on {node}, and run there: {error}
-    -> start {node} and its minion; if it is gone for good, see runbook.md in the manual
+    -> make the minion of {node} answer: {salt-run:corosync.status}
+recover-refused/gone | {node} is offline. If it is only cut off, guest {guest} still runs there
+    -> if {node} is gone for good and stays off, move the guest to {copy}; on {holder}: salt-call --local pvesr.end_receives {guest} && mv /etc/pve/nodes/{old} /etc/pve/nodes/{new} && {program} start {guest}. Otherwise, start {node}
+recover-refused/gone-doubt | {node} is offline. If it is only cut off, guest {guest} still runs there
+    -> start {node}; if it is gone for good, first settle which copy to take, as the other errors say
+recover-refused/gone-no-copy | {node} is offline, and no copy of guest {guest} was found
+    -> start {node}, and any other node that is offline; if it is gone for good, {restore}
 recover-refused/no-copy | {holder} reports no disk of guest {guest}
     -> to see where they are: {recover} test=True
 recover-refused/storage | guest {guest} has disks on {unreadable:and}, which {unreadable:is|are} not available on {node}.{rest} {keep}

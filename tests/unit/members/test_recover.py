@@ -178,3 +178,39 @@ def test_the_node_on_which_the_guest_ran_last_wins_over_a_replica_of_the_same_sn
     cluster = lose_guest(replicas={"pve1": 60, "pve5": 60}, ha="error")
     cluster.pools["pve5"][disk(200)]["is_written"] = True
     assert cluster.type("recover", "200")["node"] == "pve5"
+
+
+def lose_owner(replicas):
+    """Return a cluster with quorum, in which guest 200 belongs to pve2, which is off."""
+    cluster = lose_guest(replicas=replicas)
+    cluster.sim.harm("pve2", "it is off")
+    return cluster
+
+
+def test_the_guest_of_an_offline_node_is_not_moved_but_its_move_to_the_newest_copy_is_printed():
+    cluster = lose_owner({"pve1": 600, "pve5": 60})
+    report = cluster.type("recover", "200")
+    assert (list_errors(report), cluster.effects) == (["recover-refused"], 0)
+    move = "mv /etc/pve/nodes/pve2/qemu-server/200.conf /etc/pve/nodes/pve5/qemu-server/200.conf"
+    assert f"pvesr.end_receives 200 && {move} && qm start 200" in report["findings"][0]["remedy"]
+
+
+def test_no_move_is_printed_until_the_operator_has_chosen_between_copies():
+    cluster = lose_owner({"pve1": 60, "pve5": 60})
+    for name in ("pve1", "pve5"):
+        cluster.pools[name][disk(200)]["is_written"] = True
+    report = cluster.type("recover", "200")
+    assert list_errors(report) == ["recover-refused", "recover-older"]
+    assert "mv /etc" not in report["findings"][0]["remedy"]
+
+    report = cluster.type("recover", "200", to="pve5", force=["recover-older"])
+    assert "/etc/pve/nodes/pve5/qemu-server/200.conf" in report["findings"][0]["remedy"]
+    assert cluster.effects == 0
+
+
+@pytest.mark.parametrize("why", ["no replica", "only its minion is silent"])
+def test_no_move_is_printed_without_a_copy_or_off_a_member(why):
+    cluster = lose_owner({}) if why == "no replica" else lose_guest()
+    cluster.sim.silent.add("pve2")
+    (item,) = cluster.type("recover", "200")["findings"]
+    assert item["code"] == "recover-refused" and "mv /etc" not in item["remedy"]
