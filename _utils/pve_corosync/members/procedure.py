@@ -195,6 +195,7 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Resu
             journal_fields = {run.does: run.node} if nodes else {"phase": journal.DEVICE_PHASE}
             with run.recorded(**journal_fields, test=bool(options.get("test"))):
                 broken = list_pillar_errors(backend.findings)
+                run.add_findings(*list_claims(backend))
                 try:
                     run.result = "refused" if run.refused(broken) else function(run, *nodes, **options)
                 except ProcedureRefused:
@@ -206,6 +207,11 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Resu
         return run_procedure
 
     return decorate
+
+
+def list_claims(backend: MasterBackend) -> list[Finding]:
+    """Return the warning that two clusters have this name, so that the operator may mean the other one."""
+    return [item for item in backend.findings if item["code"] == "cluster-claimed"]
 
 
 def stop_on_findings(findings: Sequence[Finding]) -> None:

@@ -19,7 +19,7 @@ from pve_corosync.findings import Finding, check_force, found
 from pve_corosync.history.leftovers import REBOOT_BEGINS, REBOOTED
 from pve_corosync.members import ceph_reboot, ha_reboot, ready, replicas
 from pve_corosync.members.baseline_guard import INFRASTRUCTURE, BaselineGuard
-from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
+from pve_corosync.members.procedure import WAIT, Procedure, Stopped, list_claims, procedure
 from pve_corosync.members.ready import MasterMachine, RebootFacts, RebootReadiness
 from pve_corosync.members.ready_guests import Stage
 from pve_corosync.members.reboot_changes import RebootChanges
@@ -112,7 +112,9 @@ def report_readiness(
         raise RunError(foreign, exit_codes.FAILED)
     request = select_active_layout(request, observed)
     answers = gather_readiness(request, backend, observed, nodes)
-    return describe_request(request) | ready.build_report(answers, request.force, request.skip)
+    report = describe_request(request) | ready.build_report(answers, request.force, request.skip)
+    report["findings"] += list_claims(backend)
+    return report
 
 
 def gather_readiness(
