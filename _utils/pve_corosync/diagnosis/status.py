@@ -6,6 +6,7 @@ import time
 from collections.abc import Collection, Iterable
 from typing import Any
 
+from pve_corosync import commands
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
@@ -142,7 +143,16 @@ def conclude_status(
     is_unhealthy = bool(alarms(findings)) or state_rows.has_unhealthy_node(state, skip) or not diagnosed["ok"]
     return {
         "verdict": diagnosed,
-        "findings": ordered(findings),
+        "findings": ordered(map(_drop_referral, findings)),
         "result": "errors" if is_unhealthy else "ok",
         "retcode": exit_codes.FAILED if is_unhealthy else exit_codes.OK,
     }
+
+
+def _drop_referral(item: Finding) -> Finding:
+    """Return a finding without a remedy that only names status: the verdict has the answer."""
+    if item.get("command") != commands.command("status"):
+        return item
+    kept = item | {"remedy": ""}
+    del kept["command"]
+    return kept

@@ -406,9 +406,11 @@ def qdevice(case: Diagnosis) -> Conclusion | None:
     host = case.topology.cluster.view.device.get("net.host")
     text = case.format_message("arbiter", votes=case.describe_votes(), host=f" {host}" if host else "")
     minion = case.layout.device.minion if case.layout.device else None
-    if case.on_node or not minion:
-        return Conclusion("qdevice", text, case.node_command(poor[:1], "cmd.run 'corosync-qdevice-tool -s'"))
-    return Conclusion("qdevice", text, Command(commands.salt([minion], "service.status corosync-qnetd")))
+    check = case.node_command(poor[:1], "cmd.run 'corosync-qdevice-tool -s'")
+    if minion and not case.on_node:
+        check = Command(commands.salt([minion], "service.status corosync-qnetd"))
+    repair = Command(commands.command("device")).format_note("arbiter/repair")
+    return Conclusion("qdevice", text, check, repair)
 
 
 def ha_released(case: Diagnosis) -> Conclusion | None:
@@ -444,10 +446,20 @@ def wrong(case: Diagnosis) -> Conclusion | None:
     if bad := alarms(case.findings):
         bad = case.expand_parse_errors(bad)
         command = pick_command(bad)
+        if command.line == commands.command("status") and case.layout.primary in case.networks.down:
+            return _advise_primary_repair(case, summarize_findings(bad))
         if command.line == commands.command("move_primary", case.layout.name) and not _can_move_names(case):
             command = case.layout_command(case.layout.name)
         return case.conclude("wrong", "wrong", command, why=summarize_findings(bad))
     return None
+
+
+def _advise_primary_repair(case: Diagnosis, why: str) -> Conclusion:
+    """Return the advice on names that belong on a network which is down, and which nothing uses."""
+    layout = case.layout
+    text = case.format_message("wrong/primary-down", why=why, network=layout.primary)
+    notes = [format_message("wrong/primary-edit", layout=layout.name)]
+    return Conclusion("wrong", text, case.layout_command(layout.name), notes, after_repair=[layout.primary])
 
 
 def _can_move_names(case: Diagnosis) -> bool:

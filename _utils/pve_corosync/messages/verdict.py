@@ -158,6 +158,7 @@ dead-link/ask | {cluster} has quorum{place}, but {cause}, which stops {users:and
 dead-link/repair | Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
 besides | Besides, {what}.
 arbiter | {cluster} has quorum ({votes}), but the arbiter{host} gives no vote. Check it:
+arbiter/repair | If it was reinstalled, or once corosync:device names another one, set it up from the master:
 arbiter/idle | {cluster} has quorum ({votes}), but corosync-qdevice does not run on {nodes:and}. Start it:
 arbiter/unset | {cluster} has quorum ({votes}), but the QDevice is not set up on {nodes:and}.
 ha | {cluster} has quorum, but HA is DISARMED: no service is restarted if a node fails. Arm it:
@@ -181,6 +182,8 @@ next | {cluster} works until the next start of Corosync: on {nodes:and} {why}.
 next/reboot | {cluster} works until the next reboot of {nodes:and}: {why}.
 services | {cluster} has quorum, but {why}. Start what is stopped:
 wrong | {cluster} has quorum, but {why}.
+wrong/primary-down | {cluster} has quorum, but {why}. {network} is down. Repair it, then move the names:
+wrong/primary-edit | To leave the names where they are, set corosync:layouts:{layout}:primary to their network.
 changed | {cluster} has quorum, but the pillar has changed:
 edit | {cluster} has quorum, and the pillar {changes}. Apply it:
 edit/down | {cluster} has quorum, and the pillar {changes}, but {down:and}. Repair {networks:and} before you apply it.

@@ -394,7 +394,11 @@ def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = Non
     unwatched += [name for name in view.usage if name in doubtful and name not in unwatched]
     if networks is None:
         is_well = view.topology.whole and not view.failed
-        needed = {*view.left, *(link.network for link in cluster.layout.links.values())}
+        needed = {
+            *view.left,
+            cluster.layout.primary,
+            *(link.network for link in cluster.layout.links.values()),
+        }
         is_relevant = any(view.usage[name].is_used or name in needed for name in unwatched)
         unwatched += [name for name in view.unheard if name not in unwatched]
         networks = unwatched if is_relevant or not is_well else ()
