@@ -75,7 +75,7 @@ def device() -> dict:
             "enabled": ["systemctl", "is-enabled", "--quiet", QDEVICE_UNIT],
             "authority": ["certutil", "-L", "-d", store, "-n", CA_CERTIFICATE, "-a"],
             "own": ["certutil", "-L", "-d", store, "-n", NODE_CERTIFICATE],
-            "works": ["corosync-qdevice-tool", "-s"],
+            "works": qdevice.STATUS_COMMAND,
         }
     )
     texts = {key: row.out if row.rc == 0 else "" for key, row in results.items()}

@@ -372,7 +372,7 @@ FACT_FORMS = {
     "stable": PERIOD,
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
-    "rolls_back disks_in_doubt lacks_qdevice guards_moves manages_firewall": flag,
+    "rolls_back disks_in_doubt lacks_qdevice reaches_arbiter guards_moves manages_firewall": flag,
     "write_refused open_subnet disks_error": text,
     "restrictions": [{"service!": text, "sources!": TEXTS}],
     "has_open_ports": flag,

@@ -350,4 +350,6 @@ def _describe_cause(diagnosis: Diagnosis) -> str:
         causes.append(format_message("other-version", nodes=nodes, version=version, theirs=quorate_version))
     if diagnosis.unreachable:
         causes += [diagnosis.describe_unreachable()]
+    if not diagnosis.quorate and not diagnosis.failed_networks and diagnosis.get_finding("qdevice-mute"):
+        causes.append(format_message("votes/qdevice", votes=diagnosis.describe_votes()))
     return "; ".join(causes) or format_message("votes", votes=diagnosis.describe_votes())

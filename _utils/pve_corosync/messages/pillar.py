@@ -70,7 +70,7 @@ address-unusable/link-local | {place}: {given!r} is a link-local address, which 
 address-bad | {place}: {given!r} is not an IP address; allowed: {allowed}
     -> correct {place} in the pillar
 skip-unknown/not-in-pillar | {place}: {given!r} is not a node of the pillar; allowed: {allowed}
-    -> drop {given!r}
+    -> remove {value} from skip in the pillar, or correct the name
 
 # layouts and links
 layout-unknown | layout {value!r} is not in the pillar; allowed: {allowed}

@@ -28,6 +28,7 @@ slow-writes/pressure |  (waiting for disks: {shares})
 other-version | {nodes:and} {nodes:runs|run} version {version} of corosync.conf, the others version {theirs}
 installed | {nodes:and} {nodes:is|are} freshly installed
 votes | {votes}, and no link is reported down
+votes/qdevice | the QDevice gives no vote, which leaves {votes}
 unheard | {nodes:and} {nodes:does|do} not answer
 unheard/ssh | {nodes:and} {nodes:does|do} not answer over ssh
 unheard/off | {nodes:and} {nodes:does|do} not answer, and no link reaches {nodes:it|them}

@@ -125,6 +125,9 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         report["disks_in_doubt"] = True
     if node.conf.qdevice and not os.path.isdir(files.path(qdevice.STORE)):
         report["lacks_qdevice"] = True
+    if node.quorum.get("qdevice_votes") == 0:
+        status = subprocesses.run(qdevice.STATUS_COMMAND, timeout=0.5).out
+        report["reaches_arbiter"] = qdevice.is_connected(status)
     report |= firewall_facts.report_firewall(node, rows[CLUSTER_FW].text.encode("latin-1"))
     report["open_subnet"] = _find_open_subnet(node, rows[CLUSTER_FW])
     with contextlib.suppress(OSError):

@@ -76,6 +76,8 @@ class Layout:
     leaves_lossy_links: bool = False  #: see ``pillar.lossy_links``
     #: the pillar's addresses that were replaced here; see ``cluster.layouts.corrected_layouts``.
     wrong_addresses: tuple[WrongAddress, ...] = field(default=(), compare=False)
+    #: the pillar's nodes that were left out as no members; see ``cluster.layouts.effective_layout``.
+    unjoined: tuple[str, ...] = field(default=(), compare=False)
 
     @property
     def primary_addresses(self) -> dict[str, str]:

@@ -450,8 +450,13 @@ class Reading:
             allowed = "a list of node names out of " + (", ".join(sorted(nodes)) or "none")
             self.add("pillar-type", place, skip, allowed, "list")
             return []
-        names = [self.one_of(nodes, name, place, "skip-unknown") for name in skip]
-        return [name for name in names if name]
+        for name in skip:
+            if str(name) not in nodes:
+                allowed = ", ".join(sorted(nodes)) or "none"
+                self.add("skip-unknown", place, name, allowed, "not-in-pillar", value=str(name))
+                if NODE_NAME.fullmatch(str(name)):  # a node that is gone must not stop a failover
+                    self.findings[-1]["severity"] = "warning"
+        return [str(name) for name in skip if str(name) in nodes]
 
     def _fast_ping(self, given: Any, place: str, _key: Key) -> dict[str, int | None]:
         if given is False or given == {}:  # a way to say: the default timers, also in an emergency

@@ -7,6 +7,7 @@ import re
 FOLDER = "/etc/corosync/qdevice/net"
 #: a node's certificates. It exists once the package is installed and the device was set up there.
 STORE = f"{FOLDER}/nssdb"
+STATUS_COMMAND = ["corosync-qdevice-tool", "-s"]
 
 
 def parse_status(text: str) -> dict[str, str]:
@@ -15,6 +16,11 @@ def parse_status(text: str) -> dict[str, str]:
         "arbiter": _find_group(r"QNetd host:\s+(\S+):\d+", text),
         "tie_breaker": _find_group(r"(?m)^Tie-breaker:\s+Node with (?:node ID )?(\w+)", text),
     }
+
+
+def is_connected(text: str) -> bool:
+    """Return whether ``corosync-qdevice-tool -s`` shows a connection to the arbiter."""
+    return _find_group(r"(?m)^State:\s+(.*)", text) == "Connected"
 
 
 def has_clients(text: str) -> bool:

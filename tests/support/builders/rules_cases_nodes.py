@@ -66,6 +66,11 @@ def skip_of_nobody(goal, world):
     pass
 
 
+@breaks("warning skip-unknown", skip=["pve9"], data={"value": "pve9"})
+def skip_of_a_node_that_was_removed(goal, world):
+    goal["unjoined"] = ("pve9",)
+
+
 @breaks("error force-unknown", force=["node-silent"], data={"value": "node-silent"})
 def force_of_what_cannot_be_forced(goal, world):
     pass

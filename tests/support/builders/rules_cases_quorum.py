@@ -194,6 +194,11 @@ def a_device_that_the_pillar_wants(goal, world):
     goal["device"] = QuorumDevice("203.0.113.9", "arbiter", None)
 
 
+@breaks("warning device-differs", nodes=3)
+def a_device_that_the_pillar_wants_for_three_nodes(goal, world):
+    a_device_that_the_pillar_wants(goal, world)
+
+
 @breaks("info qdevice", "warning device-differs")
 def a_device_that_the_pillar_does_not_want(goal, world):
     goal["device"] = False

@@ -59,7 +59,7 @@ def count_section_votes(text):
     if not section:
         return 0
     votes = re.search(r"^    votes: (\d+)$", section[1], re.M)
-    return int(votes[1]) if votes else 1
+    return int(votes[1]) if votes else text.count("  node {\n") - 1
 
 
 def votes_of(text):
@@ -171,7 +171,11 @@ class Daemon:
         self.runs, self.refused = True, False
         self.met = frozenset()
         self.has_quit = False  # by itself, on an old file
+        self.has_stale_qdevice = False  # a service has ended without unregistering
         self.starts += 1
+
+    def stop_qdevice(self):
+        self.qdevice = self.qdevice | {"active": False, "arbiter": "", "tie_breaker": ""}
 
     def list_sockets(self):
         """``(address, port)`` of each link that it runs."""
@@ -215,6 +219,9 @@ class Daemon:
         self.version, self.links, self.options, self.refused = version, links, options, False
         self.votes, self.needs = votes_of(self.local)
         self.crypt = self.key
+        if self.qdevice["active"] and "\n  device {" not in self.local:
+            self.stop_qdevice()
+            self.has_stale_qdevice = True
         if AT_START.findall(self.text) == AT_START.findall(self.local):
             self.text = self.local
         else:

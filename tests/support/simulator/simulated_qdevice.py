@@ -2,6 +2,8 @@
 
 A daemon expects the device's vote while it runs the section, whether or not the vote is cast. So one node
 with a device needs both votes (corosync, exec/votequorum.c: ``get_total_votes``, ``recalculate_quorum``).
+Measured on 3.1.9: a service that runs when its section goes ends, and stays registered without votes; the
+algorithm ffsplit gives no vote to less than half of the nodes.
 """
 
 import dataclasses
@@ -34,10 +36,13 @@ class Arbiter:
     is_up: bool = True
     authority: str = ""  #: its CA certificate, which the package makes
     installations: int = 0
+    is_running: bool = True  #: corosync-qnetd
+    is_filtered: bool = False  #: its port
+    clients: str = ""  #: what ``corosync-qnetd-tool -l`` prints of another cluster
 
     @property
     def is_serving(self):
-        return self.is_up and bool(self.authority)
+        return self.is_up and self.is_running and not self.is_filtered and bool(self.authority)
 
     def install(self):
         self.installations += 1
@@ -51,10 +56,12 @@ class Arbiter:
         """Return the return event of one of Salt's own functions."""
         if function == "pkg.install":
             self.install()
-        output = self.authority if kwarg.get("cmd", [""])[0] == "certutil" else ""
+        program = kwarg.get("cmd", [""])[0]
+        output = {"certutil": self.authority, "corosync-qnetd-tool": self.clients}.get(program, "")
+        error = "Can't connect to QNetd socket" * (program == "corosync-qnetd-tool" and not self.is_running)
         values = {
             "cmd.has_exec": bool(self.authority),
-            "cmd.run_all": {"retcode": 0, "stdout": output, "stderr": ""},
+            "cmd.run_all": {"retcode": 3 if error else 0, "stdout": output, "stderr": error},
         }
         return {"return": values.get(function, BLOB), "retcode": 0, "success": True}
 
@@ -70,15 +77,15 @@ class DeviceVotes:
         self.arbiters = self.arbiters | {host: Arbiter(minion)}
         return {"host": host, "minion": minion}
 
-    def add_qdevice(self, state="votes"):
+    def add_qdevice(self, state="votes", section=SECTION):
         """Add a QDevice that "votes", whose arbiter is "mute", or whose daemons are "stopped"."""
-        host = re.search(r"host: (\S+)", SECTION)[1]
+        host = re.search(r"host: (\S+)", section)[1]
         self.add_arbiter(host, "arbiter")
         arbiter = self.arbiters[host]
         arbiter.install()
         arbiter.is_up = state != "mute"
         for daemon in self.daemons.values():
-            daemon.cluster = daemon.local.replace("quorum {\n", "quorum {\n" + SECTION)
+            daemon.cluster = daemon.local.replace("quorum {\n", "quorum {\n" + section)
             daemon.start(daemon.cluster)
             daemon.runs = not daemon.off
             certificate = {"authority": arbiter.authority, "cluster": daemon.cluster_name, "store": True}
@@ -98,7 +105,7 @@ class DeviceVotes:
 
     def stop_qdevice(self, name):
         daemon = self.daemons[name]
-        daemon.qdevice = daemon.qdevice | {"active": False, "arbiter": "", "tie_breaker": ""}
+        daemon.stop_qdevice()
 
     def is_registered(self, name):
         daemon = self.daemons[name]
@@ -116,9 +123,12 @@ class DeviceVotes:
         """The arbiter votes for the largest group of its clients; of equal ones for the lowest nodeid."""
         if not any(map(self.is_served, group)):
             return 0
+        daemon = self.daemons[group[0]]
+        if "algorithm: lms" not in daemon.text and 2 * len(group) < len(daemon.votes):
+            return 0
         served = [other for other in self.partitions() if any(map(self.is_served, other))]
         winner = max(served, key=self._rank_for_arbiter)
-        return count_section_votes(self.daemons[group[0]].text) if group == winner else 0
+        return count_section_votes(daemon.text) if group == winner else 0
 
     def _rank_for_arbiter(self, group):
         daemons = [self.daemons[name] for name in group]
@@ -130,6 +140,8 @@ class DeviceVotes:
         daemon, quorum = self.daemons[name], facts["quorum"]
         if count_section_votes(daemon.local or "") and not daemon.qdevice["store"]:
             facts["lacks_qdevice"] = True
+        if daemon.has_stale_qdevice:
+            quorum["qdevice_votes"] = 0
         if not (expected := count_section_votes(daemon.text)):
             return
         quorum |= dict.fromkeys(("expected", "highest_expected"), quorum["expected"] + expected)
@@ -139,6 +151,8 @@ class DeviceVotes:
         if self.is_registered(name):
             quorum["qdevice_votes"] = votes if self.is_served(name) else 0
             quorum["flags"].append("Qdevice")
+        if quorum["qdevice_votes"] == 0:
+            facts["reaches_arbiter"] = self.is_served(name)
 
 
 class DeviceFunctions:
@@ -171,6 +185,7 @@ class DeviceFunctions:
 
     def corosync_device_start(self, name):
         self.sim.start_qdevice(name)
+        self.sim.daemons[name].has_stale_qdevice = False
         return self._update_qdevice(name, enabled=True)
 
     def corosync_device_stop(self, name):
@@ -180,4 +195,5 @@ class DeviceFunctions:
     def corosync_device_forget(self, name):
         if self.sim.daemons[name].qdevice["active"]:
             return "corosync-qdevice runs: first corosync.device_stop"
+        self.sim.daemons[name].has_stale_qdevice = False
         return self._update_qdevice(name, authority="", cluster="", store=False)

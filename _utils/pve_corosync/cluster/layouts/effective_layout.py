@@ -103,7 +103,10 @@ def match_nodelist(cluster: Cluster, layout: Layout, adds_unknown: bool) -> Layo
 
     networks = {name: adapt_addresses(addresses) for name, addresses in layout.networks.items()}
     links = {n: replace(link, addresses=networks[link.network]) for n, link in layout.links.items()}
-    return replace(layout, nodes=nodes, networks=networks, links=links)
+    if layout.device and layout.device.prefer in unjoined:
+        layout = replace(layout, device=replace(layout.device, prefer=None))
+    left_out = (*layout.unjoined, *(name for name in layout.nodes if name in unjoined))
+    return replace(layout, nodes=nodes, networks=networks, links=links, unjoined=left_out)
 
 
 def _find_address(cluster: Cluster, name: str, network: dict[str, str]) -> str:

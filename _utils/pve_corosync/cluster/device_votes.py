@@ -1,0 +1,39 @@
+"""The votes of a quorum device, as Corosync counts them. Pure.
+
+Corosync expects them for as long as it runs the device's section, whether or not they are cast. Without
+``votes``, they are one less than the number of nodes (corosync exec/votequorum.c: votequorum_readconfig).
+A reload while nodes are offline may lower what it expects, until they are back; nothing here relies on that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.texts import parse_integer
+
+SECTION = "quorum.device"
+
+
+def count_expected(cluster: Cluster) -> int:
+    """Return the votes that Corosync expects of the device; none if the layout removes it."""
+    view = cluster.view
+    if not view.qdevice or SECTION in cluster.layout.settings:
+        return 0
+    votes = parse_integer(view.device.get("votes"))
+    return len(view.nodes) - 1 if votes is None else votes
+
+
+def predict(cluster: Cluster, group: Iterable[str]) -> int:
+    """Return the votes that the device will cast for some nodes, once they all see each other.
+
+    An arbiter gives none while no membership has half of the nodes, and decides anew when memberships merge
+    (corosync-qdevice, qnetd-algo-ffsplit.c).
+    """
+    nodes = [cluster.node(name) for name in group]
+    expected = count_expected(cluster)
+    memberships = {node.members for node in nodes if node.tells_quorum}
+    if len(memberships) > 1 and any(node.reaches_arbiter for node in nodes):
+        return expected
+    cast = max((node.quorum.get("qdevice_votes") or 0 for node in nodes), default=0)
+    return min(cast, expected)
