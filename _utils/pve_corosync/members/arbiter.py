@@ -74,20 +74,19 @@ class Arbiter:
         If no node uses this arbiter, a client with the cluster's name is foreign, whatever its address.
         """
         kwargs = {"host": self.host, "port": PORT, "timeout": CONNECT_S}
-        findings = []
         responses, failures = self.run.ask(self.run.request.nodes, "network.connect", kwargs, CONNECT_S + 10)
         unreachable = sorted([*failures, *(name for name, row in responses.items() if not row["result"])])
         if unreachable:
             params = {"host": self.host, "port": PORT, "minion": self.minion, "service": QNETD}
-            findings.append(found("device-arbiter", nodes=unreachable, words=params))
+            return [found("device-arbiter", nodes=unreachable, words=params)]  # its tool may fail, too
         clients = self._run_program("corosync-qnetd-tool", "-l", "-c", cluster)
         active_services = [row for row in services.values() if row["active"]]
         if qdevice.has_clients(clients) and not any(
             get_arbiter_address(row) == self.host for row in active_services
         ):
             params = {"host": self.host, "cluster": cluster}
-            findings.append(found("device-arbiter", "namesake", nodes=[], words=params))
-        return findings
+            return [found("device-arbiter", "namesake", nodes=[], words=params)]
+        return []
 
     def read_ca_certificate(self) -> str:
         """Return the arbiter's CA certificate, as PEM."""

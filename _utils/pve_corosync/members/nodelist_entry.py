@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from pve_corosync import commands, conf
-from pve_corosync.cluster import conf_copies
+from pve_corosync.cluster import conf_copies, device_votes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
@@ -62,17 +62,23 @@ def find_device_users(others: dict[str, Node]) -> list[str]:
 
 
 def check_same_config(
-    code: str, others: dict[str, Node], node: str, fresh: Collection[str] = ()
+    code: str,
+    others: dict[str, Node],
+    node: str,
+    fresh: Collection[str] = (),
+    kinds: Collection[str] = conf_copies.FILES,
 ) -> list[Finding]:
     """Return a finding if the running nodes' configurations differ, ignoring versions and joining nodes.
 
     Between the two steps of :func:`plan_removal` only the cluster file lists the node. That difference is
     ignored, because another rebuild can resume from it.
+
+    :param kinds: the files to compare.
     """
     excluded = (node, *fresh)
     configs = set()
     for peer in others.values():
-        configs |= {_normalize(file.raw, excluded) for file in peer.files}
+        configs |= {_normalize(peer.copies[kind].raw, excluded) for kind in kinds}
     outdated = any(
         peer.version != peer.copies["local"].version
         and links_without(peer.running, *excluded) != links_without(peer.configured, *excluded)
@@ -129,31 +135,41 @@ def get_votes(cluster: Cluster, node: str) -> int:
 
 
 def plan_removal(
-    layout: Layout, node: str, cluster: Cluster, only_publish: bool = False, fresh: Collection[str] = ()
+    layout: Layout,
+    node: str,
+    cluster: Cluster,
+    only_publish: bool = False,
+    fresh: Collection[str] = (),
+    with_device: bool = False,
 ) -> list[Step]:
     """Return the steps ``local`` and ``publish`` that remove a node whose missing vote prevents quorum.
 
     Once the node is out of the nodelist, its vote is no longer expected. This is safe only because the node
-    is known to be empty and to run nothing, and no other node is skipped. ``pvecm delnode`` itself needs
-    quorum, and ``pvecm expected`` would last only until the next reload.
+    is known to be empty and to run nothing. ``pvecm delnode`` itself needs quorum, and ``pvecm expected``
+    would last only until the next reload.
 
     :param only_publish: the node is already removed from the local files.
     :param fresh: other empty nodes, whose votes would be missing too.
+    :param with_device: remove the quorum device's section in the same step.
     """
-    others = [name for name in layout.nodes if name not in (node, *fresh)]
-    files = (peer.text("local") for peer in get_running_peers(cluster, node).values())
-    text = next(filter(None, files))
+    peers = get_running_peers(cluster, node)
+    text = next(filter(None, (peer.text("local") for peer in peers.values())))
+    removed = [node, *(name for name in fresh if is_listed(cluster, name))]
+    key = "take-out/nodelist" if is_listed(cluster, node) else "take-out/votes"
     if only_publish:
         doc = conf.parse(text)
     else:
         doc = _parse_without(text, (node, *fresh))
         doc.set_version(cluster.last_used_version + 1)
+    if with_device:
+        doc.remove(device_votes.SECTION)
+        key = "take-out/device"
     step = Step(
         "local",
         doc.version,
         doc.text,
-        format_message("take-out/nodelist" if is_listed(cluster, node) else "take-out/votes", node=node),
-        nodes=others,
+        format_message(key, node=removed),
+        nodes=[name for name in layout.nodes if name in peers],
         deadline_s=30,
         links=dict.fromkeys(doc.links(), ""),
         wait=Wait(quorate=True, writable=True),

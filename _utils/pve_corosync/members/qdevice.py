@@ -1,7 +1,8 @@
 """Setup and removal of a quorum device: packages, certificates, corosync.conf section and service.
 
-This order never loses quorum (measured, corosync 3.1.7): the service starts after every daemon has the
-section, and stops before the section is removed.
+The service starts after every daemon has the section, and stops after the section is gone. Corosync expects
+the vote for as long as it runs the section, so a single node would lose quorum with the service (measured,
+3.1.9). Without the section the service ends by itself, and leaves a registration that must be removed.
 
 Facts (corosync-qdevice(8), votequorum.c, pvecm(1)): the ffsplit algorithm gives its single vote to one half
 of a cluster, and needs one vote per node; corosync does not start with both a device and two_node; the
@@ -17,22 +18,23 @@ from typing import Any
 
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.device_votes import SECTION
 from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.cluster.topology import Topology
-from pve_corosync.findings import errors, found, refusal
+from pve_corosync.findings import errors, found
 from pve_corosync.members.arbiter import INSTALL_WAIT, QNETD, Arbiter
-from pve_corosync.members.procedure import Procedure, Stopped, procedure
+from pve_corosync.members.procedure import Procedure, ProcedureRefused, Stopped, procedure
 from pve_corosync.members.qdevice_state import (
-    SECTION,
     build_settings,
-    check_all_healthy,
     check_device,
+    check_members,
     find_stale_services,
     find_uncertified,
     get_device_votes,
 )
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import QuorumDevice
+from pve_corosync.plan import planner
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.results import Result
@@ -52,31 +54,32 @@ def device(run: Procedure, test: bool = False) -> Result:
     After an interruption, the same command resumes with the remaining work.
     """
     request = run.request
-    wanted = request.config.device
-    if wanted is None:
+    if request.config.device is None:
         run.refused([found("device-none")])
         return "refused"
     cluster = run.take_over_dead_runs(test)
     active_layouts = find_active_layouts(cluster, request.config.layouts)
-    view = Topology(cluster.toward(request.layout, request.skip))
-    problems = [*busy(cluster), *check_all_healthy(view, active_layouts)]
+    request = select_active_layout(request, cluster, active_layouts).with_effective_layout(cluster)
+    view = Topology(planner.aimed(request.view(cluster)))
+    wanted = request.layout.device
+    problems = [*busy(cluster), *check_members(view, active_layouts)]
     if wanted:
         problems += check_device(view, request.layout, wanted)
     if run.refused(problems):
         return "refused"
-    request = run.request = select_active_layout(request, cluster, active_layouts)
+    run.request = request
     run.report.update(describe_request(request))
-    services = run.query_nodes(request.nodes, "corosync.device")
+    for name in view.absent:
+        run.add_findings(found("node-skipped", "device", node=name, words={"minion": request.minions[name]}))
     if wanted:
-        return _set_up(run, wanted, cluster, services, test)
-    return _remove(run, cluster, services, test)
+        return _set_up(run, wanted, cluster, test)
+    return _remove(run, cluster, test)
 
 
-def _set_up(
-    run: Procedure, wanted: QuorumDevice, cluster: Cluster, services: dict[str, dict], test: bool
-) -> Result:
+def _set_up(run: Procedure, wanted: QuorumDevice, cluster: Cluster, test: bool) -> Result:
     """Set up, change or repair the device."""
     request = run.request
+    services = run.query_nodes(request.nodes, "corosync.device")
     cluster_name = request.layout.cluster_name
     arbiter = Arbiter(run, wanted)
     installed = arbiter.is_installed()
@@ -96,7 +99,7 @@ def _set_up(
     if not installed:
         arbiter.install()
         if run.refused(arbiter.check(cluster_name, services)):
-            return "refused"
+            return run.ends("refused", format_message("device-installed", package=QNETD, node=wanted.minion))
     _issue_certificates(run, arbiter, services)
     run.execute_steps(steps, request.nodes, choose_writer(request.nodes, cluster))
     run.run_on_nodes(
@@ -104,7 +107,7 @@ def _set_up(
         format_message("device-start", service=QDEVICE),
         "corosync.device_start",
     )
-    after = _wait_for_votes(run, lambda votes: all(votes.values()))
+    after = _wait_for_votes(run, request.nodes, lambda votes: all(votes.values()))
     no_vote = [node for node, number in get_device_votes(after).items() if not number]
     if no_vote:
         raise Stopped(format_message("device-no-vote/after", host=wanted.host, nodes=no_vote, seconds=VOTE_S))
@@ -112,27 +115,42 @@ def _set_up(
     return _finish(run, after, state, any(actions.values()))
 
 
-def _remove(run: Procedure, cluster: Cluster, services: dict[str, dict], test: bool) -> Result:
+def _remove(run: Procedure, cluster: Cluster, test: bool) -> Result:
     """Remove the device, and its leftovers on the nodes."""
+    nodes = run.request.nodes
     steps = _plan_steps(run, cluster, {SECTION: None})
-    running = [node for node, row in services.items() if row["active"] or row["enabled"]]
-    registered = [node for node, number in get_device_votes(cluster).items() if number is not None]
-    with_leftovers = sorted(
-        {*running, *registered, *(node for node, row in services.items() if row["store"])}
-    )
+    running, with_leftovers = _find_leftovers(run, nodes, cluster)
     actions = {
-        format_message("device-stop/on", service=QDEVICE, nodes=running): running,
         "; ".join(step.text for step in steps): steps,
+        format_message("device-stop/on", service=QDEVICE, nodes=running): running,
         format_message("device-forget/on", nodes=with_leftovers): with_leftovers,
     }
     state = format_message("device-gone", cluster=run.request.layout.cluster_name)
     if test:
         return _report_dry_run(run, actions, state)
+    run.execute_steps(steps, nodes, choose_writer(nodes, cluster))
+    return _finish(run, remove_leftovers(run, nodes, cluster), state, any(actions.values()))
+
+
+def _find_leftovers(run: Procedure, nodes: list[str], cluster: Cluster) -> tuple[list[str], list[str]]:
+    """Return the nodes whose service runs or is enabled, and those that have anything of the device."""
+    votes = get_device_votes(cluster)
+    running = []
+    with_leftovers = []
+    for node, row in sorted(run.query_nodes(nodes, "corosync.device").items()):
+        if row["active"] or row["enabled"]:
+            running.append(node)
+        if node in running or row["store"] or votes.get(node) is not None:
+            with_leftovers.append(node)
+    return running, with_leftovers
+
+
+def remove_leftovers(run: Procedure, nodes: list[str], cluster: Cluster) -> Cluster:
+    """Remove service and certificates from nodes that no longer run the section; return their facts."""
+    running, with_leftovers = _find_leftovers(run, nodes, cluster)
     run.run_on_nodes(running, format_message("device-stop", service=QDEVICE), "corosync.device_stop")
-    run.execute_steps(steps, run.request.nodes, choose_writer(run.request.nodes, cluster))
     run.run_on_nodes(with_leftovers, format_message("device-forget"), "corosync.device_forget")
-    after = _wait_for_votes(run, lambda votes: not any(number is not None for number in votes.values()))
-    return _finish(run, after, state, any(actions.values()))
+    return _wait_for_votes(run, nodes, lambda votes: all(number is None for number in votes.values()))
 
 
 def set_up_on_node(run: Procedure, node: str, wanted: QuorumDevice) -> None:
@@ -141,16 +159,19 @@ def set_up_on_node(run: Procedure, node: str, wanted: QuorumDevice) -> None:
     certified = _issue_certificates(run, Arbiter(run, wanted), services)
     if certified or find_stale_services(services, run.request.layout, wanted):
         run.run_on_nodes([node], format_message("device-start", service=QDEVICE), "corosync.device_start")
-    if not get_device_votes(_wait_for_votes(run, lambda votes: votes.get(node))).get(node):
+    if not get_device_votes(_wait_for_votes(run, [node], lambda votes: votes.get(node))).get(node):
         raise Stopped(format_message("device-no-vote", host=wanted.host, nodes=[node]))
 
 
 def _plan_steps(run: Procedure, cluster: Cluster, settings: dict) -> list[Step]:
-    """Return the steps that add or remove the device section and change nothing else."""
+    """Return the steps that add or remove the device section and change nothing else.
+
+    :raises ProcedureRefused: the plan has errors.
+    """
     request = run.request.with_settings(settings)
     plan = plan_request(request, cluster)
-    if errors(plan.findings, request.force):
-        raise Stopped(refusal(plan.findings, request.force))
+    if run.refused(errors(plan.findings, request.force)):
+        raise ProcedureRefused
     return plan.steps
 
 
@@ -182,9 +203,14 @@ def _issue_certificates(run: Procedure, arbiter: Arbiter, services: dict[str, di
     return uncertified
 
 
-def _wait_for_votes(run: Procedure, condition: Callable[[dict], Any]) -> Cluster:
-    """Poll until the device's votes satisfy ``condition``, and return the last observed cluster."""
-    return run.until(VOTE_S, run.observe_cluster, lambda cluster: condition(get_device_votes(cluster)))
+def _wait_for_votes(run: Procedure, nodes: list[str], condition: Callable[[dict], Any]) -> Cluster:
+    """Poll until the device's votes on these nodes satisfy ``condition``, and return their last facts."""
+    others = set(run.request.minions) - set(nodes)
+    return run.until(
+        VOTE_S,
+        lambda: run.observe_cluster().without(others),
+        lambda cluster: condition(get_device_votes(cluster)),
+    )
 
 
 def _finish(run: Procedure, cluster: Cluster, text: str, changed: bool) -> Result:

@@ -10,6 +10,7 @@ import re
 
 from pve_corosync import addresses
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.device_votes import SECTION
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import Finding, found
 from pve_corosync.members.nodelist_entry import find_read_only
@@ -17,7 +18,6 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout, QuorumDevice
 from pve_corosync.rules import next_boot
 
-SECTION = "quorum.device"
 #: a valid certificate name, also used in a file name: ``corosync-qnetd-certutil -n``.
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 
@@ -62,17 +62,26 @@ def get_device_votes(cluster: Cluster) -> dict[str, int | None]:
     return {name: node.quorum.get("qdevice_votes") for name, node in cluster.answered.items()}
 
 
-def check_all_healthy(view: Topology, active_layouts: list[str]) -> list[Finding]:
-    """Return why a device cannot be set up, changed or removed now; that needs all nodes healthy."""
-    absent = [name for name in sorted(view.layout.nodes) if name not in view.members]
+def check_members(view: Topology, active_layouts: list[str]) -> list[Finding]:
+    """Return why a device cannot be set up, changed or removed now.
+
+    Every change interrupts or ends its vote, so the nodes that are not skipped need a majority of their own.
+    """
+    cluster = view.cluster
+    silent = [name for name in view.absent if name not in cluster.skip]
     lost = find_read_only(view.members)
-    reasons = []
-    if absent:
-        reasons.append(format_message("device-away", nodes=absent))
+    is_together = not view.absent and not view.stopped and len(view.partitions) == 1
+    if is_together and not view.layout.device and not cluster.with_quorum:
+        lost = []  # only the device's vote is missing, and its removal restores quorum
     if lost:
-        reasons.append(format_message("device-read-only", nodes=lost))
-    if reasons:
-        return [found("device-not-whole", nodes=[*absent, *lost], words={"why": reasons})]
+        reasons = [format_message("device-read-only", nodes=lost)]
+        if silent:
+            reasons.insert(0, format_message("device-away", nodes=silent))
+        return [found("device-not-whole", nodes=[*silent, *lost], words={"why": reasons})]
+    if view.members and 2 * sum(view.votes[name] for name in view.members) <= sum(view.votes.values()):
+        return [found("device-not-whole", "needed", nodes=view.absent, words={"others": [*view.members]})]
+    if silent:
+        return [found("device-not-whole", "silent", nodes=silent)]
     if not active_layouts:
         return [found("device-not-whole", "no-layout", nodes=[])]
     return []
@@ -83,7 +92,9 @@ def check_device(view: Topology, layout: Layout, wanted: QuorumDevice) -> list[F
     findings = []
     name = view.layout.cluster_name
     if len(view.votes) % 2:
-        findings.append(found("device-odd", nodes=len(view.votes), words={"cluster": name}))
+        variant = "unjoined" if len(layout.unjoined) % 2 else ""
+        words: dict[str, object] = {"cluster": name, "new": layout.unjoined}
+        findings.append(found("device-odd", variant, nodes=len(view.votes), words=words))
     uneven = [f"{node} {votes}" for node, votes in view.votes.items() if votes != 1]
     if uneven:
         findings.append(found("device-refused", "votes", words={"uneven": uneven}))

@@ -26,6 +26,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.report import ChecklistItem
 from pve_corosync.results import Result
+from pve_corosync.rules import votes
 from pve_corosync.rules.nodes import busy, not_member
 from pve_corosync.run.guest_disks import add_needs, survey_guests
 from pve_corosync.run.plan_report import describe_request
@@ -299,7 +300,11 @@ def _check_disks(run: Procedure, node: str) -> None:
 def _use_quorum_device(run: Procedure, node: str) -> None:
     """Set up the quorum device, if any, on the node. An unreachable arbiter does not undo the join."""
     wanted = run.request.config.device
-    if not (wanted and wanted.minion and find_device_users(run.observe_cluster().answered)):
+    if not (wanted and wanted.minion):
+        return
+    cluster = run.observe_cluster()
+    if not find_device_users(cluster.answered):
+        run.add_findings(*votes.wanted(run.request.view(cluster)))
         return
     try:
         qdevice.set_up_on_node(run, node, wanted)

@@ -3,18 +3,27 @@
 Facts (pvecm(1), Remove a Cluster Node; pve-cluster ClusterConfig.pm): ``pvecm delnode`` needs quorum and
 stops the corosync of a node that runs; the node's folder below ``/etc/pve/nodes`` and its ssh keys stay; a
 node that was taken out must never start corosync again with the files that it has.
+
+A quorum device leaves in the same reload as the node, and its service stops afterwards: the survivor of two
+nodes needs its vote until then.
 """
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from pve_corosync import commands
+from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, errors, found
+from pve_corosync.members import qdevice
 from pve_corosync.members.nodelist_entry import (
     check_same_config,
     find_device_users,
+    find_entries,
     find_read_only,
+    get_running_peers,
     has_fixed_votes,
     is_listed,
     plan_removal,
@@ -24,10 +33,12 @@ from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
 from pve_corosync.members.unlisted_node import locate_node
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.plan.plan import Step, Wait
+from pve_corosync.plan.request import Request
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.results import Result
 from pve_corosync.rules.all_rules import yielding
-from pve_corosync.rules.nodes import busy
+from pve_corosync.rules.nodes import busy, describe_skipped
 from pve_corosync.run.ssh_ports import ask_ssh_ports
 
 #: how long an address may take to answer on the port of ssh, in seconds.
@@ -47,44 +58,73 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
 
     Cut off at any point, the same command goes on from there.
     """
-    layout = run.request.layout
-    force = run.request.force
+    request = run.request
+    layout = request.layout
+    force = request.force
     begun = run.backend.elapsed()
     cluster = run.take_over_dead_runs(test, outsider=node)
-    if errors(check_removal(layout, node, cluster), force) and run.backend.elapsed() > begun + FRESH_S:
+    if errors(check_removal(request, node, cluster), force) and run.backend.elapsed() > begun + FRESH_S:
         cluster = run.observe_cluster()  # the others had answered before the one that is off was given up
-    others = _list_remaining(layout, node, cluster)
+    others = _list_remaining(request, node, cluster)
     if is_out(layout, node, cluster):  # an earlier removal was cut off, or someone typed pvecm delnode
         if test:
             return run.ends("test", format_message("take-out/already", node=node))
         return _name_what_is_left(run, node, others, others[0], cluster, "already")
 
     cluster, addresses = locate_node(run, node, cluster)
-    findings = [*busy(cluster), *check_removal(layout, node, cluster)]
+    findings = [*busy(cluster), *check_removal(request, node, cluster)]
+    with_device = _drops_device(request) and bool(find_device_users(get_running_peers(cluster, node)))
     member = ""
     no_quorum = any(item["code"] == "remove-no-quorum" for item in findings)
     if not errors(findings, force):
         member = choose_writer(others, cluster)
     # a reinstalled node runs no guest, and keeps its own for a recovery
     if member and not (no_quorum and _is_reinstalled(node, cluster)):
-        if no_quorum:
+        # once the others have left the arbiter, it votes for a node that is only cut off
+        if no_quorum or (with_device and not _is_reinstalled(node, cluster)):
             findings += _only_cut_off(run, node, member, addresses)
         jobs = run.query_node(member, "pvesr.list")
         findings += in_use(node, run.query_node(member, "pvecm.guests"), jobs, no_quorum)
     if run.refused([yielding(item, force) for item in findings]):
         return "refused"
-    by_files = no_quorum or has_fixed_votes(cluster)
+    absent = _list_absent(node, cluster)
+    run.add_findings(*(describe_skipped(request.view(cluster), name) for name in absent))
+    steps = _plan_steps(request, node, cluster, with_device)
     if test:
-        key = "take-out/files" if by_files else "take-out/test"
+        key = "take-out/both" if with_device else "take-out/files" if steps else "take-out/test"
         return run.ends("test", format_message(key, node=node, member=member))
 
-    if by_files:
-        new = [name for name in layout.nodes if name not in (node, *others)]
-        run.execute_steps(plan_removal(layout, node, cluster, fresh=new), others, member)
+    if steps:
+        run.execute_steps(steps, others, member)
     else:
         run.run_on_node(member, format_message("take-out", node=node), "pvecm.delnode", {"name": node})
+    if steps and not steps[-1].wait.quorate:
+        run.report_state(run.observe_cluster())
+        lacking = found(
+            "remove-no-quorum", "still", severity="warning", nodes=others, words={"absent": absent}
+        )
+        return run.ends("removed", format_message("take-out/local", node=node), lacking)
     cluster = run.until(SPREAD_S, run.observe_cluster, lambda seen: not still_with_it(others, node, seen))
     return _name_what_is_left(run, node, others, member, cluster, "removed")
+
+
+def _plan_steps(request: Request, node: str, cluster: Cluster, with_device: bool) -> list[Step]:
+    """Return the steps that take the node out of the files; none if ``pvecm delnode`` can do it."""
+    layout = request.layout
+    others = {name: cluster.node(name) for name in _list_remaining(request, node, cluster)}
+    if find_read_only(others):
+        fresh = [name for name in layout.nodes if name != node and _is_reinstalled(name, cluster)]
+        steps = plan_removal(layout, node, cluster, fresh=fresh, with_device=with_device)
+        votes = cluster.votes()
+        missing = sum(votes[name] for name in _list_absent(node, cluster))
+        if sum(votes.get(name, 1) for name in others) > missing:
+            return steps
+        return [replace(steps[0], wait=Wait())]  # the next removal restores quorum, and publishes both
+    if with_device:
+        return [replace(plan_removal(layout, node, cluster, with_device=True)[0], act="cluster")]
+    if has_fixed_votes(cluster) or _is_unpublished(others, node):
+        return plan_removal(layout, node, cluster)
+    return []
 
 
 def _only_cut_off(run: Procedure, node: str, member: str, addresses: set[str]) -> list[Finding]:
@@ -107,6 +147,12 @@ def _name_what_is_left(
     run.report_state(cluster)
     if late := still_with_it(others, node, cluster):
         raise Stopped(format_message("take-out/open", node=node, nodes=late))
+    if run.request.layout.device is False and not any(cluster.node(name).conf.qdevice for name in others):
+        run.report_state(
+            cluster.with_nodes(*qdevice.remove_leftovers(run, others, cluster).answered.values())
+        )
+    elif result == "already" and (users := find_device_users(get_running_peers(cluster, node))):
+        run.add_findings(found("remove-qdevice", "kept", severity="warning", nodes=users))
     run.add_findings(*find_old_keys(run, node, member, joined=False))
     if node in run.request.layout.nodes and not _is_reinstalled(node, cluster):
         run.add_findings(found("remove-in-pillar", node=node))
@@ -136,9 +182,10 @@ def still_with_it(others: list[str], node: str, cluster: Cluster) -> list[str]:
     return [name for name in others if not without(cluster.node(name))]
 
 
-def check_removal(layout: Layout, node: str, cluster: Cluster) -> list[Finding]:
+def check_removal(request: Request, node: str, cluster: Cluster) -> list[Finding]:
     """Return what stands in the way of taking a node out, all at once."""
-    names = _list_remaining(layout, node, cluster)
+    layout = request.layout
+    names = _list_remaining(request, node, cluster)
     if node not in layout.nodes and not is_listed(cluster, node):
         return [found("remove-unknown", value=node, words={"allowed": sorted(layout.nodes)})]
     if not names:
@@ -153,18 +200,41 @@ def check_removal(layout: Layout, node: str, cluster: Cluster) -> list[Finding]:
         ids = {layout.nodes[name].nodeid for name in others}
         together = all(ids <= one.members for one in others.values())
         findings.append(found("remove-no-quorum", nodes=lost, forceable=together, words={"node": node}))
-    findings += check_same_config("remove-not-level", others, node)
-    if have := find_device_users(others):
-        findings.append(found("remove-qdevice", nodes=have))
+    kinds = ["local"] if _is_unpublished(others, node) else [*conf_copies.FILES]
+    findings += check_same_config("remove-not-level", others, node, kinds=kinds)
+    if not _drops_device(request) and (have := find_device_users(others)):
+        variant = "kept" if "remove-qdevice" in request.force else ""
+        findings.append(found("remove-qdevice", variant, nodes=have, words={"node": node}))
     return findings
 
 
-def _list_remaining(layout: Layout, node: str, cluster: Cluster) -> list[str]:
-    """Return the other nodes of the pillar, but no new one that has yet to join, such as its replacement."""
-    others = [name for name in layout.nodes if name != node]
-    return [
-        name for name in others if not _is_reinstalled(name, cluster) or is_listed(cluster, name)
-    ] or others
+def _drops_device(request: Request) -> bool:
+    return request.layout.device is False and "remove-qdevice" not in request.force
+
+
+def _is_unpublished(others: dict[str, Node], node: str) -> bool:
+    """Return whether the cluster file lags behind the local files, for want of quorum or after a removal."""
+    for peer in others.values():
+        if peer.copies["cluster_file"].highest >= peer.copies["local"].highest:
+            return False
+    return bool(find_read_only(others)) or not find_entries(others, node, "local")
+
+
+def _list_remaining(request: Request, node: str, cluster: Cluster) -> list[str]:
+    """Return the nodes that must learn of the removal: all that run, and members that should."""
+    others = [name for name in request.layout.nodes if name != node]
+    remaining = []
+    for name in others:
+        is_excused = name in request.skip or name not in cluster.nodelist or _is_reinstalled(name, cluster)
+        if cluster.node(name).runs or not is_excused:
+            remaining.append(name)
+    return remaining if any(cluster.node(name).runs for name in remaining) else others
+
+
+def _list_absent(node: str, cluster: Cluster) -> list[str]:
+    """Return the other members that keep their old files, because they report no running Corosync."""
+    others = [name for name in cluster.nodelist if name != node]
+    return [name for name in others if not (cluster.node(name).runs or _is_reinstalled(name, cluster))]
 
 
 def _is_reinstalled(node: str, cluster: Cluster) -> bool:

@@ -38,15 +38,17 @@ rebuild-old-key/authorized_keys | an old ssh key of {node} still grants root log
 rebuild-old-key/known_hosts | an old host key of {node} is still trusted: {type} {fingerprint} ({name}) in /etc/pve/priv/{file}
     -> unless another machine uses it: salt {minion} pvecm.drop_key {fingerprint}
 add-qdevice | remove the quorum device before you add a node
-    -> set corosync:device to false in the pillar, then: {salt-run:corosync.device}; afterwards set it again, and repeat this command
+    -> set corosync:device to false in the pillar, then: {salt-run:corosync.device}, and repeat this command. An even number of nodes can get the device back afterwards
 remove-unknown | {value!r} is neither in the pillar nor in the cluster; allowed: {allowed}
     -> correct node=
 remove-not-level | the configurations of {nodes:and} differ
 remove-not-level/only | {node} is the only node of the pillar: no node would be left
     -> correct node=
-remove-not-level/silent | {nodes}: no facts, or Corosync does not run; every remaining node must learn of the removal
-remove-qdevice | remove the quorum device before you remove a node
-    -> set corosync:device to false in the pillar, then: {salt-run:corosync.device}; afterwards set it again, and repeat this command
+remove-not-level/silent | {nodes:and} reported no facts, or Corosync does not run there. To go on without {nodes:it|them}, add {nodes:it|them} to the list corosync:skip in the pillar
+remove-qdevice | the cluster has a quorum device, which must go with {node}
+    -> set corosync:device to false in the pillar, and repeat this command: it then removes both, and quorum stays
+remove-qdevice/kept | the quorum device stays, and weakens an odd number of nodes while the arbiter is down
+    -> set corosync:device to false in the pillar, then: {salt-run:corosync.device}
 remove-alive | {node} runs Corosync: power it off before you remove it
     -> move its guests, then: salt {minion} system.poweroff
 remove-alive/member | {node} is still a member: power it off before you remove it
@@ -63,6 +65,8 @@ remove-alive/ssh | {node} answers on {address}: it is only cut off, and its gues
     -> repair its network; or power it off at its console, if you do not need it any more
 remove-no-quorum | no quorum on {nodes:and}: the vote of {node} is missing
     -> start {node} again; if it is gone for good and stays off, see runbook.md in the manual
+remove-no-quorum/still | {nodes:and} still {nodes:has|have} no quorum without {absent:and}
+    -> start {absent[0]}; if it is gone for good: {salt-run:corosync.remove {absent[0]} force=remove-no-quorum}
 
 # a node joins
 join | {node} joins by {member} ({host}), links {links}
@@ -89,10 +93,13 @@ old-entry/publish | its entry is removed from the cluster file; the local files 
 
 # a node leaves
 take-out | remove {node} from the cluster
-take-out/nodelist | remove {node} from the nodelist
+take-out/nodelist | remove {node:and} from the nodelist
+take-out/device | remove {node:and} and the quorum device from corosync.conf
 take-out/votes | remove quorum.expected_votes: the nodelist has the votes
 take-out/test | {node} would be removed by pvecm delnode on {member}
 take-out/files | {node} would be removed from the files of the other nodes
+take-out/both | {node} and the quorum device would be removed in one step
+take-out/local | {node} was removed from the local files; /etc/pve/corosync.conf follows once there is quorum
 take-out/already | {node} is not in the cluster any more
 take-out/open | {nodes:and} {nodes:does|do} not have quorum and the new file without {node} yet
 take-out/no-member | {node} is no member; {others:and} {others:has|have} quorum

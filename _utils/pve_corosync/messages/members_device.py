@@ -3,14 +3,22 @@
 TEXT = """
 device-none | the pillar has no corosync:device, so the quorum device stays as it is
     -> add `device: {{host: ADDRESS, minion: ID}}` below corosync; or `device: false` for none
-device-not-whole | this needs all nodes and quorum: {why:;}
+device-not-whole | this needs quorum on all nodes: {why:;}
     -> first: {salt-run:corosync.status}
+device-not-whole/silent | {nodes:and} {nodes:does|do} not answer
+    -> start {nodes:and}; or add {nodes:and} to the list corosync:skip in the pillar
+device-not-whole/needed | {others:and} {others:has|have} no majority without {nodes:and}, and a change of the quorum device interrupts its vote
+    -> start {nodes:and}, and do not skip {nodes:it|them}; if it is gone for good: {salt-run:corosync.remove {nodes[0]}}
 device-not-whole/no-layout | no layout of the pillar is active on all nodes, and this command moves no links
     -> first: {salt-run:corosync.plan}
-device-odd | {cluster} has {nodes} nodes: a quorum device would not help an odd number, and would weaken it while the arbiter is down
-    -> remove corosync:device from the pillar, or set it to false
+node-skipped/device | {node} is skipped: it keeps its old corosync.conf, and its old state of the quorum device
+    -> once it is back: salt {minion} corosync.apply rejoin=True; then: {salt-run:corosync.device}
+device-odd | {cluster} has an odd number of nodes ({nodes}): a quorum device would not help, and would weaken it while the arbiter is down
+    -> set corosync:device to false in the pillar
+device-odd/unjoined | {cluster} has an odd number of nodes ({nodes}) until {new[0]} has joined
+    -> first: {salt-run:corosync.rebuild {new[0]}}
 device-refused/votes | every node must have one vote (quorum_votes), but there are: {uneven}
-    -> correct corosync.conf
+    -> set quorum_votes to 1 in /etc/pve/corosync.conf, with a higher config_version
 device-refused/start | Corosync would not start again: {why}
     -> remove {key} from /etc/pve/corosync.conf, with a higher config_version
 device-refused/name | the cluster name {cluster} cannot be the name of a certificate, which a quorum device needs
@@ -36,6 +44,7 @@ votes-of | {total} of {expected}
 # a run
 install | install {package}
 install/on | install {package} on {node}
+device-installed | refused after {package} was installed on {node}; the cluster is unchanged
 device-certificates | certificates for {nodes}
 device-request | {node} asks the arbiter for a certificate
 device-certificate | {node} installs its certificate

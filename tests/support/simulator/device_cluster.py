@@ -84,8 +84,7 @@ class Cluster(SimulatedCluster):
         return self.corosync_device(name)
 
     def corosync_device_stop(self, name):
-        """One that lives when its section goes leaves its registration behind (measured)."""
-        assert self.section(name)
+        assert not self.section(name), "Corosync still expects its vote"
         self.nodes[name] |= {"active": False, "enabled": False, "arbiter": "", "tie_breaker": ""}
         return self.corosync_device(name)
 

@@ -95,8 +95,8 @@ def test_a_qdevice_is_removed_without_leftovers():
     first = text(backend)
     carry_out(backend)
     assert carry_out(backend, False, test=True)["summary"].split("; ") == [
-        format_message("device-stop/on", service="corosync-qdevice", nodes=NODES),
         format_message("step/no-device"),
+        format_message("device-stop/on", service="corosync-qdevice", nodes=NODES),
         format_message("device-forget/on", nodes=NODES),
     ]
     report = carry_out(backend)
@@ -108,7 +108,7 @@ def test_a_qdevice_is_removed_without_leftovers():
         "done",
         format_message("device-done", state=state, votes=votes),
     )
-    assert [row[0] for row in backend.did] == ["device_stop", "step", "device_forget"]
+    assert [row[0] for row in backend.did] == ["step", "device_stop", "device_forget"]
     assert text(backend).replace("config_version: 7", "config_version: 5") == first
     assert carry_out(backend)["result"] == "already" and backend.did == []
 

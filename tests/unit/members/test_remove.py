@@ -132,13 +132,13 @@ def test_a_running_run_goes_first_and_the_lock_of_a_killed_one_is_taken_over():
     assert "run-dead" in codes(report, "warning") + codes(report, "info")
 
 
-def test_a_qdevice_must_be_removed_before_a_node():
+def test_a_qdevice_stops_a_removal_until_the_pillar_gives_it_up():
     backend = leaving()
     backend.sim.add_qdevice()
     report = remove(backend)
     assert codes(report) == ["remove-qdevice"] and backend.calls == []
     (item,) = [item for item in report["findings"] if item["code"] == "remove-qdevice"]
-    assert item["data"] == {"nodes": ["pve1", "pve2"]} and "corosync.device" in item["remedy"]
+    assert item["data"] == {"nodes": ["pve1", "pve2"]} and "corosync:device" in item["remedy"]
 
 
 def test_the_last_of_two_nodes_gets_quorum_only_by_force():

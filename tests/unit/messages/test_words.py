@@ -106,6 +106,18 @@ def test_findings_on_a_qdevice_match_the_golden_file(written):
     for name in ("odd", "silent", "cut", "two_node", "votes", "filtered", "namesake"):
         backend = devices.cluster()
         found[name] = devices.carry_out(getattr(devices, name)(backend) or backend)["findings"]
+    for name, nodes in {"one of four is silent": 4, "the fourth has not joined": 3}.items():
+        backend = devices.cluster(nodes=("pve1", "pve2", "pve3", "pve4"))
+        backend.sim = simulation.Sim({0: "vrack"}, [*backend.sim.daemons][:nodes], silent=["pve4"])
+        found[name] = devices.carry_out(backend)["findings"]
+    backend = devices.cluster(nodes=("pve1", "pve2", "pve3", "pve4"))
+    backend.sim.harm("pve4", "it is off")
+    backend.request = build_request(load_config(backend.request.config.raw_pillar | {"skip": ["pve4"]}))
+    found["one of four is skipped"] = devices.carry_out(backend)["findings"]
+    backend = devices.cluster()
+    backend.sim.add_qdevice()
+    backend.sim.harm("pve2", "it is off")
+    found["its vote is needed"] = devices.carry_out(backend, False)["findings"]
     shared = devices.DEVICE | {"host": simulation.address("vrack", 99)}
     for name, wanted in {"none": None, "no minion": {"host": devices.HOST}, "shared": shared}.items():
         found[name] = devices.carry_out(devices.cluster(wanted))["findings"]
@@ -117,7 +129,7 @@ def test_findings_on_a_qdevice_match_the_golden_file(written):
     in_use = replace(backend.request.config.device, **shared)
     found["shared, in use"] = qdevice_state.check_device(view, backend.request.layout, in_use)
     backend = devices.cluster()
-    found["no layout"] = qdevice_state.check_all_healthy(
+    found["no layout"] = qdevice_state.check_members(
         topology.Topology(as_cluster(backend.gather()[0], backend.request.layout)), []
     )
     view = topology.Topology(
