@@ -3,6 +3,9 @@
 All nodes run it at the same time, with the link's port as source and destination, as knet does. It measures
 reachability in both directions, latency, loss and MTU. ``_modules/pve_probe.py`` has the sockets and the
 clock. A packet consists of the magic, :class:`Packet` and padding.
+
+The burst is paced. TCP, as of a backup, keeps a switch's queue nearly full: single packets pass it, while
+twenty in a row overflow it, and would measure a loss of their own making.
 """
 
 from __future__ import annotations
@@ -26,10 +29,14 @@ PORTS = range(5413, 5445)
 PING_EVERY = 0.1
 MTU_EVERY = 0.3
 MTU_ROUNDS = 3
-#: the packets that measure the loss, how many are sent together, and the minimum seconds between two batches.
+#: the packets that measure the loss, and how many of them may be under way without a pause between them.
 BURST = 100
-BATCH = 20
-BATCH_EVERY = 0.01
+BATCH = 2
+#: the pause before each further one: seconds, plus a share of the round trip, which a slow queue prolongs.
+PAUSE = 0.0035
+PAUSE_SHARE = 0.04
+#: the burst waits while so many echoes are overdue: a busy peer would send them all in a row.
+OVERDUE = 4
 #: the maximum seconds that a node listens and probes. The nodes share no clock and start when the master's
 #: call arrives, so this is much longer than the exchange, which ends once all nodes have their results.
 WINDOW = 4.0
@@ -80,20 +87,43 @@ class Peer:
     rounds: int = 0  #: the number of MTU probe rounds
     done: bool = False  #: it has sent ``DONE``
     round_trips: list[float] = field(default_factory=list)  #: round-trip times in microseconds
-    batches: list[int] = field(default_factory=list)  #: the clock of each batch of the burst
-    returned: int = 0  #: the echoes of the burst
-    #: the clock of the newest ping that was answered. Packets are answered in order, so an earlier one
-    #: without an echo is lost, however busy the peer is.
-    settled: int = -1
+    sent: int = 0  #: the packets of the burst
+    returned: int = 0  #: their echoes
+    #: the clocks of those that may still be answered. Packets are answered in order, so one without an echo
+    #: is lost once a later one has its echo, however busy the peer is.
+    under_way: list[int] = field(default_factory=list)
+    pause_ends: int = 0
 
     def count_settled(self) -> int:
         """Return how many packets of the burst are answered or known to be lost."""
-        return max(self.returned, BATCH * sum(clock <= self.settled for clock in self.batches))
+        return max(self.returned, self.sent - len(self.under_way))
 
-    def is_due(self) -> bool:
-        """Return whether the burst goes on: it is not complete, and no batch is under way."""
-        sent = BATCH * len(self.batches)
-        return self.answered and self.count_settled() == sent < BURST
+    def settle(self, echo: Packet) -> None:
+        """Note an echo, and that the packets before it are lost."""
+        self.under_way = [clock for clock in self.under_way if clock >= echo.clock]
+        if echo.counted:
+            self.returned += 1
+            if echo.clock in self.under_way:
+                self.under_way.remove(echo.clock)
+
+    def get_next_due(self) -> int | None:
+        """Return when the burst goes on; None before the first echo, and after its end."""
+        if not self.answered or self.count_settled() >= BURST:
+            return None
+        return 0 if self.sent < BURST and len(self.under_way) < BATCH else self.pause_ends
+
+    def advance_burst(self, now: int) -> bool:
+        """Note that a packet is sent; return whether it counts, or is only a ping that settles others."""
+        round_trip = int(min(self.round_trips, default=0) * 1000)
+        pause = int(PAUSE * 1e9 + PAUSE_SHARE * round_trip)
+        if self.sent < BURST and len(self.under_way) < round_trip // pause + OVERDUE:
+            self.sent += 1
+            self.under_way.append(now)
+            self.pause_ends = now + pause
+            return True
+        overdue = now - self.under_way[0] - round_trip
+        self.pause_ends = now + max(pause, overdue // 8)  # few pings pile up at a busy peer
+        return False
 
 
 def _find_median(values: list[float]) -> int | None:
@@ -110,20 +140,21 @@ class Session:
         self.headers = (20 if version == 4 else 40) + 8
         self.mtu_sizes = sorted({size for size in SIZES if size < mtu} | {mtu}, reverse=True)
         self.peers = {name: Peer() for name in peers}
-        self.next_ping = self.next_mtu = self.next_batch = 0
+        self.next_ping = self.next_mtu = 0
         self.ends_at: int | None = None
 
     def take_due_packets(self, now: int) -> list[tuple[str, bytes]]:
         """Return the packets that are due now."""
         packets = []
-        due = [name for name, peer in self.peers.items() if peer.is_due()]
-        if due and now >= self.next_batch:
-            self.next_batch = now + int(BATCH_EVERY * 1e9)
-            for name in due:
-                packets += [(name, data) for data in self._build_batch(now, name)]
+        for name, peer in self.peers.items():
+            while (due := peer.get_next_due()) is not None and now >= due:
+                packets.append((name, self._build_burst_probe(now, name)))
         if now >= self.next_ping:
             self.next_ping = now + int(PING_EVERY * 1e9)
-            packets += [(name, self._build_probe(now, name)) for name in self.peers]
+            for name, peer in self.peers.items():
+                if not peer.answered:  # if the largest size passes, no row of smaller ones is needed
+                    packets.append((name, self._build_probe(now, name, self.mtu_sizes[0])))
+                packets.append((name, self._build_probe(now, name)))
         if now >= self.next_mtu:
             self.next_mtu = now + int(MTU_EVERY * 1e9)
             for name, peer in self.peers.items():
@@ -138,8 +169,8 @@ class Session:
 
     def get_next_due(self) -> int:
         """Return the time of the next packet that is due."""
-        has_batch = any(peer.is_due() for peer in self.peers.values())
-        times = [self.next_ping, self.next_mtu, self.next_batch if has_batch else None, self.ends_at]
+        times = [self.next_ping, self.next_mtu, self.ends_at]
+        times += [peer.get_next_due() for peer in self.peers.values()]
         return min(time for time in times if time is not None)
 
     def receive(self, now: int, name: str, data: bytes) -> bytes | None:
@@ -164,10 +195,8 @@ class Session:
             self.next_mtu = now  # the path works: probe the MTU at once
         peer.answered = True
         peer.mtu = max(peer.mtu, packet.size)
-        if packet.counted:
-            peer.returned += 1
-        elif packet.size < SIZES[-1]:
-            peer.settled = max(peer.settled, packet.clock)
+        peer.settle(packet)
+        if packet.size < SIZES[-1]:
             peer.round_trips.append(max(0, now - packet.clock) / 1000)
         return None
 
@@ -203,13 +232,12 @@ class Session:
             for name, peer in self.peers.items()
         }
 
-    def _build_batch(self, now: int, name: str) -> list[bytes]:
-        """Return a batch in which every fourth packet is large, and the pings that settle it."""
+    def _build_burst_probe(self, now: int, name: str) -> bytes:
+        """Return the next packet of the burst, of which every fourth is large, or else a ping."""
         peer = self.peers[name]
-        peer.batches.append(now)
-        sizes = [0, 0, 0, peer.mtu] * (BATCH // 4)
-        batch = [self._build_probe(now, name, size, counted=1) for size in sizes]
-        return batch + [self._build_probe(now, name)] * 3
+        if not peer.advance_burst(now):
+            return self._build_probe(now, name)
+        return self._build_probe(now, name, 0 if peer.sent % 4 else peer.mtu, counted=1)
 
     def _build_probe(self, now: int, name: str, size: int = 0, counted: int = 0) -> bytes:
         packet = Packet(PROBE, self._get_flags(self.peers[name]), counted, size, self.mark, now)
