@@ -32,7 +32,7 @@ watch-disagree | {nodes:and} report different states of link {link}; checking ag
 watch-fresh | {cause}; Corosync on {node} started only {age:g} s ago
 watch-fresh/unknown | {cause}; the uptime of Corosync on {node} is unknown
     -> {salt-run:corosync.status}
-watch-booting | {cause}; the nodes have just booted, so the watch waits {time} more for the rest to come up, unless you fail over
+watch-booting | {cause}; {nodes:and} {nodes:has|have} just booted, so the watch waits {time} more for the rest to come up, unless you fail over
     -> {salt-run:corosync.status}
 watch-second-look | {cause}; checking again before any change
 watch-back-off | {cause}; next try in {seconds:.0f} s
@@ -105,7 +105,7 @@ watch-healing/dead | {networks:and} {networks:is|are} still down between some no
 watch | report only: {used} of {most} failovers in 24 hours
 watch/armed | armed: {used} of {most} failovers in 24 hours
 watch/blocked | armed, but {forecast}
-watch/boot-grace | The nodes have just booted: the watch waits {time} more for switches and nodes. {verdict}, if you cannot wait:
+watch/boot-grace | After a boot, the watch waits {time} more for switches and nodes. {verdict}, if you cannot wait:
 watch/holds | The watch fails over by itself in {time}. {verdict}, if you do not want to wait:
 watch/begins | The watch is about to fail over. {verdict}, if you do not want to wait:
 watch/running | {cluster} {quorum}, and the watch has been at work{since} (run {run}). You need not type anything. Its progress:

@@ -24,7 +24,7 @@ class WatchPolicy:
     primary_hold: int  #: the same if there is quorum, and only the primary network is down
     healthy_for: int  #: seconds that the network must be stable before the failback
     at_most: int  #: failovers in 24 hours
-    boot_grace: int  #: seconds after the boot of all nodes in which it changes nothing
+    boot_grace: int  #: seconds after a node's boot in which it waits for what is not up yet
 
 
 @dataclass(frozen=True)

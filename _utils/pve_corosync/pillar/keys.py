@@ -74,7 +74,7 @@ hold | number | 1 to 40 s | 5 | how long the watch waits before it fails over, i
 primary_hold | number | 5 to 3600 s | 30 | the same, if writes work, but the network of the node names, migration or replication has failed
 healthy_for | number | 10 to 604800 s | 600 | how long the network must be stable before the failback
 at_most | number | 1 to 100 | 3 | failovers in 24 hours
-boot_grace | number | 0 to 3600 s | 300 | how long the watch changes nothing after all nodes have booted
+boot_grace | number | 0 to 3600 s | 300 | how long after a node's boot the watch waits for what is not up yet
 
 # corosync:device | device-value
 host | address | | needed | the arbiter, on a network that does not fail with the links

@@ -1,17 +1,22 @@
-"""The time after a power cut in which the watch changes nothing: what is down may not be up yet. Pure.
+"""The time after a boot in which the watch waits: what is down may not be up yet. Pure.
 
-Switches boot more slowly than servers, and servers differ by minutes. A failover without the last node locks
-it out. Waiting resets no node: HA opens its watchdog only with a lock in ``/etc/pve``, so after the first
-quorum (pve-ha-manager, ``get_protected_ha_agent_lock`` in LRM.pm, ``get_protected_ha_manager_lock`` in
-CRM.pm).
+After a power cut it changes nothing. Switches boot more slowly than servers, and servers differ by minutes. A
+failover without the last node locks it out. If only some nodes have booted, their switch ports may forward
+late: then the failover waits, as long as the older nodes can write.
+
+Waiting resets no node: HA opens its watchdog only with a lock in ``/etc/pve``, so after the first quorum
+(pve-ha-manager, ``get_protected_ha_agent_lock`` in LRM.pm, ``get_protected_ha_manager_lock`` in CRM.pm).
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
 
+from pve_corosync.cluster.cluster import Pair
+from pve_corosync.cluster.networks.paths import is_unplugged
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis.diagnosis import Diagnosis
+from pve_corosync.diagnosis.failover_choice import has_traffic_on
 from pve_corosync.findings import found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import ClusterConfig
@@ -22,58 +27,149 @@ from pve_corosync.watch.watched_cluster import WatchedCluster
 
 BOOTING = "watch-booting"
 #: the answers that lead up to a change, and those that a node causes which is still booting.
-PREMATURE = ("watch-second-look", "watch-fresh", "watch-back-off", "watch-silent", "watch-nothing-left")
+PREMATURE = (
+    BOOTING,
+    "watch-second-look",
+    "watch-fresh",
+    "watch-back-off",
+    "watch-silent",
+    "watch-nothing-left",
+)
 #: at most so many seconds lie between the last check of an outage and the end of the reset that it causes.
 RESET_S = 900
 
 
 def compute_grace(diagnosis: Diagnosis, config: ClusterConfig, state: State, now: float) -> float:
-    """Return the seconds for which the watch must still change nothing; 0 if it may act.
+    """Return the seconds for which the watch must still not fail over; 0 if it may.
 
     :param state: the one that the last check has left.
     """
-    policy = config.watch
-    uptimes = [node.uptime for node in diagnosis.observed.answered.values()]
-    if not policy or not policy.failover or not uptimes or None in uptimes:
+    young = _find_young_nodes(diagnosis, config)
+    if not young or _have_writes_stopped(diagnosis):
         return 0
-    uptime = max(filter(None, uptimes), default=0)
-    has_acted = now - uptime < state.times.get("decided", 0) <= now  # it finishes what it has begun
-    if uptime >= policy.boot_grace or has_acted or _have_writes_stopped(diagnosis):
-        return 0
+    booted = now - max(young.values())
+    if booted < state.times.get("decided", 0) <= now:
+        return 0  # it finishes what it has begun
+    grace = config.watch.boot_grace if config.watch else 0
+    if not _have_all_booted(diagnosis, config):
+        uptime = _date_late_ports(diagnosis, young)
+        return 0 if uptime is None else grace - uptime
     cluster = diagnosis.observed
     are_all_back = all(cluster.node(name).runs for name in cluster.nodelist if name not in config.skip)
-    if are_all_back and _has_outlasted_boot(state.outage, diagnosis, now - uptime):
+    if are_all_back and _has_outlasted_boot(state.outage, diagnosis, booted):
         return 0  # HA has reset the nodes, and each minute keeps guests off
-    return policy.boot_grace - uptime
+    return grace - max(young.values())
 
 
-def hold_back(
+def hold_back_move(
     decided: Decided, seen: WatchedCluster, config: ClusterConfig, before: State, now: float
 ) -> Decided:
-    """Return a decision unchanged, or the wait that replaces it while the nodes have just booted.
+    """Return the decision on the layout unchanged, or the wait that replaces it after a boot.
 
     :param before: the state that the decision was made from.
     """
-    decision, state = decided
-    code = decision.why["code"]
+    if decided[0].why["code"] in UNCLEAR:  # the later decisions must know that
+        return decided
     left = compute_grace(seen.diagnosis, config, before, now)
-    if code not in UNCLEAR:
-        networks = _list_quorum_faults(seen.diagnosis)
+    waiting = _choose_wait(decided[0], seen.diagnosis, config, before, left)
+    return (waiting, _undo_move(decided[1], before, left)) if waiting else decided
+
+
+def hold_back_rest(
+    decided: Decided, seen: WatchedCluster, config: ClusterConfig, before: State, now: float
+) -> Decided:
+    """Do the same for a rejoin or a change of the timers, which wait only after a boot of all nodes."""
+    decision, state = decided
+    diagnosis = seen.diagnosis
+    left = compute_grace(diagnosis, config, before, now)
+    is_power_cut = bool(left) and _have_all_booted(diagnosis, config)
+    if decision.why["code"] not in UNCLEAR:
+        networks = _list_quorum_faults(diagnosis)
         first = before.outage.first if before.outage and now - before.outage.seen <= RESET_S else now
-        outage = before.outage if left else SeenOutage(networks, first, now)
+        outage = before.outage if is_power_cut else SeenOutage(networks, first, now)
         state = replace(state, outage=outage if networks else None)
-    was_waiting = before.checked is not None and before.checked["code"] == BOOTING
-    if not (left and code in PREMATURE) and not (decision.acts and (left or was_waiting)):
+    if (left and not is_power_cut) or (not decision.node and _has_fallback_failed(seen, state)):
+        return decision, state
+    waiting = _choose_wait(decision, diagnosis, config, before, left)
+    if not waiting:
         return decision, state
     timers = replace(before.timers, own=state.timers.own, suspect=None, due=None)
-    state = replace(state, goal=before.goal, blamed=before.blamed, rejoin=before.rejoin, timers=timers)
-    cause = _describe_missing(seen.diagnosis)
-    if not left:  # facts that are read while a link comes up can look like those of one that has failed
-        why = found("watch-second-look", words={"cause": cause})
-        return Decision("wait", why, again_in=DISAGREE_S), state
-    why = found(BOOTING, words={"cause": cause, "time": lasting(left)})
-    waiting = Decision("wait", why, again_in=round(min(left, LATER_S), 2))
-    return waiting, replace(state, suspect=None, lost=None)
+    return waiting, replace(_undo_move(state, before, left), rejoin=before.rejoin, timers=timers)
+
+
+def _choose_wait(
+    decision: Decision, diagnosis: Diagnosis, config: ClusterConfig, before: State, left: float
+) -> Decision | None:
+    """Return the wait that replaces a decision, if any.
+
+    :param left: the rest of the grace.
+    """
+    if left and (decision.acts or decision.why["code"] in PREMATURE):
+        nodes = sorted(_find_young_nodes(diagnosis, config))
+        words = {"cause": _describe_missing(diagnosis), "nodes": nodes, "time": lasting(left)}
+        return Decision("wait", found(BOOTING, words=words), again_in=round(min(left, LATER_S), 2))
+    if decision.acts and before.checked and before.checked["code"] == BOOTING:
+        # facts that are read while a link comes up can look like those of one that has failed
+        why = found("watch-second-look", words={"cause": _describe_missing(diagnosis)})
+        return Decision("wait", why, again_in=DISAGREE_S)
+    return None
+
+
+def _undo_move(state: State, before: State, left: float) -> State:
+    """Return the state without what a check has noted for a move. Within the grace, no fault counts yet."""
+    state = replace(state, goal=before.goal, blamed=before.blamed)
+    return replace(state, suspect=None, lost=None) if left else state
+
+
+def _find_young_nodes(diagnosis: Diagnosis, config: ClusterConfig) -> dict[str, float]:
+    """Return the uptimes that are within an armed watch's grace. An earlier release reports none."""
+    policy = config.watch
+    if not policy or not policy.failover:
+        return {}
+    uptimes = {name: node.uptime for name, node in diagnosis.observed.answered.items()}
+    return {
+        name: uptime for name, uptime in uptimes.items() if uptime is not None and uptime < policy.boot_grace
+    }
+
+
+def _have_all_booted(diagnosis: Diagnosis, config: ClusterConfig) -> bool:
+    return _find_young_nodes(diagnosis, config).keys() == diagnosis.observed.answered.keys()
+
+
+def _date_late_ports(diagnosis: Diagnosis, young: dict[str, float]) -> float | None:
+    """Return the highest uptime among the young nodes whose late ports explain all that needs a failover.
+
+    None if they do not explain it, or if an older node cannot write.
+    """
+    older = [node for name, node in diagnosis.nodes.items() if name not in young]
+    if not older or not all(node.quorate and node.writable for node in older):
+        return None
+    view = diagnosis.networks
+    pairs = set(diagnosis.separated_pairs)
+    for network, failed in view.failed.items():
+        if has_traffic_on(diagnosis, [network]):
+            pairs.update(failed)
+            if any(_is_older_end_unplugged(diagnosis, network, pair, young) for pair in failed):
+                return None
+    if not pairs or any(young.keys().isdisjoint(pair) for pair in pairs):
+        return None
+    return max(min(young[name] for name in pair if name in young) for pair in pairs)
+
+
+def _is_older_end_unplugged(diagnosis: Diagnosis, network: str, pair: Pair, young: dict[str, float]) -> bool:
+    """Return whether only the older of two nodes lacks its carrier. A direct cable has none at both ends."""
+    ends = diagnosis.networks.get_ends(network, pair)
+    unplugged = {name for name in pair if is_unplugged(diagnosis.nodes[name], ends[name])}
+    return bool(unplugged) and unplugged.isdisjoint(young)
+
+
+def _has_fallback_failed(seen: WatchedCluster, state: State) -> bool:
+    """Return whether the timers are to go for a fallback that has answered pings since the boot."""
+    if not state.timers.suspect or seen.skipped:
+        return False
+    down = seen.view.unstable | seen.view.cut
+    links = seen.list_links({name: down.get(name, ()) for name in state.timers.suspect.networks})
+    return any(any(seen.read_ends(link, "pongs")) for link in links)
 
 
 def _describe_missing(diagnosis: Diagnosis) -> str:

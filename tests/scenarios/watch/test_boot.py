@@ -1,8 +1,9 @@
-"""The armed watch after a power cut: what is not up yet has not failed."""
+"""The armed watch after a power cut or a reboot: what is not up yet has not failed."""
 
 import pytest
 
 from tests.support.simulator import simulation
+from tests.support.simulator.simulated_daemon import read_return_s
 from tests.support.simulator.timeline import NEVER, begins_like, open_watched_cluster
 
 pytestmark = pytest.mark.slow
@@ -185,3 +186,109 @@ def test_a_clock_that_is_set_forward_does_not_end_healthy_for(monkeypatch):
         assert len(line.world.watch_runs) == 1
         line.watch(760)
         assert [layout for layout, _skip in line.world.watch_runs] == ["degraded", "nominal"]
+
+
+def reboot_with_late_ports(line, *networks, node="pve3"):
+    """Reboot one node, whose ports on some networks do not forward; return those paths."""
+    paths = {(network, node, peer) for network in networks for peer in line.sim.daemons if peer != node}
+    line.world.power_off(node)
+    line.settle()
+    line.watch(line.now + 60)
+    line.sim.dead |= paths
+    line.bring_up(node)
+    line.begin()
+    return paths
+
+
+def list_results(line):
+    return [report["result"] for report in line.reports]
+
+
+def time_first_run(line, limit):
+    """Return the second at which the watch's first run has changed the links."""
+    line.settle()
+    line.watch(limit, lambda: any(report.get("steps") for report in line.reports))
+    times = [report["times"]["links"] for report in line.reports if report.get("steps")]
+    return times[0] - simulation.NOW - line.start if times else NEVER
+
+
+def has_timers(line):
+    return bool(read_return_s(line.sim.daemons["pve1"].options[0]))
+
+
+@pytest.mark.parametrize(
+    ("setup", "protect", "networks"),
+    [
+        ("recommended/3", True, ["ring0", "ring1"]),
+        ("recommended/3", True, ["lan"]),
+        ("guide/3", True, ["private"]),
+        ("guide/3", False, ["private"]),
+    ],
+)
+def test_a_node_whose_ports_forward_late_after_its_reboot_moves_nothing(setup, protect, networks):
+    with open_watched_cluster(setup, protect) as line:
+        paths = reboot_with_late_ports(line, *networks)
+        line.watch(50)
+        assert line.reports[-1]["result"] == "watch-booting"
+        assert begins_like(line.world.ask_status()["text"], "watch/boot-grace")
+        line.sim.dead -= paths
+        line.settle()
+        line.watch(200)
+        assert line.is_unchanged and not line.outsiders
+        assert line.reports[-1]["result"] == "watch-healthy"
+
+
+def test_a_port_that_stays_down_is_left_when_the_grace_of_its_node_ends():
+    with open_watched_cluster("guide/3") as line:
+        reboot_with_late_ports(line, "private")
+        assert 300 <= time_first_run(line, 420) < 330 and not line.outsiders
+
+
+def test_a_late_port_on_the_substitute_causes_no_second_failover():
+    with open_watched_cluster("recommended/3") as line:
+        line.cut_network("ring0", "ring1")
+        line.watch(60)
+        reboot_with_late_ports(line, "lan")
+        line.watch(200)
+        assert line.is_unchanged and line.reports[-1]["result"] == "watch-booting"
+
+
+def test_a_late_port_gets_no_grace_if_the_older_node_has_no_quorum():
+    with open_watched_cluster("guide/2") as line:
+        reboot_with_late_ports(line, "private", node="pve2")
+        assert time_first_run(line, 60) < 30 and not line.outsiders
+
+
+def test_a_young_node_that_loses_its_quorum_gets_no_grace():
+    with open_watched_cluster("guide/3") as line:
+        reboot_with_late_ports(line)
+        line.watch(30)
+        line.begin()
+        line.sim.dead |= {("private", "pve3", "pve1"), ("private", "pve3", "pve2")}
+        assert time_first_run(line, 60) < 20 and not line.outsiders
+
+
+def test_a_fault_between_older_nodes_gets_no_grace_beside_a_late_port():
+    with open_watched_cluster("recommended/3", protect=True) as line:
+        reboot_with_late_ports(line, "lan")
+        line.sim.dead.add("lan")
+        assert time_first_run(line, 120) < 60
+
+
+def test_a_late_port_delays_the_failover_and_not_the_lift_of_the_timers():
+    with open_watched_cluster("recommended/3", protect=True) as line:
+        reboot_with_late_ports(line, "ring1", "lan")
+        assert time_first_run(line, 120) < 45 and not has_timers(line)
+        line.watch(200)
+        assert "watch-failover" not in list_results(line)
+
+
+@pytest.mark.parametrize("networks", [["ring1"], ["ring1", "lan"]])
+def test_a_fallback_that_has_worked_since_a_power_cut_gets_no_grace(networks):
+    with open_watched_cluster("recommended/3", protect=True) as line:
+        line.cut_power()
+        line.watch(40)
+        line.cut_network(*networks)
+        assert time_first_run(line, 60) < 12 and not has_timers(line)
+        line.watch(200)
+        assert "watch-failover" not in list_results(line)

@@ -272,6 +272,13 @@ class Player(
                 calls = len(self.world.calls)
                 self._type("salt-run corosync.watch_look")
                 watch_duty.check_next_run(self.world.called[calls:])
+            if (
+                is_on_duty
+                and report["result"] == "watch-booting"
+                and watch_duty.may_await_late_port(self.world)
+            ):
+                self.world.nodes.sleep(watch_duty.GRACE_S)
+                self._type("salt-run corosync.watch_look")
             self.world.nodes.sleep(2 * WATCH["healthy_for"])
         if is_on_duty and not self.is_disturbed:
             watch_duty.check_duty(self.judge)

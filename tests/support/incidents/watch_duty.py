@@ -12,6 +12,12 @@ def is_booting(world):
     return all(world.nodes.clock - world.sim.daemons[name].booted < GRACE_S for name in world.running)
 
 
+def may_await_late_port(world):
+    """Return whether some nodes are within the grace, and all older ones have quorum."""
+    older = [name for name in world.running if world.nodes.clock - world.sim.daemons[name].booted >= GRACE_S]
+    return older != world.running and all(map(world.sim.has_quorum, older))
+
+
 def is_on_duty(world):
     """Return whether the watch must end an outage as an operator would. Ask this before it checks.
 

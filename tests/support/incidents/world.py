@@ -71,6 +71,7 @@ class Nodes(HangingSteps, SimulatedCluster):
         self.cut = set()  # (network, node, peer) of the paths that are down
         self.failures = collections.Counter()  # how often each was
         self.faulty_since = {}  # of read_beacon
+        self.pongs = {}  # of count_pongs
         self.first_release = set()  # the nodes that run it
         self.pillars = None  # the world's ``NodePillars``
 
@@ -195,7 +196,6 @@ class Nodes(HangingSteps, SimulatedCluster):
             }
             for key in ("dead_for", "disturbed_for")
         }
-        pongs = {True: int(self.clock), False: 0}
         return noted | {
             "state": "running",
             "age": self.clock - self.sim.daemons[name].booted,
@@ -204,8 +204,18 @@ class Nodes(HangingSteps, SimulatedCluster):
             "local": facts["local"]["version"],
             "links": links,
             "downs": {peer: dict.fromkeys(rows, self.sim.ring) for peer, rows in links.items()},
-            "pongs": {peer: {key: pongs[up] for key, up in rows.items()} for peer, rows in links.items()},
+            "pongs": {peer: self.count_pongs(name, peer, rows) for peer, rows in links.items()},
         }
+
+    def count_pongs(self, name, peer, links):
+        """A link that is down keeps its count, until Corosync starts again or the link is replaced."""
+        daemon, counts = self.sim.daemons[name], {}
+        for number, is_up in links.items():
+            key = name, daemon.starts, peer, daemon.links[int(number)].get(peer)
+            if is_up:
+                self.pongs[key] = 1 + int(self.clock)
+            counts[number] = self.pongs.get(key, 0)
+        return counts
 
     def corosync_watch_facts(self, name, timeout=None):
         facts = self.report_facts(name)
