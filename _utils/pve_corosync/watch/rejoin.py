@@ -1,4 +1,4 @@
-"""When the watch brings back a node that it has skipped. Pure.
+"""When the watch brings back a node: one that it has skipped, or whose Corosync has quit. Pure.
 
 Such a node has an outdated corosync.conf. Its Corosync stays cut off, or quits when it meets the others.
 ``corosync.apply rejoin=True`` starts it with their file, and has the guards for that (``diagnosis.rejoin``).
@@ -12,7 +12,9 @@ from dataclasses import replace
 from pve_corosync import commands
 from pve_corosync.cluster.layouts.layout_record import WATCH
 from pve_corosync.cluster.node import Node
+from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.manual_work import find_manual_work
+from pve_corosync.diagnosis.rejoin import choose_start_file
 from pve_corosync.findings import found
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.plan import phases
@@ -62,7 +64,11 @@ def decide_rejoin(
     if not policy.failover or decision.why["code"] in FORBIDDING or seen.locked:
         return decision, state
     is_left_by_watch = seen.pin is not None and seen.pin.by == WATCH  # even if this master has forgotten it
-    nodes = [name for name in _list_rejoinable(seen) if name in kept.skipped or is_left_by_watch]
+    nodes = [
+        name
+        for name in _list_rejoinable(seen)
+        if name in kept.skipped or is_left_by_watch or seen.diagnosis.observed.node(name).quit_on_old_file
+    ]
     if not nodes:
         return decision, state
     if kept.tries and 0 < (left := kept.next - now) <= compute_back_off(kept.tries):
@@ -77,8 +83,10 @@ def decide_rejoin(
 
 
 def _list_rejoinable(seen: WatchedCluster) -> list[str]:
-    """Return the nodes that lack only the others' newer file, if those others can write."""
+    """Return the nodes that lack only the others' newer file. Others that have quorum must be writing."""
     cluster = seen.diagnosis.observed
+    if not cluster.with_quorum:
+        return _list_missing_votes(seen.diagnosis)
     quorate = [cluster.answered[name] for name in cluster.with_quorum]
     is_outage = seen.view.disturbing or any(
         {*pair} <= {*cluster.with_quorum} for pair in seen.diagnosis.separated_pairs
@@ -91,6 +99,21 @@ def _list_rejoinable(seen: WatchedCluster) -> list[str]:
     if any(cluster.answered[name].armed for name in others):  # HA resets it, unless a failover comes first
         return []
     return [node.name for node in behind if not find_manual_work(cluster, node, commands.REJOIN)]
+
+
+def _list_missing_votes(diagnosis: Diagnosis) -> list[str]:
+    """Return the nodes that have quit on an old file, if no network keeps the others from quorum."""
+    if diagnosis.separated_pairs or diagnosis.networks.disturbing:
+        return []
+    cluster, names = diagnosis.topology.cluster, []
+    for name in diagnosis.stopped_on:
+        node = cluster.node(name)
+        if not _wants_to_run(node) or find_manual_work(cluster, node, commands.REJOIN):
+            continue
+        file = choose_start_file(cluster, name, diagnosis.layout, diagnosis.members)[0]
+        if file and node.conf.version < file.version:
+            names.append(name)
+    return names
 
 
 def _wants_to_run(node: Node) -> bool:

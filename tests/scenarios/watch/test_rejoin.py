@@ -1,6 +1,7 @@
-"""The watch brings back a node that it has skipped."""
+"""The watch brings back a node that it has skipped, or whose Corosync has quit on an old file."""
 
 import contextlib
+import copy
 
 import pytest
 
@@ -156,14 +157,51 @@ def test_the_watch_starts_no_corosync_against_the_will_of_an_administrator(inter
         assert count_rejoins(line) == 0
 
 
-def test_a_node_that_an_operator_has_skipped_is_left_to_the_operator():
+@pytest.mark.parametrize(("repaired", "rejoins"), [((), 0), (RINGS, 1)], ids=["it runs alone", "it has quit"])
+def test_a_node_that_an_operator_has_skipped_is_left_to_the_operator_unless_it_quits(repaired, rejoins):
     with open_watched_cluster("recommended/3") as line:
         line.world.power_off("pve3")
         line.cut_network(*RINGS)
         assert line.world.run("corosync.failover", skip="pve3")["retcode"] == 0
-        boot_pve3(line, *RINGS)
+        boot_pve3(line, *repaired)
         line.watch(70)
-        assert count_rejoins(line) == 0
+        assert count_rejoins(line) == rejoins and bool(line.outsiders) != bool(rejoins)
+
+
+@contextlib.contextmanager
+def open_with_restored_node(setup, node):
+    """Yield a cluster in which a node has booted a snapshot from before the watch lifted the timers."""
+    with open_watched_cluster(setup, protect=True) as line:
+        world, daemon = line.world, line.sim.daemons[node]
+        on_disk = ("local", "cluster", "hosts", "disk", "etc_pve", "etc_pve_version")
+        snapshot = copy.deepcopy({key: getattr(daemon, key) for key in on_disk})
+        record = world.nodes.reached.get(node)
+        line.cut_network("ring1")
+        line.watch(60)
+        world.power_off(node)
+        line.bring_up("ring1")
+        vars(daemon).update(snapshot)
+        world.nodes.reached[node] = record
+        line.bring_up(node)
+        assert daemon.has_quit
+        line.begin()
+        yield line
+
+
+@pytest.mark.parametrize(("setup", "node"), [("recommended/3", "pve3"), ("recommended/2", "pve2")])
+def test_a_node_that_was_rolled_back_to_a_snapshot_comes_back(setup, node):
+    with open_with_restored_node(setup, node) as line:
+        line.watch(60, lambda: not line.outsiders)
+        assert not line.outsiders and len({row.local for row in line.sim.daemons.values()}) == 1
+        assert "watch-rejoined" in list_codes(line)
+
+
+def test_a_restored_node_does_not_end_the_lowered_votes_of_its_only_peer():
+    with open_with_restored_node("recommended/2", "pve2") as line:
+        lowered = {"expected": 1, "quorum": 1, "quorate": True}
+        change_facts(line, "pve1", lambda facts: facts | {"quorum": facts["quorum"] | lowered})
+        line.watch(60)
+        assert "watch-rejoin" not in list_codes(line)
 
 
 def test_a_node_whose_watchdog_runs_out_goes_before_the_rejoin_of_another():
