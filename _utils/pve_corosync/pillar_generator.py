@@ -14,7 +14,7 @@ from pve_corosync import addresses as ip
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster, components
-from pve_corosync.cluster.networks import substitutes
+from pve_corosync.cluster.networks import reach, substitutes
 from pve_corosync.cluster.networks.network_usage import find_usage, list_used_addresses
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
@@ -75,10 +75,13 @@ class GeneratedPillar(NamedTuple):
         return "\n".join([*self.head, *lines, OPTIONAL_KEYS])
 
 
-def adopt(answers: dict, target: str, protect: bool = False) -> GeneratedPillar:
+def adopt(
+    answers: dict, target: str, protect: bool = False, measure: Callable[[Cluster], Cluster] | None = None
+) -> GeneratedPillar:
     """Return the pillar of the cluster whose nodes answered.
 
     :param protect: add what ``plan.protection`` plans.
+    :param measure: returns a cluster with a test of its spare networks; see ``run.spare_networks``.
     :param answers: ``{minion id: what corosync.facts returned there, or an error's text}``.
     :raises RunError: what is in the way, all at once.
     :raises reader.LayoutError: what is in force breaks the schema.
@@ -103,6 +106,10 @@ def adopt(answers: dict, target: str, protect: bool = False) -> GeneratedPillar:
     if silent:
         raise RunError([found("adopt-silent", node=node, words=words) for node in silent], exit_codes.FAILED)
     nominal = cluster.toward(load_config(exported).get_layout())
+    if measure:
+        nominal = measure(nominal)
+        notes += _drop_false_networks(exported, nominal)
+        nominal = cluster = nominal.toward(load_config(exported).get_layout())
     failover_note = _add_failover(exported, nominal)
     protection = plan_protection(load_config(exported), nominal)
     added = protection if protect else ProtectionPlan()
@@ -125,6 +132,31 @@ def adopt(answers: dict, target: str, protect: bool = False) -> GeneratedPillar:
         for text in texts:
             head += [f"# {line}" for line in wrapping.wrap_text(escape_jinja(text))]
     return GeneratedPillar(exported, head, added.findings, {} if protect else protection.keys)
+
+
+def _drop_false_networks(exported: dict, nominal: Cluster) -> list[str]:
+    """Remove the networks that were only guessed from the names of cards or from default routes, and failed.
+
+    Returns a note on each spare network that is down.
+    """
+    view = reach.view_networks(nominal)
+    notes = []
+    for network in filter(view.is_down, substitutes.list_spares(nominal)):
+        addresses = nominal.layout.networks[network]
+        is_used = network == nominal.layout.primary or view.usage[network].connects_nodes
+        is_real = is_used or _is_one_subnet(nominal, addresses)
+        which = [f"{name} {address}" for name, address in addresses.items()]
+        notes.append(
+            format_message("note-apart" if is_real else "note-apart/false", network=network, which=which)
+        )
+        if not is_real:
+            for row in exported["nodes"].values():
+                del row["addresses"][network]
+    return notes
+
+
+def _is_one_subnet(cluster: Cluster, addresses: dict[str, str]) -> bool:
+    return len({ip.network(cluster.node(name).own[at][1]) for name, at in addresses.items()}) == 1
 
 
 def _merge_keys(pillar: dict, keys: dict) -> None:
@@ -184,9 +216,9 @@ def _add_failover(exported: dict, nominal: Cluster) -> str:
     of_links = {link["network"]: link for _number, link in sorted(active["links"].items())}
     first = next(iter(of_links))
     down = Topology(nominal).dead()
-    usable = [
-        name for name in substitutes.list_substitutes(nominal, first) if _can_link(nominal, name, first)
-    ]
+    unreached = reach.view_networks(nominal).down.keys() - of_links.keys()
+    others = [name for name in substitutes.list_substitutes(nominal, first) if name not in unreached]
+    usable = [name for name in others if _can_link(nominal, name, first)]
     spares = sorted(usable, key=lambda name: name in down)
     if not spares:
         return format_message("adopted-failover/none", first=first)
@@ -489,7 +521,11 @@ class _Export:
             # a failover address has a prefix of its own: it comes last
             own = sorted(node.own.items(), key=lambda item: item[1][1].endswith(f"/{HOST_PREFIX[family]}"))
             for address, (card, row) in own:
-                if ip.family(address) != family or ip.unusable(address) or card in node.portless:
+                if (
+                    ip.family(address) != family
+                    or ip.unusable(address)
+                    or card in (*node.portless, *node.in_vrf)
+                ):
                     continue
                 subnets.setdefault(ip.network(row), {}).setdefault(name, []).append(address)
                 for subnet in sorted(subnet for subnet in configured if ip.is_in(address, subnet)):

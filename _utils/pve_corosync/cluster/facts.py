@@ -207,6 +207,7 @@ class _Builder:
             "bonds": bonds.parse_bonds(self.text("addresses")) if addresses else {},
             "portless": corosync.find_portless(self.text("addresses")) if addresses else [],
             "underlays": corosync.find_underlays(self.text("addresses")) if addresses else {},
+            **(corosync.find_special_interfaces(self.text("addresses")) if addresses else {}),
             "no_carrier": corosync.find_no_carrier(self.text("addresses")) if addresses else [],
             "names": self.names(sorted({node, *known, *(running["nodes"] if running else ())})),
             "authkey": self.key(),

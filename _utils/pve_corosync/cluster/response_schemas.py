@@ -383,7 +383,7 @@ FACT_FORMS = {
     "interrupted_jobs partial_volumes": TEXTS,
     "is_starting_guests spares_tasks": flag,
     "hosts_changed": number,
-    "problems portless no_carrier noout stopped_services": TEXTS,
+    "problems portless dummies in_vrf no_carrier noout stopped_services": TEXTS,
     "code": {"core modules": text},
     "reached": plain,  # a later release may have another format; ``LayoutRecord.read`` checks it
     "combines_calls lacks_exchange": flag,

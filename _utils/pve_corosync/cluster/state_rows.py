@@ -77,9 +77,9 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
 
     The state is ``up`` or ``DOWN`` if links use the network, ``ready`` if they could, ``NO ADDRESS`` if the
     node lacks its own there, ``?`` if it did not report its addresses, ``-`` if the pillar has none.
-    Without a link it is ``DOWN`` if it reaches no other node, ``NO PORT`` on a bridge without one. With or
-    without a link it is ``UNSTABLE`` if the node loses packets there, and ``?`` if only hanging writes
-    suggest that. An absent node has a row only if its peers see a network down toward it.
+    Without a link it is ``DOWN`` if it reaches no other node, ``NO PORT`` on a bridge without one, or
+    ``IN VRF``. With or without a link it is ``UNSTABLE`` if the node loses packets there, and ``?`` if only
+    hanging writes suggest that. An absent node has a row only if its peers see a network down toward it.
 
     :param cluster: seen from a layout.
     """
@@ -103,6 +103,8 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
                 state = "-"
             elif name in substitutes.find_portless(cluster, network):
                 state = "NO PORT"
+            elif name in substitutes.find_in_vrf(cluster, network):
+                state = "IN VRF"
             elif not node.lacks(address) and view.is_cut_off(network, name):
                 state = "DOWN"
             elif node.own:

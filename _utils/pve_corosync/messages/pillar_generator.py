@@ -38,6 +38,9 @@ protect-why/only | the only network of all nodes that does not use the cards of 
 protect-why/used | which does not use the cards of {first}, and which the nodes already use between them. {others:and} would do, too
 protect-why/ranked | which does not use the cards of {first}, and is the likeliest to connect the nodes. {others:and} would do, too
 protect-why/cards | which outlasts a failure of {first} alone. No network on other cards connects all nodes
+protect-why/routed | which may or may not use the cards of {first}
+protect-shared/routed | on {nodes:and}, routes decide which cards {networks:and} {networks:uses|use}: the address is on a loopback or dummy interface
+    -> check with `ip route get` that the two links leave by different cards
 protect-shared | {network} also carries {users:and}. That traffic can delay Corosync, which uses this link only while {first} is down
     -> if you can, give the second link a network of its own; see links.md in the manual
 protect-shared/tunnel | {network} is a tunnel on {nodes:and}. Its service must run before Corosync can use it, and its latency may be too high
@@ -50,8 +53,12 @@ protect-user/migration | migration
 protect-user/replication | replication
 protect-public | {network} is a PUBLIC network. Corosync encrypts its traffic, and highstate closes its ports to all but the nodes
     -> if your provider has a firewall, allow UDP 5405-5444 between the nodes
+protect-untested | the link on {network} is not tested: not all nodes got an answer there, perhaps because of a firewall
+    -> allow SSH and UDP 5405-5444 between the nodes, and test it before the highstate: {salt-run:corosync.probe}
 protect-no-network | a failure of {network} still costs quorum: no independent network can have a second link
     -> connect the nodes by a second network on other cards; see links.md in the manual
+protect-no-network/failover | no network of the pillar can replace {network}
+    -> connect all nodes by a second network, and add its addresses to the pillar; see links.md in the manual
 protect-no-network/cards | a failure of the cards of {network} still costs quorum: all links use them
 protect-no-network/unencrypted | a failure of {network} still costs quorum: the other networks are public, and Corosync does not encrypt
     -> set secauth: on in corosync.conf, or connect the nodes by a second private network
@@ -75,6 +82,8 @@ first-plan/refused | Applying it would be refused now:
 first-plan/empty | Applying it changes nothing.
 note-no-link-0 | corosync.conf has no link 0 (ring0_addr), by which corosync counts the votes: link {link} becomes it
 note-down | link {link} ({network}) is down. Repair it; or, if it is connected only at times, add `optional: true` to it in each layout
+note-apart | {network} gets no link and no layout, because it does not connect all nodes now. After its repair, run corosync.pillar again
+note-apart/false | {network} ({which}) is left out: the nodes do not reach each other there. If a firewall is the cause, open it and run corosync.pillar again
 note-device | device: add `minion`, the id of the Salt minion on the arbiter's machine, for corosync.device
 note-device/host | the quorum device stays as it is: its host is {host}, no IP address
 note-device/unset | the quorum device stays as it is: its host is not set, no IP address

@@ -9,7 +9,7 @@ from typing import Any
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.boot_addresses import ELSEWHERE
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.networks import reach, substitutes
+from pve_corosync.cluster.networks import paths, reach, substitutes
 from pve_corosync.cluster.networks.network_usage import find_usage
 from pve_corosync.cluster.node import TUNNELS
 from pve_corosync.commands import FAILOVER
@@ -144,8 +144,17 @@ def _explain_choice(
     chosen, *others = spares
     usage = find_usage(cluster)[chosen]
     reason = ("used" if usage.connects_nodes else "ranked") if others else "only"
-    why = format_message(f"protect-why/{reason if is_independent else 'cards'}", first=first, others=others)
+    routed = {name: nodes for name in (first, chosen) if (nodes := substitutes.find_cardless(cluster, name))}
+    if routed or not is_independent:
+        reason = "routed" if routed else "cards"
+    why = format_message(f"protect-why/{reason}", first=first, others=others)
     yield found("protect-link", network=chosen, others=others, words={"why": why})
+    if routed:
+        nodes = sorted(set().union(*routed.values()))
+        yield found("protect-shared", "routed", network=chosen, nodes=nodes, words={"networks": [*routed]})
+    view = reach.view_networks(cluster)
+    if not all(paths.is_confirmed(cluster, view.get_ends(chosen, pair)) for pair in view.pairs[chosen]):
+        yield found("protect-untested", network=chosen)
     if _is_public(cluster, chosen):
         yield found("protect-public", network=chosen)
     storages = sorted(usage.storages)

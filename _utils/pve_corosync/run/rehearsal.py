@@ -17,6 +17,7 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import Report, Tested
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.closed_substitute import suggest_edit
 from pve_corosync.run.followup_phases import Phase, phase
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, judge_stability, measure
@@ -50,12 +51,16 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     if active and not links:
         outlook = verdict.of_request(request, observed).get("next") if needs_failover else None
         if outlook and not outlook["ok"]:
+            if outlook["ok"] is None:
+                run.add_findings(found("protect-no-network", "failover", network=outlook["network"]))
             return run.ends("failed", outlook["text"])
         return run.ends("already", format_message("test-links/none"))
 
     result = _test_ports(run, links, observed)
     if result == "done":
         result = _test_nodes(run, plan, observed)
+    if result == "failed" and needs_failover:
+        run.add_findings(*suggest_edit(run, observed))
     if result == "done" and not active and run.add_problems(errors(plan.findings)):
         result = run.ends("failed", errors(plan.findings, request.force)[0]["text"])
     if result == "done":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 from collections.abc import Iterable, Iterator
 from typing import Any
@@ -9,10 +10,12 @@ from typing import Any
 from pve_corosync import __version__, pillar_generator
 from pve_corosync.adapters import salt_config
 from pve_corosync.api.errors import RunError
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import found
 from pve_corosync.messages import format_message
 from pve_corosync.node import files
 from pve_corosync.plan.protection import plan_protection
+from pve_corosync.run.spare_networks import measure_spares
 from pve_corosync.setup.deployment import Deployment, build_deployment
 from pve_corosync.setup.master_change import MasterChange, list_clusters
 from pve_corosync.setup.nodes import NodeSurvey, group_clusters
@@ -143,9 +146,16 @@ class Setup(MasterChange):
         if not self.answers.keys() >= {*minions}:  # in a preview, the nodes may lack the code
             return ""
         facts = {minion: self.answers[minion]["facts"] for minion in minions}
-        generated = pillar_generator.adopt(facts, self.target, self.protect)
+        generated = pillar_generator.adopt(facts, self.target, self.protect, self._measure_spares)
         self.findings += generated.findings
         return generated.format_file(salt_config.format_yaml)
+
+    def _measure_spares(self, cluster: Cluster) -> Cluster:
+        def call(minions: list[str], function: str, arguments: dict[str, Any]) -> dict[str, Any]:
+            words = [f"{name}={json.dumps(value)}" for name, value in arguments.items()]
+            return self.cli.call(minions, function, *words)
+
+        return measure_spares(call, cluster)
 
     def _write_tops(self, plan: SetupPlan) -> list[NodeSurvey]:
         """Write the top files, and return the nodes as they are with them; none if nothing is written."""
@@ -173,7 +183,7 @@ class Setup(MasterChange):
         ]
         is_lacking = False
         for config, cluster in list_clusters(pillars, self.answers):
-            protection = plan_protection(config, cluster)
+            protection = plan_protection(config, self._measure_spares(cluster))
             self.findings += protection.findings
             if protection.keys:
                 lines = salt_config.format_yaml({"corosync": protection.keys}).splitlines()[1:]

@@ -400,9 +400,10 @@ def ip_cards(text: str, uplinks: dict[str, list[str]] | None = None) -> dict:
 
     A port of a bridge or a bond names that as ``master``; a VLAN names what it is on as ``link``, as a veth
     and its peer name each other, which leads nowhere. What is on nothing is a card, but for a guest's tap or
-    veth. With Open vSwitch every port of every bridge has ``ovs-system`` as master, whatever its bridge: the
-    internal ports end on the card that is there, and on themselves where there are several. Measured for a
-    bridge, a veth pair, a tap and a VLAN (iproute2 6.1); Open vSwitch from its kernel module's source.
+    veth, and a dummy as a port. With Open vSwitch every port of every bridge has ``ovs-system`` as master,
+    whatever its bridge: the internal ports end on the card that is there, and on themselves where there are
+    several. Measured for a bridge, a veth pair, a tap and a VLAN (iproute2 6.1); Open vSwitch from its kernel
+    module's source.
 
     :param uplinks: ``{internal port: interfaces}``, if Open vSwitch itself has been asked.
     :raises OutputError: not the JSON that iproute2 prints.
@@ -413,10 +414,10 @@ def ip_cards(text: str, uplinks: dict[str, list[str]] | None = None) -> dict:
         guests = {row["ifname"] for row in rows if GUESTS.match(row["ifname"])}
         switched = [row["ifname"] for row in rows if row.get("master") == OVS and row["ifname"] not in guests]
         for row in rows:
-            if row["ifname"] != OVS and (row.get("linkinfo") or {}).get("info_kind") == "openvswitch":
+            if row["ifname"] != OVS and _get_kind(row) == "openvswitch":
                 guess = switched if len(switched) == 1 else []
                 below[row["ifname"]] |= set((uplinks or {}).get(row["ifname"], guess))
-            elif row.get("master") in below and row["ifname"] not in guests:
+            elif row.get("master") in below and row["ifname"] not in guests and _get_kind(row) != "dummy":
                 below[row["master"]].add(row["ifname"])
     except (ValueError, KeyError, TypeError, AttributeError) as err:
         raise OutputError("ip -j addr", text[:80], f"not understood ({err})") from None
@@ -430,10 +431,30 @@ def find_portless(text: str) -> list[str]:
     """
     cards = ip_cards(text)
     rows = ip_rows(text)
-    bridges = {row["ifname"] for row in rows if (row.get("linkinfo") or {}).get("info_kind") == "bridge"}
+    bridges = {row["ifname"] for row in rows if _get_kind(row) == "bridge"}
     lower = {row["ifname"]: row.get("link") for row in rows}
     empty = {name for name in bridges if set(cards[name]) <= bridges}
     return sorted(name for name in cards if name in empty or lower[name] in empty)
+
+
+def find_special_interfaces(text: str) -> dict[str, list[str]]:
+    """Return the facts ``dummies`` and ``in_vrf`` from ``ip -d -j addr``, each only if it has interfaces.
+
+    A program that does not bind to a VRF gets no packets from it (Linux, Documentation/networking/vrf.rst).
+
+    :raises OutputError: not the JSON that iproute2 prints.
+    """
+    rows = ip_rows(text)
+    vrfs = {row["ifname"] for row in rows if _get_kind(row) == "vrf"}
+    facts = {
+        "dummies": [row["ifname"] for row in rows if _get_kind(row) == "dummy"],
+        "in_vrf": [row["ifname"] for row in rows if vrfs & {row["ifname"], row.get("master")}],
+    }
+    return {key: sorted(names) for key, names in facts.items() if names}
+
+
+def _get_kind(row: dict) -> str | None:
+    return (row.get("linkinfo") or {}).get("info_kind")
 
 
 def find_underlays(text: str) -> dict[str, str]:

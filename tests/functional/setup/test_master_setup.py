@@ -288,6 +288,23 @@ def test_an_existing_pillar_gets_the_lines_of_the_protection_printed(master):
     assert master.read_files() == before
 
 
+@pytest.mark.parametrize("has_pillar", [False, True])
+def test_a_network_whose_nodes_do_not_answer_each_other_gets_no_link(master, has_pillar):
+    if has_pillar:
+        master.type()
+    answer = master._answer
+
+    def answer_pings(minion, function, arguments):
+        if function != "corosync.ping":
+            return answer(minion, function, arguments)
+        networks = yaml.safe_load(arguments[0].removeprefix("networks="))
+        return {address: False for network in networks for address in network.values()}
+
+    master._answer = answer_pings
+    codes = list_codes(master.type(protect=True))
+    assert "protect-no-network" in codes and "protect-link" not in codes
+
+
 def test_a_pillar_that_outlived_a_removal_is_checked_for_the_protection(master):
     master.type()
     master.write({"srv/pillar/corosync.sls": master.read("srv/pillar/corosync.sls") + "# mine\n"})

@@ -27,7 +27,7 @@ from tests.support.builders.rules_world import changed, layout, observed
 from tests.support.builders.verdicts import GOLDEN_FILE, format_heading
 from tests.support.simulator import device_cluster as devices
 from tests.support.simulator import simulation
-from tests.support.simulator.network_designs import DESIGNS, build_site
+from tests.support.simulator.network_designs import DESIGNS, Design, build_site
 from tests.support.simulator.simulated_cluster import cluster, run
 
 WORDS = pathlib.Path(__file__).parent / "words"
@@ -71,6 +71,14 @@ def test_findings_of_the_rules_match_the_golden_file(written):
     keep(messages.rules, found, written)
 
 
+CLOSED_NETWORKS = [
+    (Design(("ring0", "ring1"), "ring0", unused=("bulk",)), ["bulk"]),
+    (Design(("private",), "private", unused=("lan", "public")), ["public"]),
+    (Design(("ring0", "ring1"), "lan"), ["ring0"]),
+    (Design(("ring0", "ring1"), "lan"), ["ring0", "ring1"]),
+]
+
+
 def test_findings_of_a_port_test_match_the_golden_file(written):
     both, links = [("0 public", *NODES), ("0 public", *reversed(NODES))], fresh()
     good, own = build_responses(links), {"port": 5412, "own": 5405}
@@ -98,6 +106,11 @@ def test_findings_of_a_port_test_match_the_golden_file(written):
     found["no ssh"] = rehearsal.probe(closed.request, closed)["findings"]
     closed.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": 22, "current": 2222}
     found["ssh on another port"] = rehearsal.probe(closed.request, closed)["findings"]
+    for design, networks in CLOSED_NETWORKS:
+        with build_site(design) as site:
+            site.sim.admits_peer_ssh = lambda network, *_pair, closed=networks: network not in closed
+            report = rehearsal.probe_failovers(site.backend.request, site.backend)
+        found[f"no ssh on {' and '.join(networks)}"] = report["findings"][-1:]
     keep(messages.probe, found, written)
 
 

@@ -18,7 +18,7 @@ from pve_corosync.tools import datacenter
 from tests.support.simulator import simulation
 
 NETWORKS = {"nic0": "10.0.0.{}", "nic1": "10.1.0.{}", "nic0.7": "10.7.0.{}", "wan": "198.51.100.{}"}
-NETWORKS["wg0"] = "10.9.0.{}"
+NETWORKS |= {"wg0": "10.9.0.{}", "dummy0": "10.8.0.{}"}
 format_yaml = functools.partial(yaml.safe_dump, sort_keys=False)
 
 
@@ -37,6 +37,21 @@ def generate(links, spares, protect=True, master=None, edit=("", ""), change=Non
         if master:
             facts["master_source"] = facts["addresses"][master][0].partition("/")[0]
     return pillar_generator.adopt(nodes, "pve*", protect)
+
+
+def test_an_address_in_a_vrf_is_no_network():
+    generated = generate(["nic0"], ["nic1"], change=lambda facts: facts.update(in_vrf=["nic1"]))
+    assert [*generated.pillar["nodes"]["pve1"]["addresses"]] == ["nic0"]
+
+
+@pytest.mark.parametrize(
+    ("spares", "chosen", "codes"),
+    [(["dummy0"], "dummy0", ["link", "shared"]), (["dummy0", "nic1"], "nic1", ["link"])],
+)
+def test_a_dummy_interface_is_the_last_choice_and_its_cards_are_not_known(spares, chosen, codes):
+    generated = generate(["nic0"], spares, change=lambda facts: facts.update(dummies=["dummy0"]))
+    assert generated.pillar["layouts"]["nominal"]["links"][1] == {"network": chosen}
+    assert list_codes(generated) == codes
 
 
 def list_codes(generated):

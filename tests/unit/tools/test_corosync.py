@@ -329,6 +329,19 @@ def test_ip_cards_are_found_below_bridges_bonds_and_vlans():
     assert corosync.ip_cards("") == {}
 
 
+def test_a_dummy_is_no_port_and_an_interface_of_a_vrf_is_known():
+    rows = [
+        {"ifname": "dummy0", "master": "vmbr1", "linkinfo": {"info_kind": "dummy"}},
+        {"ifname": "vmbr1", "linkinfo": {"info_kind": "bridge"}},
+        {"ifname": "eno2", "master": "red"},
+        {"ifname": "red", "linkinfo": {"info_kind": "vrf"}},
+    ]
+    text = json.dumps(rows)
+    assert corosync.find_portless(text) == ["vmbr1"] and corosync.find_no_carrier(text) == []
+    assert corosync.find_special_interfaces(text) == {"dummies": ["dummy0"], "in_vrf": ["eno2", "red"]}
+    assert corosync.find_special_interfaces('[{"ifname": "eno1"}]') == {}
+
+
 def test_ip_cards_guests_taps_and_veths_are_none():
     rows = [
         {"ifname": "eno1", "master": "vmbr0"},

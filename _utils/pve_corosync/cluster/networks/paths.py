@@ -19,9 +19,32 @@ def check_path(cluster: Cluster, ends: Mapping[str, str]) -> bool | None:
     :param ends: ``{node: address}`` of the two nodes.
     """
     answers = _collect_answers(cluster, ends)
-    if False in answers or any(_is_cut_off(cluster, ends, *way) for way in itertools.permutations(ends)):
+    for way in itertools.permutations(ends):
+        if _is_cut_off(cluster, ends, *way) or _has_no_route(cluster, ends, *way):
+            return False
+    if False in answers:
         return False
     return True if True in answers else None
+
+
+def is_confirmed(cluster: Cluster, ends: Mapping[str, str]) -> bool:
+    """Return whether each of two nodes has had an answer from the other."""
+    for name, peer in itertools.permutations(ends):
+        node = cluster.node(name)
+        if not node.pings.get(ends[peer]) and ends[peer] not in node.bursts:
+            return False
+    return True
+
+
+def _has_no_route(cluster: Cluster, ends: Mapping[str, str], name: str, peer: str) -> bool:
+    """Return whether a private address behind a router is out of a node's reach, as behind NAT.
+
+    A firewall may explain a silent ssh port. So the node must have a public address, or UDP must fail too.
+    """
+    node, target = cluster.node(name), ends[peer]
+    if node.pings.get(target, True) is not None or target in node.bursts or not ip.private(target):
+        return False
+    return target in node.filtered or not ip.private(ends[name])
 
 
 def _is_cut_off(cluster: Cluster, ends: Mapping[str, str], name: str, peer: str) -> bool:

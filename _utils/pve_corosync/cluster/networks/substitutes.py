@@ -18,6 +18,19 @@ def find_portless(cluster: Cluster, network: str) -> list[str]:
     return [name for name, interface in interfaces.items() if interface in cluster.members[name].portless]
 
 
+def find_in_vrf(cluster: Cluster, network: str) -> list[str]:
+    """Return the nodes that have a network of the pillar in a VRF, where Corosync and ssh do not look."""
+    interfaces = _find_interfaces(cluster, network)
+    return [name for name, interface in interfaces.items() if interface in cluster.members[name].in_vrf]
+
+
+def find_cardless(cluster: Cluster, network: str) -> list[str]:
+    """Return the nodes that have a network of the pillar only on a loopback or a dummy interface."""
+    addresses = _get_addresses(cluster, network)
+    names = _find_interfaces(cluster, network)
+    return [name for name in names if not cluster.members[name].list_cards(addresses[name])]
+
+
 def fails_with(cluster: Cluster, network: str, failed: str) -> bool:
     """Return whether a network of the pillar cannot outlive another one.
 
@@ -48,6 +61,7 @@ def can_replace(cluster: Cluster, spare: str, failed: str) -> bool:
     """
     return not (
         find_portless(cluster, spare)
+        or find_in_vrf(cluster, spare)
         or fails_with(cluster, spare, failed)
         or _leads_only_to_storage(cluster, spare)
     )
@@ -69,6 +83,7 @@ def rank_substitute(
     return (
         not is_up and any(find_shared_cards(cluster, spare.network, name) for name in failed),
         not (is_up or spare.connects_nodes),
+        not (is_up or spare.connects_nodes) and bool(find_cardless(cluster, spare.network)),
         is_dedicated and takes_names,
         not spare.names,
         not (spare.migration or spare.replication),
@@ -89,6 +104,15 @@ def list_substitutes(cluster: Cluster, failed: str) -> list[str]:
         if name != failed and addresses.keys() == layout.nodes.keys() and can_replace(cluster, name, failed)
     }
     return sorted(ranks, key=ranks.__getitem__)
+
+
+def list_spares(cluster: Cluster) -> list[str]:
+    """Return the networks without a link that can replace the network of one."""
+    linked = {link.network for link in cluster.links.values()}
+    spares = set()
+    for network in linked:
+        spares.update(list_substitutes(cluster, network))
+    return sorted(spares - linked)
 
 
 def _leads_only_to_storage(cluster: Cluster, network: str) -> bool:

@@ -1,0 +1,47 @@
+"""The edit that settles a rehearsal which has failed on a network that its owner may have closed."""
+
+from __future__ import annotations
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import substitutes
+from pve_corosync.cluster.networks.network_usage import find_usage
+from pve_corosync.findings import Finding, errors, found
+from pve_corosync.plan.request import Request
+from pve_corosync.run.run import Run
+
+CODE = "substitute-closed"
+
+
+def suggest_edit(run: Run, observed: Cluster) -> list[Finding]:
+    """Return the edit for a failed rehearsal of a failover; none if no closed port has failed it."""
+    request = run.request
+    layout, home = request.layout, request.config.get_layout()
+    codes = {item["code"] for item in errors(run.report["findings"], request.force)}
+    cluster = observed.toward(home, request.skip)
+    if layout.via and codes & {"ssh-refused", "port-filtered"} and _is_dispensable(request, cluster):
+        return [found(CODE, network=layout.via)]
+    if "ssh-refused" not in codes or layout.primary == home.primary:
+        return []
+    for network in substitutes.list_substitutes(cluster, home.primary):
+        if network != layout.primary and _passes_ssh(run, home.networks[network]):
+            is_defined = layout.name in request.config.layouts
+            name = layout.name if is_defined else f"names-on-{network}"
+            words = {"home": home.name}
+            case = "primary" if is_defined else "layout"
+            return [found(CODE, case, network=layout.primary, layout=name, primary=network, words=words)]
+    addresses = [*layout.primary_addresses.values()]
+    return [found(CODE, "only", network=layout.primary, addresses=addresses, words={"names": home.primary})]
+
+
+def _is_dispensable(request: Request, cluster: Cluster) -> bool:
+    """Return whether the pillar needs the substitute of a derived layout for nothing else."""
+    network = request.layout.via
+    if network not in cluster.layout.networks or find_usage(cluster)[network].connects_nodes:
+        return False
+    return not any(network in layout.used_networks for layout in request.config.layouts.values())
+
+
+def _passes_ssh(run: Run, addresses: dict[str, str]) -> bool:
+    nodes = run.request.nodes
+    staged, problems = run.stage([], nodes, rehearsal={name: addresses[name] for name in nodes})
+    return not problems and not any(any((row.get("ssh") or {}).values()) for row in staged.values())

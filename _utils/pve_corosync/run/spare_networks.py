@@ -1,0 +1,52 @@
+"""The test of the networks that a new pillar may give a link. Their addresses do not show that they work."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from pve_corosync.cluster import response_schemas
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import reach, substitutes
+from pve_corosync.pillar import link_options
+from pve_corosync.plan.protection import find_free_number
+from pve_corosync.run import exchange
+
+#: calls a function with keyword arguments on minions, and returns ``{minion: its answer}``.
+MinionCall = Callable[[list[str], str, dict[str, Any]], dict[str, Any]]
+#: seconds to wait for the nodes.
+WAIT_S = exchange.WINDOW_S + exchange.GRACE_S
+
+
+def measure_spares(call: MinionCall, cluster: Cluster) -> Cluster:
+    """Return the cluster with pings on the networks that could replace those of its links.
+
+    Behind a router, a firewall may drop them. There the nodes also exchange packets on the next link's port:
+    both ends send, as knet does, which passes a stateful firewall and no NAT.
+    """
+
+    def ask(function: str, arguments: dict[str, Any]) -> dict[str, Any]:
+        minions = {cluster.get_minion(name): name for name in cluster.members}
+        answers = call([*minions], function, arguments)
+        return {name: answers.get(minion) for minion, name in minions.items()}
+
+    networks = {name: cluster.layout.networks[name] for name in substitutes.list_spares(cluster)}
+    if not networks or len(cluster.members) < 2 or len(cluster.links) > link_options.MAX_LINK:
+        return cluster
+    cluster = reach.record_pings(cluster, ask("corosync.ping", {"networks": [*networks.values()]}))
+    silent = set()
+    for node in cluster.members.values():
+        silent.update(address for address, answer in node.pings.items() if answer is None)
+    port = link_options.port(find_free_number(cluster), {})
+    links = {}
+    for name, addresses in networks.items():
+        if silent.intersection(addresses.values()):
+            links[name] = {"port": port, "addresses": addresses}
+    if not links:
+        return cluster
+    arguments = {"txn": "pillar", "links": links, "seconds": exchange.WINDOW_S}
+    for name, value in ask("pve_probe.links", arguments).items():
+        answer, _error = response_schemas.checked(value, response_schemas.EXCHANGED)
+        for network, result in (answer["links"] if answer else {}).items():
+            cluster = exchange.record_exchange(cluster, networks.get(network, {}), {name: result})
+    return cluster
