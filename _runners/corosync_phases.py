@@ -19,7 +19,7 @@ from pve_corosync.adapters import managed_cluster, salt_master
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.api.arguments import Flag, Name, SomeNames, up_to
 from pve_corosync.report import Report
-from pve_corosync.run import followup_phases, rehearsal
+from pve_corosync.run import certificate_phase, name_phase, rehearsal, replication_phase, service_phase
 from pve_corosync.run.link_change import remove_backup_link
 from pve_corosync.run.outage_monitor import run_single_phase
 
@@ -137,7 +137,7 @@ def move_primary(
         salt-run corosync.move_primary degraded
     """
     how = {"test": test, "services": services}
-    return _run(followup_phases.move_primary, progress, layout, skip, force, cluster, **how)
+    return _run(name_phase.move_primary, progress, layout, skip, force, cluster, **how)
 
 
 @public
@@ -186,7 +186,7 @@ def update_certs(
 
         salt-run corosync.update_certs degraded
     """
-    return _run(followup_phases.update_certs, progress, layout, skip, force, cluster, force=renew)
+    return _run(certificate_phase.update_certs, progress, layout, skip, force, cluster, force=renew)
 
 
 @public
@@ -232,7 +232,7 @@ def reload_services(
 
         salt-run corosync.reload_services
     """
-    return _run(followup_phases.reload_services, progress, layout, skip, force, cluster, always=always)
+    return _run(service_phase.reload_services, progress, layout, skip, force, cluster, always=always)
 
 
 @public
@@ -280,7 +280,7 @@ def replicate(
 
         salt-run corosync.replicate degraded
     """
-    return _run(followup_phases.replicate, progress, layout, skip, force, cluster, timeout=timeout)
+    return _run(replication_phase.replicate, progress, layout, skip, force, cluster, timeout=timeout)
 
 
 def _run(work: Callable[..., Report], progress: bool, *wanted: Any, **how: Any) -> Report:
@@ -291,5 +291,5 @@ def _run(work: Callable[..., Report], progress: bool, *wanted: Any, **how: Any) 
             return work(request, managed, **how)
     with managed.lock(progress, has_outage=managed.has_outage):
         report = run_single_phase(work, request, managed, **how)
-        has_moved_names = work is followup_phases.move_primary and report["result"] in ("done", "already")
+        has_moved_names = work is name_phase.move_primary and report["result"] in ("done", "already")
         return remove_backup_link(request, managed, report) if has_moved_names else report

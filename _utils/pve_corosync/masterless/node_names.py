@@ -1,6 +1,6 @@
 """The phases after the links in a masterless failover: node names, certificate and services.
 
-Each node runs the master's phases (``run.followup_phases``) for itself; the cluster's lock lets only one
+Each node runs the master's phases (``run.phase``) for itself; the cluster's lock lets only one
 restart pve-cluster at a time. The node that has moved the links asks the others to do so, over ssh: their
 own commands may have ended long ago. As with a master, all nodes finish a phase before the next begins.
 Replication is left to the scheduler of Proxmox VE.
@@ -15,7 +15,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.report import Report
 from pve_corosync.results import Result
-from pve_corosync.run import followup_phases
+from pve_corosync.run import certificate_phase, name_phase, service_phase
 from pve_corosync.run.request_commands import format_call
 from pve_corosync.verification.acceptance import check_layout
 
@@ -76,7 +76,7 @@ def preview_names(run: NodeRun, links_result: Result) -> Result:
             restart = format_message("forecast/restart", nodes=movers)
             run.report["changes"] = {"later": {phases.PHASES["move_primary"]: f"{hosts}; {restart}"}}
         return links_result
-    report = followup_phases.move_primary(run.request, run.backend, test=True)
+    report = name_phase.move_primary(run.request, run.backend, test=True)
     if report["retcode"]:
         return run.ends("refused", report["summary"], *report["findings"])
     if not any(report["changes"].values()):
@@ -91,13 +91,13 @@ def _run_own_phase(run: NodeRun, phase: str) -> tuple[bool, list[Finding]]:
     if phase == NAMES:
         try:
             with run.hold_locks():  # the renewal of a certificate takes that lock itself
-                report = followup_phases.move_primary(request, backend, services=False)
+                report = name_phase.move_primary(request, backend, services=False)
         except LockHeld as exc:
             return False, exc.findings
     elif phase == SERVICES:
-        report = followup_phases.reload_services(request, backend)
+        report = service_phase.reload_services(request, backend)
     elif _can_check_certificate(run):
-        report = followup_phases.update_certs(request, backend, services=False)
+        report = certificate_phase.update_certs(request, backend, services=False)
     else:
         return False, []
     rows = [row for row in report["done"] if row.get("changed", True) or not row["ok"]]

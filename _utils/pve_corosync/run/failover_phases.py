@@ -10,7 +10,7 @@ from pve_corosync.plan import phases
 from pve_corosync.plan.backup_choice import BackupPolicy
 from pve_corosync.plan.request import Request
 from pve_corosync.report import Report
-from pve_corosync.run import checks, followup_phases
+from pve_corosync.run import certificate_phase, checks, name_phase, replication_phase, service_phase
 from pve_corosync.run.apply import LAST, apply
 from pve_corosync.run.fact_cache import FactCache, Freshness
 
@@ -69,21 +69,21 @@ def _change_links(given: PhaseInput) -> Report:
 
 def _move_names(given: PhaseInput) -> Report:
     is_rollback = given.link_options.get("is_rollback", False)
-    return followup_phases.move_primary(given.request, given.backend, services=False, is_rollback=is_rollback)
+    return name_phase.move_primary(given.request, given.backend, services=False, is_rollback=is_rollback)
 
 
 def _update_certificates(given: PhaseInput) -> Report:
-    return followup_phases.update_certs(given.request, given.backend)
+    return certificate_phase.update_certs(given.request, given.backend)
 
 
 def _reload_services(given: PhaseInput) -> Report:
     reloaded = given.previous.get("services", {})
-    return followup_phases.reload_services(given.request, given.backend, reloaded=reloaded)
+    return service_phase.reload_services(given.request, given.backend, reloaded=reloaded)
 
 
 def _replicate(given: PhaseInput) -> Report:
     timeout = given.replication_timeout
-    return followup_phases.replicate(given.request, given.backend, timeout=timeout, is_asked=False)
+    return replication_phase.replicate(given.request, given.backend, timeout=timeout, is_asked=False)
 
 
 def _remove_backup_link(given: PhaseInput) -> Report:

@@ -13,8 +13,9 @@ from pve_corosync.report import Report
 from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.failover_report import summarize_phase
-from pve_corosync.run.followup_phases import describe_data_move, describe_name_move, list_jobs, move_primary
 from pve_corosync.run.layout_choice import choose_tested_layout
+from pve_corosync.run.name_phase import describe_data_move, describe_name_move, move_primary
+from pve_corosync.run.replication_phase import list_jobs
 from pve_corosync.run.run import Run
 
 

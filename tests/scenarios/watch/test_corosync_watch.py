@@ -10,7 +10,7 @@ import pytest
 from pve_corosync.adapters import managed_cluster
 from pve_corosync.messages import format_finding, format_message
 from pve_corosync.node.upgrade import UNDER_WAY
-from pve_corosync.run import followup_phases
+from pve_corosync.run import name_phase
 from pve_corosync.run.planning import plan_request
 from pve_corosync.watch import action, check
 from pve_corosync.watch.store import WatchStore
@@ -339,7 +339,7 @@ def test_a_process_that_is_killed_in_an_act_leaves_a_look_that_is_due(world, mon
     def killed(*_words, **_how):
         raise SystemExit(1)
 
-    monkeypatch.setattr(followup_phases, "move_primary", killed)
+    monkeypatch.setattr(name_phase, "move_primary", killed)
     with pytest.raises(SystemExit):
         look(world)
     assert world.next_check is not None and world.next_check <= world.now + 10

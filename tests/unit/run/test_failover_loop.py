@@ -6,11 +6,12 @@ import pytest
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.plan.rollback_target import RollbackTarget
 from pve_corosync.render.progress_screen import ProgressScreen
-from pve_corosync.run import failover, failover_report, followup_phases
+from pve_corosync.run import failover, failover_report
 from pve_corosync.run.fact_cache import FactCache, Freshness
 from pve_corosync.run.failover_decision import Action, PhaseOutcome, decide_next
 from pve_corosync.run.failover_phases import PHASES
 from pve_corosync.run.layout_choice import LayoutChoice
+from pve_corosync.run.phase import phase as as_phase
 from pve_corosync.run.run import Outage
 
 from tests.support.simulator.simulated_cluster import cluster
@@ -46,7 +47,7 @@ def test_the_decision_after_a_phase_follows_its_outcome(title, retcode, found, d
 
 @pytest.mark.parametrize("is_orchestrated", [False, True])
 def test_a_new_phase_is_one_entry(monkeypatch, is_orchestrated):
-    @followup_phases.phase
+    @as_phase
     def notify(run):
         return run.ends("failed", "no mail server")
 

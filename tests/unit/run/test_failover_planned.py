@@ -15,7 +15,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.plan.request import build_request
 from pve_corosync.render import state_comments
-from pve_corosync.run import followup_phases
+from pve_corosync.run import name_phase
 from pve_corosync.run.request_commands import format_command, format_master_command
 
 from tests.support.builders.clusters import as_cluster
@@ -120,7 +120,7 @@ def again(backend, request):
 def failed_over(**how):
     backend = again(cluster(dead=()), planned(**how))
     report = run(backend)
-    followup_phases.move_primary(backend.request, backend)
+    name_phase.move_primary(backend.request, backend)
     return backend, report
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync.render.progress_screen import ProgressScreen
-from pve_corosync.run import failover, followup_phases
+from pve_corosync.run import certificate_phase, failover
 
 from tests.support.simulator.simulated_cluster import cluster
 
@@ -53,7 +53,7 @@ def test_all_nodes_renew_before_any_reloads(backend):
 
 
 def test_a_large_cluster_renews_in_groups(backend, monkeypatch):
-    monkeypatch.setattr(followup_phases, "RENEWALS_AT_ONCE", 2)
+    monkeypatch.setattr(certificate_phase, "RENEWALS_AT_ONCE", 2)
     assert make_run(backend).run_all()["retcode"] == 0
     assert list_calls(backend)[1:] == [
         ("pve_certs.update", THREE[:2]),

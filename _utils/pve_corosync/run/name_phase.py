@@ -1,0 +1,246 @@
+"""The phase that moves the node names, migration and replication to the primary network of a layout."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import move_guard
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
+from pve_corosync.plan.request import Request
+from pve_corosync.report import Changes
+from pve_corosync.results import Result
+from pve_corosync.rules import nodes as node_rules
+from pve_corosync.rules.pillar_match import check_name_addresses
+from pve_corosync.run.phase import Phase, phase
+from pve_corosync.run.request_commands import format_command
+from pve_corosync.run.run import Outage
+from pve_corosync.run.service_phase import refresh_services
+from pve_corosync.run.survey import complete_facts
+from pve_corosync.run.task_wait import TaskWait
+from pve_corosync.tools import datacenter
+from pve_corosync.verification.acceptance import check_layout
+
+
+@phase
+def move_primary(run: Phase, test: bool = False, services: bool = True, is_rollback: bool = False) -> Result:
+    """Have the names resolve to the layout's primary network, and PVE's pmxcfs publish it, node by node."""
+    try:
+        observed, findings = run.gather()  # it adapts the layout
+    finally:  # the report has this key after an outage, too
+        network = run.request.layout.primary
+        wanted = phases.wanted_primary(run.request.layout)
+        run.report["primary"] = {"network": network, "addresses": wanted}
+    observed = _wait_for_links(run, observed)
+    if run.request.layout.wrong_addresses:  # only pings show an outage of a network without a link
+        observed = complete_facts(run.request, run.backend, observed)
+    findings += check_name_addresses(run.request.view(observed))
+    if run.refused([*findings, *_check_links(run.request, observed)]):
+        # only the steps that restore quorum do without a member that the pillar lacks
+        run.add_findings(*node_rules.members(run.request.view(observed)), first=True)
+        return "refused"
+    call = describe_name_move(run.request)
+    every = run.request.nodes  # a pmxcfs publishes what its name leads to at its start
+    unmounted = run.skip_unmounted(observed)
+    names, bad = run.do(format_message("check-names"), every, "pve_node.names", call | {"test": True})
+    run.mark_unchanged()
+    if bad:
+        return run.ends("refused", format_message("node-refused"))
+    movers = phases.movers(observed.toward(run.request.layout, [*run.request.skip, *unmounted]))
+    movers = [name for name in movers if name in every]
+    hosts = [name for name in every if names[name]["changed"]]
+    diffs = {name: names[name]["diff"] for name in hosts}
+    changes: Changes = {"hosts": hosts, "restart": movers, "diffs": diffs}
+    access = {name: row["firewall"]["diff"] for name, row in names.items() if row.get("firewall")}
+    if any(access.values()):
+        changes["firewall"] = {name: diff for name, diff in access.items() if diff}
+    run.report["changes"] = changes
+    run.add_findings(*phases.check_access(names))
+    nobody = format_message("nobody")
+    restarted = format_message("restarted/test" if test else "restarted", nodes=movers or nobody)
+    restarted = "; ".join([restarted, *phases.describe_access(names)])
+    if test:
+        data, can_follow = _data_network(run, observed, changes, test)
+        if not can_follow:
+            return run.ends("refused", format_message("node-refused"))
+        words = {"network": network, "nodes": hosts or nobody, "restarted": restarted, "data": data}
+        return run.ends("test", format_message("names-to/test", **words))
+    tasks = TaskWait(run, observed, is_rollback)
+    if not tasks.await_reported(sorted({*hosts, *movers})):
+        return run.ends("failed", format_message("names-to/busy"))
+    wait = run.settings["phase_timeout"] + move_guard.ADMISSION_TIMEOUT
+    if hosts and run.do(format_message("names-to", network=network), hosts, "pve_node.names", call, wait)[1]:
+        return run.ends("failed", format_message("names-to/failed"))
+    if movers:
+        run.report["ha"] = {"action": "none", "text": format_message("ha-stays")}
+    if stopped := _restart_in_turn(run, observed, {name: wanted[name] for name in movers}, tasks):
+        return run.ends("failed", format_message("names-to/stopped", node=stopped))
+    data = changes["datacenter"] = ""
+    followed = True
+    has_data_settings = phases.may_have_data_settings(run.request.view(observed))
+    # a failback also checks the record of what a failover has replaced
+    if has_data_settings or run.request.layout.name == run.request.config.default_layout:
+        data, followed = _data_network(run, observed, changes)
+    if has_data_settings or data:
+        run.add_findings(*_datacenter(run))
+    reloaded = False
+    if services:
+        good, bad = refresh_services(run, run.request.nodes)
+        run.free_replication(observed)
+        if bad:
+            return run.ends("failed", format_message("names-to/services", network=network))
+        reloaded = any(row["done"] for row in good.values())
+    if not followed:
+        return run.ends("failed", format_message("names-to/data", network=network))
+    if not (hosts or movers or data or reloaded):
+        return run.ends("already", format_message("names-to/already", network=network))
+    return run.ends("done", format_message("names-to/done", network=network, restarted=restarted, data=data))
+
+
+def _wait_for_links(run: Phase, observed: Cluster) -> Cluster:
+    """Return the facts once the checks of the links pass, or the exit checklist's time is over."""
+
+    def ready(cluster: Cluster) -> bool:
+        return not _check_links(run.request, cluster)
+
+    try:
+        return run.until(run.settings["verify_timeout"], lambda: run.backend.gather()[0], ready, observed)
+    except Outage:
+        run.add_findings(*_check_links(run.request, observed))
+        raise
+
+
+def _check_links(request: Request, observed: Cluster) -> list[Finding]:
+    """Return a finding if the links are not those of the layout, or do not work."""
+    failed = [row for row in check_layout(request.view(observed))[0] if not row["ok"]]
+    texts = [format_message("item-seen", item=row["item"], seen=row["seen"]) for row in failed]
+    words = {"layout": request.layout.name, "open": texts, "again": format_command(request, "apply")}
+    return [found("links-not-ready", words=words)] if failed else []
+
+
+def describe_name_move(request: Request) -> dict[str, Any]:
+    """Return the arguments of ``pve_node.names`` for a request."""
+    return {"addresses": phases.wanted_primary(request.layout)} | _describe_override(request)
+
+
+def describe_data_move(request: Request) -> dict[str, Any]:
+    """Return the arguments of ``pve_node.data_network`` for a request."""
+    is_home = request.layout.name == request.config.default_layout
+    return {
+        "regained": request.layout.home_addresses if is_home else [],
+        "layout": request.layout.name,
+        "home": request.config.default_layout,
+        "left": request.layout.abandoned_addresses,
+        "networks": list(request.layout.networks.values()),
+        "primary": phases.wanted_primary(request.layout),
+    } | _describe_override(request)
+
+
+def _describe_override(request: Request) -> dict[str, Any]:
+    return {"force": [move_guard.OVERRIDE]} if move_guard.OVERRIDE in request.force else {}
+
+
+def _data_network(run: Phase, observed: Cluster, changes: Changes, test: bool = False) -> tuple[str, bool]:
+    """Have replication and migration follow the links in datacenter.cfg, which one node writes for all.
+
+    Return what changes in it, as a part of the summary, and whether that went well; the diff is added to
+    ``changes``.
+    """
+    request = run.request
+    writers = [name for name in request.nodes if observed.node(name).writable] or request.nodes
+    call = describe_data_move(request)
+    good, bad = run.do(
+        format_message("data-network"), writers[:1], "pve_node.data_network", call | {"test": test}
+    )
+    if test or not any(row["diff"] for row in good.values()):
+        run.mark_unchanged()
+    texts = []
+    for row in good.values():
+        changes["datacenter"] = row["diff"]
+        run.add_findings(*datacenter.report_gone_subnets(row))
+        for change in ("replaced", "restored"):
+            if row[change]:
+                texts.append(format_message(f"data-network/{change}{'/test' * test}", networks=row[change]))
+    return "".join(texts), not bad
+
+
+def _datacenter(run: Phase) -> list[Finding]:
+    """Return findings on networks of datacenter.cfg with which replication or migration fails."""
+    function = "pve_node.migration_network"
+    good, bad = run.ask(run.request.nodes, function, {}, run.settings["gather_timeout"])
+    findings = phases.datacenter_findings(good)
+    for node, error in bad.items():
+        command = f"salt {run.request.minions[node]} {function}"
+        findings.append(found("datacenter-unread", command=command, node=node, error=error))
+    return findings
+
+
+def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str], tasks: TaskWait) -> str:
+    """Restart pve-cluster node by node; return the node whose restart did not end well, or "".
+
+    A node begins only when it sees the new addresses of those before it and can write, and it ends with a
+    write of its own. All nodes confirm the addresses at the end, and whenever a node cannot begin at once: a
+    long wait belongs in a job that is harmless if the run abandons it. Beside a node of an earlier release,
+    they confirm each restart.
+    """
+    limit = phases.RESTART_LIMIT_S
+    has_own_gates = all(observed.node(name).combines_calls for name in addresses)
+    wait = limit * (3 if has_own_gates else 1) + run.settings["step_margin"]
+    moved: dict[str, str] = {}
+
+    def restart(node: str, call: dict[str, Any]) -> tuple[dict, dict]:
+        """Restart a node's pve-cluster, once no task that has begun meanwhile would break."""
+        text = format_message("restart-pve-cluster")
+        while True:
+            spare = {"spare": tasks.kinds} if tasks.kinds else {}
+            good, bad = run.do(text, [node], "pve_node.restart_pve_cluster", call | spare, wait)
+            if bad or not good[node].get("busy"):
+                return good, bad
+            run.mark_unchanged()
+            if not tasks.await_tasks([node], {node: good[node]["busy"]}):
+                return {}, {node: format_message("names-to/busy")}
+
+    for node, address in addresses.items():
+        call = {"address": address, "timeout": limit} | _describe_override(run.request)
+        if has_own_gates:
+            call["after"] = dict(moved)
+        good, bad = restart(node, call)
+        if not bad and good[node].get("waits_for"):
+            run.mark_unchanged()
+            if not _confirm_addresses(run, moved):
+                return [*moved][-1]
+            good, bad = restart(node, call | {"after": {}})
+        if bad:
+            return node
+        if has_own_gates and _report_closed_gates(run, node, {node: good[node]["gate"]}):
+            return node
+        moved[node] = address
+        if (moved == addresses or not has_own_gates) and not _confirm_addresses(run, moved):
+            return node
+    return ""
+
+
+def _confirm_addresses(run: Phase, moved: dict[str, str]) -> bool:
+    """Return whether all nodes show the new addresses, and can write."""
+    limit = phases.RESTART_LIMIT_S
+    text = format_message("members-show", node=[*moved], address=[*moved.values()])
+    call = {"addresses": dict(moved), "timeout": limit}
+    wait = limit + run.settings["step_margin"]
+    good, bad = run.do(text, run.request.nodes, "corosync.primary_gate", call, wait)
+    run.mark_unchanged()
+    return not _report_closed_gates(run, [*moved][-1], good) and not bad
+
+
+def _report_closed_gates(run: Phase, restarted: str, gates: dict[str, dict]) -> bool:
+    """Fail the latest action on the nodes that miss an address or cannot write; return whether there are any.
+
+    :param gates: ``{node: result of corosync.primary_gate}``.
+    """
+    stale = {name: "; ".join(row["missing"]) for name, row in sorted(gates.items()) if not row["ok"]}
+    for name, missing in stale.items():
+        run.report["done"][-1]["ok"] = False
+        run.report["done"][-1]["nodes"][name] = missing
+        run.add_findings(found("members-stale", node=name, restarted=restarted, words={"missing": missing}))
+    return bool(stale)

@@ -1,0 +1,104 @@
+"""The frame of the phases that follow the links: node names, certificates, services and replication.
+
+Each phase is called with a request and a backend, and returns its report; each can be run again
+at any time, and does only what is still to do.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable
+from typing import Any
+
+from pve_corosync import commands
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import Finding, errors, found
+from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
+from pve_corosync.plan.request import Request
+from pve_corosync.report import Report, normalize_report
+from pve_corosync.results import Result
+from pve_corosync.rules.pillar_match import check_cluster
+from pve_corosync.run.backend import RunBackend
+from pve_corosync.run.request_commands import format_command
+from pve_corosync.run.run import Run
+from pve_corosync.run.stalled_transfers import free_replication
+from pve_corosync.run.write_guards import check_guards
+from pve_corosync.verification import checklist
+
+
+class Phase(Run):
+    """One phase while it is carried out; ``do`` is the function of the runner."""
+
+    tells_released = True
+
+    def __init__(self, do: str, request: Request, backend: RunBackend):
+        name = phases.PHASES.get(do, do)
+        self.does = do
+        self.title = f"{name}: "
+        self.tells_end = do in phases.PHASES
+        super().__init__(request, backend)
+        self.report |= {"do": do, "phase": name}
+        self.freed = ""
+
+    def gather(self) -> tuple[Cluster, list[Finding]]:
+        """Extend ``Run.gather``: without a master, a phase changes only the node that runs it."""
+        observed, findings = super().gather()
+        if console := self.request.console:
+            self.request = self.request.without_nodes(set(self.request.nodes) - {console.node})
+        return observed, findings + check_cluster(self.request.view(observed)) + check_guards(
+            self.request, observed
+        )
+
+    def skip_unmounted(self, cluster: Cluster) -> list[str]:
+        """Go on without the nodes that have no ``/etc/pve``, and return them; the report names them."""
+        cluster = self.request.view(cluster)
+        shut = phases.without_etc_pve(cluster)
+        self.request = self.request.without_nodes(shut)
+        self.add_findings(*checklist.etc_pve_warnings(cluster, shut))
+        return shut
+
+    def do(self, text: str, nodes: Any, function: str, *args: Any, **more: Any) -> tuple[dict, dict]:
+        """Do what ``Run.do`` does; what went wrong is a finding, too."""
+        good, bad = super().do(text, nodes, function, *args, **more)
+        for node, error in bad.items():
+            data = {"node": node, "function": function, "error": error}
+            self.add_findings(found("phase-failed", "act", words={"text": text}, **data))
+        return good, bad
+
+    def mark_unchanged(self) -> None:
+        """Note in the report that what was done last changed nothing."""
+        self.report["done"][-1]["changed"] = False
+
+    def free_replication(self, observed: Cluster, on_any_network: bool = False) -> None:
+        """End the replications that hang on a network which was left; the summary will name them."""
+        self.freed = free_replication(self, observed, on_any_network)
+
+    def add_problems(self, findings: list[Finding]) -> bool:
+        """Add findings to the report, and tell whether one is an error that is not forced."""
+        self.add_findings(*findings)
+        return bool(errors(findings, self.request.force))
+
+
+def phase(work: Callable[..., Result]) -> Callable[..., Report]:
+    """Make a phase of a function that gets the :class:`Phase`, and returns the result."""
+
+    @functools.wraps(work)
+    def carry_out(request: Request, backend: RunBackend, **how: Any) -> Report:
+        run = Phase(work.__name__, request, backend)
+        with run.recorded(phase=run.report["phase"], skip=request.skip, test=bool(how.get("test"))):
+            run.result = work(run, **how)
+            if run.freed:
+                result = "done" if run.result == "already" else run.result
+                run.result = run.ends(result, f"{run.report['summary']}; {run.freed}")
+        report = normalize_report(run.report)
+        if report["retcode"]:
+            same = {key: value for key, value in request.options.items() if key != "strategy"}
+            again = commands.command(run.does, request.layout.name, **same)
+            report["open"] = phases.after(run.does)
+            report["next"] = [format_message("next-work", command=again)]
+            if run.does in phases.PHASES:
+                report["next"].append(format_message("next-look", command=format_command(request, "verify")))
+        return report
+
+    return carry_out
