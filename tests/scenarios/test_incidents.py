@@ -9,25 +9,32 @@ import warnings
 
 import pytest
 
-from tests.support.incidents.drawing import NODE_SEEDS, draw_sequence
+from tests.support.incidents.drawing import NODE_SEEDS, PROTECTED_SEEDS, draw_sequence
 from tests.support.incidents.known_failures import KNOWN_FAILURES
-from tests.support.incidents.lossy_links import PROTECTED_SEEDS
 from tests.support.incidents.player import play, shrink
 from tests.support.incidents.power_cuts import POWER_SEEDS
 from tests.support.incidents.rules import GRAVE_RULES
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.transcript import Transcript
 
-CI_SEEDS = {*range(50), *NODE_SEEDS[:10], *POWER_SEEDS[:4], *PROTECTED_SEEDS[:2]}
+CI_SEEDS = {*range(6), *NODE_SEEDS[:2], *POWER_SEEDS[:2], *PROTECTED_SEEDS[:10]}
 NIGHTLY_SEEDS = {*range(150), *NODE_SEEDS, *POWER_SEEDS[:60], *PROTECTED_SEEDS[:60]}
-FIXED_SEEDS = {*range(NODE_SEEDS.stop), *NIGHTLY_SEEDS}
-#: the others must keep only the grave rules.
-STRICT_SEEDS = {seed for seed in FIXED_SEEDS if seed not in PROTECTED_SEEDS}
+FIXED_SEEDS = {*range(NODE_SEEDS.stop), *NIGHTLY_SEEDS, *PROTECTED_SEEDS[:500]}
 FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", NODE_SEEDS.stop))
 NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a failback is typed on the protected pillar before the repair": """guide/2/generated:
+        the pillar is protected; operator; private fails; operator; failback; expect refused""",
+    "the protected pillar returns to nominal before the repair": """minimum/2/generated:
+        the pillar is protected; operator; the pillar wants degraded; highstate; ring0 fails;
+        the pillar wants nominal; highstate""",
+    "the protected pillar wants degraded, and the network fails first": """guide/2/generated:
+        the pillar is protected; operator; the pillar wants degraded; private fails; the watch checks;
+        expect working""",
+    "the protected pillar has a new ring, and degraded has the links that run": """guide/2/generated:
+        the pillar is protected; operator; prepare_ring new unapplied""",
     "a console's substitute fails, and filters hide the fault of the other network": """rented/2/old:
         add_ring public; operator; echoes are filtered; private closes the test ports;
         private drops packets above 1450 bytes; the master is cut off; public fails after change 1;
@@ -321,10 +328,19 @@ def test_a_drawn_incident_keeps_every_rule(seed):
     broken = play(sequence)
     if seed in KNOWN_SEEDS:
         assert (broken and broken.rule) == KNOWN_SEEDS[seed], f"known_failures.py is outdated: {broken}"
-    elif broken and (seed in STRICT_SEEDS or broken.rule in GRAVE_RULES):
+    elif broken and (seed in FIXED_SEEDS or broken.rule in GRAVE_RULES):
         fail_with_shortest(sequence, broken)
     elif broken:
         warnings.warn(f"seed {seed}, '{sequence}': {broken}", stacklevel=1)
+
+
+def test_half_of_the_new_seeds_draw_the_protected_pillar_and_no_earlier_one_does():
+    def count_protected(first):
+        sequences = map(draw_sequence, range(first, first + 20))
+        return sum("the pillar is protected" in sequence.events for sequence in sequences)
+
+    assert [count_protected(first) for first in (0, NODE_SEEDS.start, 1_000_000)] == [0, 0, 0]
+    assert [count_protected(first) for first in (NODE_SEEDS.stop, 202_701_020_000)] == [10, 10]
 
 
 def test_a_sequence_is_read_as_it_is_written():

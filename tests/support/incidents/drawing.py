@@ -1,12 +1,13 @@
 """Drawing a sequence from a seed. The product has no influence on it, so releases can be compared."""
 
+import dataclasses
 import random
 
 from tests.support.incidents import pillar_mistakes
 from tests.support.incidents.absences import add_absence
 from tests.support.incidents.conditions import add_conditions
 from tests.support.incidents.instability import add_instability
-from tests.support.incidents.lossy_links import add_lossy_links
+from tests.support.incidents.lossy_links import FIRST_SEED, add_lossy_links
 from tests.support.incidents.node_faults import draw_node_fault
 from tests.support.incidents.power_cuts import POWER_SEEDS, draw_power_cut
 from tests.support.incidents.sequence import DESIGNS, Sequence
@@ -14,6 +15,14 @@ from tests.support.simulator.network_designs import PILLARS
 
 #: the seeds that draw a fault in a node; of the later ones, every fifth does.
 NODE_SEEDS = range(550, 650)
+#: the seeds that all begin with the pillar of ``protect=True``, whose failover keeps both links.
+PROTECTED_SEEDS = range(4_000_000, 5_000_000)
+
+
+def is_protected(seed):
+    """Return whether a seed draws that pillar. Every second new one does; the others keep their meaning."""
+    is_new = NODE_SEEDS.stop <= seed < FIRST_SEED or seed >= PROTECTED_SEEDS.stop
+    return seed in PROTECTED_SEEDS or (is_new and seed % 2 == 1)
 
 
 def draw_sequence(seed):
@@ -39,7 +48,11 @@ def draw_sequence(seed):
         sequence = draw_node_fault(sequence, seed)
     else:
         sequence = add_absence(add_instability(sequence, seed), seed)
-    return add_lossy_links(add_conditions(sequence, seed), seed)
+    sequence = add_conditions(sequence, seed)
+    if is_protected(seed):
+        events = "the pillar is protected", "operator", *sequence.events
+        return dataclasses.replace(sequence, events=events, uncabled="")
+    return add_lossy_links(sequence, seed)
 
 
 class Drawer:

@@ -7,18 +7,15 @@ import dataclasses
 import itertools
 import random
 
-from pve_corosync import pillar_generator
-
 from tests.support.incidents.rules import KEY, BrokenRule, list_quorate
 from tests.support.incidents.sequence import DESIGNS
+from tests.support.simulator.protected_cluster import generate_pillar
 from tests.support.simulator.simulated_daemon import read_return_s
 
 #: ``{pattern: method of LossyLinks}``
 EVENTS = {rf"{KEY} is (on|off)": "set_lossy_links", "the pillar is protected": "protect_pillar"}
 #: the seeds from this one on draw the key, so that the earlier ones play what they always did.
 FIRST_SEED = 1_000_000
-#: the seeds that begin with the pillar of ``protect=True``, whose failover keeps both links.
-PROTECTED_SEEDS = range(4_000_000, 5_000_000)
 #: the share of these sequences in which the key is turned off again.
 OFF_SHARE = 0.25
 
@@ -30,11 +27,7 @@ class LossyLinks:
         self.world.pillar[KEY] = state == "on"
 
     def protect_pillar(self):
-        """Take the layouts and the key that setup writes with ``protect=True``."""
-        world = self.world
-        answers = {minion: world.nodes.report_facts(name) for minion, name in world.node_of.items()}
-        protected = pillar_generator.adopt(answers, "pve*", protect=True)[0]
-        world.pillar.update(layouts=protected["layouts"], **{KEY: protected.get(KEY, False)})
+        self.world.pillar.update(generate_pillar(self.world, protect=True))
 
 
 def check_fallback(world):
@@ -52,9 +45,6 @@ def add_lossy_links(sequence, seed):
     """Return a sequence that begins with the key, and with a second link if the design has only one."""
     if seed < FIRST_SEED:
         return sequence
-    if seed in PROTECTED_SEEDS:
-        events = "the pillar is protected", "operator", *sequence.events
-        return dataclasses.replace(sequence, events=events, uncabled="")
     rng = random.Random(f"lossy links {seed}")
     design = DESIGNS[sequence.design]
     spares = [name for name in design.networks if name not in (*design.links, sequence.uncabled)]

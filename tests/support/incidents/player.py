@@ -435,7 +435,8 @@ class Player(
         with self.judge_preference(line):
             self.reports = self.world.type(line, consoles)
             self.log(f"  $ {line}" + "".join(f" @{name}" for name in consoles if name), self.reports)
-        self.calm.check(is_automatic="watch_look" in line or bool(FAILBACK.search(line)))
+        is_away = "apply nominal" in line and self.world.pillar["layout"] != "nominal"
+        self.calm.check(is_automatic="watch_look" in line or (bool(FAILBACK.search(line)) and not is_away))
         if ASKING.search(line):
             return self.reports
         if "watch_look" not in line:

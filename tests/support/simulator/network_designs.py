@@ -144,9 +144,9 @@ class Site(contextlib.ExitStack):
     def _gather_facts(self):
         return {simulation.minion(name): self._reader.report_facts(name) for name in self.nodes}
 
-    def adopt(self):
+    def adopt(self, protect=False):
         """Replace the pillar by that of ``corosync.pillar``; return the comment above it, as one line."""
-        pillar, head, *_ = pillar_generator.adopt(self._gather_facts(), "pve*")
+        pillar, head, *_ = pillar_generator.adopt(self._gather_facts(), "pve*", protect=protect)
         self.pillar.clear()  # the world has the same dict
         self.pillar.update(pillar)
         return " ".join(line.removeprefix("# ") for line in head)

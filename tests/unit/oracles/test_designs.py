@@ -10,12 +10,15 @@ import pytest
 
 from tests.support.simulator.network_designs import DESIGNS, PILLARS, build_site
 
+PROTECTED = "protected"  # the pillar of ``protect=True``
 OUTAGES = [
     (name, count, pillar, failed)
     for name, design in DESIGNS.items()
-    for count, pillar, failed in itertools.product((2, 3, 5), PILLARS, design.failures)
+    for count, pillar, failed in itertools.product((2, 3, 5), (*PILLARS, PROTECTED), design.failures)
 ]
-SAMPLE = random.Random(44).sample([outage for outage in OUTAGES if outage[1] < 5], 14)
+SMALL = [outage for outage in OUTAGES if outage[1] < 5]
+SAMPLE = random.Random(44).sample([outage for outage in SMALL if outage[2] != PROTECTED], 7)
+SAMPLE += random.Random(44).sample([outage for outage in SMALL if outage[2] == PROTECTED], 7)
 
 
 def find_fault(site, failed, pillar):
@@ -41,7 +44,7 @@ def find_fault(site, failed, pillar):
     site.highstate()
     if site.state() != moved or not site.has_quorum():
         return "a reboot or highstate undoes it"
-    if not command.endswith("corosync.failover"):
+    if pillar == PROTECTED or not command.endswith("corosync.failover"):
         site.type("salt-run corosync.failback")
         if site.state() != moved:
             return "a failback leads onto the failed network"
@@ -84,6 +87,9 @@ def find_faults(outages):
     faults = {}
     for name, count, pillar, failed in outages:
         with build_site(DESIGNS[name], count, pillar) as site:
+            if pillar == PROTECTED:
+                site.adopt(protect=True)
+                site.highstate()
             if fault := find_fault(site, failed, pillar):
                 faults[name, count, pillar, failed] = fault
     return faults
