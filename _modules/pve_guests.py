@@ -103,8 +103,10 @@ def missing_disks(guests: Names | None = None) -> dict:
 def interrupted() -> dict:
     """Return this node's guests that an interrupted task has left locked or stopped.
 
-    Returns ``{"locked": {VMID: "qm"|"pct"}, "unstarted": [VMID]}``. A locked guest has the lock ``migrate``
-    and no task on this node. An unstarted one was due when ``startall`` lost ``/etc/pve``, and is still off.
+    Returns ``{"locked": {VMID: "qm"|"pct"}, "stale_locks": {VMID: {"lock", "program"}}, "unstarted":
+    [VMID]}``. A locked guest has the lock ``migrate`` and no task on this node. A stale lock is that of a
+    backup, snapshot or clone, while no task but a console runs here. An unstarted guest was due when
+    ``startall`` lost ``/etc/pve``, and is still off.
     """
     configs = _read_own_configs()
     texts = {vmid: text for (_node, _folder, vmid), text in configs.items()}
@@ -115,8 +117,15 @@ def interrupted() -> dict:
         of_ha = {name.partition(":")[2] for name in ha.resources(resources or "")}
         stopped = {vmid for vmid, row in list_().items() if not row["runs"]} - of_ha
         unstarted = [vmid for vmid in unstarted if vmid in stopped]
-    locked = {vmid: programs[vmid] for vmid in guest_tasks.list_migration_locks(texts)}
-    return {"locked": locked, "unstarted": unstarted}
+    locks = guest_tasks.find_stale_locks(texts)
+    if locks:  # a task may have ended since the files were read
+        texts = {vmid: text for (_node, _folder, vmid), text in _read_own_configs().items() if vmid in locks}
+        locks = guest_tasks.find_stale_locks(texts)
+    locked = {vmid: programs[vmid] for vmid, lock in locks.items() if lock == "migrate"}
+    stale = {
+        vmid: {"lock": lock, "program": programs[vmid]} for vmid, lock in locks.items() if vmid not in locked
+    }
+    return {"locked": locked, "stale_locks": stale, "unstarted": unstarted}
 
 
 @internal

@@ -51,11 +51,11 @@ def primary(
 
     wait
         Seconds to wait for other nodes, because only one restarts pve-cluster at a time. It waits as long
-        for this node's migrations and for the start of its guests.
+        for this node's tasks and for dpkg.
 
     force
         With ``primary-dead``, move them even from a network that works to one that is down. With
-        ``tasks-running``, wait for no migration or start.
+        ``tasks-running``, wait for neither.
 
     .. code-block:: yaml
 

@@ -20,7 +20,7 @@ SETTINGS = {
     "verify_timeout": 10,  # how long the exit checklist may take to pass
     "exit_timeout": 45,  # how long the nodes may gather the rest of the exit checklist, including SSH
     "phase_timeout": 20,  # how long the nodes may take for one call in the phases after the links
-    "task_timeout": 300,  # how long a move of the names waits for migrations and for the start of guests
+    "task_timeout": 300,  # how long a move of the names waits for the nodes' tasks and for dpkg
     "certs_timeout": 100,  # how long the nodes may take to make certificates
     "services_timeout": 120,  # how long the nodes may take to reload their services
     "replication_timeout": 150,  # how long one replication job is waited for; it is left running then

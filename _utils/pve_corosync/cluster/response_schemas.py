@@ -270,9 +270,8 @@ STALL = {
 }
 #: as ``pve_node.awaited_tasks`` lists it.
 AWAITED_TASK = {
-    "kind!": one_of("migration", "startall"),
-    "guest!": text,
-    "task!": fits("a UPID", lambda value: isinstance(value, str) and value.startswith("UPID:")),
+    "kind!": one_of("migration", "startall", "task", "packages"),
+    "guest! task!": text,
 }
 #: as ``pvesr.end_stalled`` returns it.
 ENDED_STALLS = {"ended! left!": [STALL], "retried!": TEXTS}
@@ -302,7 +301,12 @@ EXIT = {
     "certificates": translated(CERTIFICATES, compat.convert_certificates),
     "jobs": {text: JOB},
     "stalls": [STALL],
-    "guests": {"locked!": {VMID: one_of("qm", "pct")}, "unstarted!": [VMID]},
+    "guests": {
+        "locked!": {VMID: one_of("qm", "pct")},
+        "stale_locks": {VMID: {"lock!": text, "program!": one_of("qm", "pct")}},
+        "unstarted!": [VMID],
+    },
+    "unfinished_packages": TEXTS,
     "joined": number,
     "last_tries": {text: {text: number}},
     "ssh": {text: maybe({"ok!": flag, "error": text, "connection": {"to": text}})},
@@ -381,7 +385,7 @@ FACT_FORMS = {
     "transfers": [TRANSFER],
     "stalls": [STALL],
     "interrupted_jobs partial_volumes": TEXTS,
-    "is_starting_guests spares_tasks": flag,
+    "has_work is_starting_guests spares_tasks": flag,
     "hosts_changed": number,
     "problems portless no_carrier noout stopped_services": TEXTS,
     "code": {"core modules": text},

@@ -1,8 +1,13 @@
-"""Which tasks of Proxmox VE a move of the node names waits for. Pure.
+"""Which work on a node a move of the node names waits for. Pure.
 
-The move restarts pve-cluster, and ``/etc/pve`` is missing for some seconds. A live migration that completes
-just then leaves its VM paused and locked on both nodes (``phase3_cleanup`` in PVE/QemuMigrate.pm). The task
-that starts a node's guests dies, and the remaining ones stay off (``startall`` in PVE/API2/Nodes.pm).
+The move restarts pve-cluster, and ``/etc/pve`` is missing for some seconds. No task repeats a write that
+fails then (``cfs_write_file`` in PVE/Cluster.pm), so a planned move waits for all but the consoles:
+
+- A live migration leaves its VM paused and locked on both nodes (``phase3_cleanup`` in PVE/QemuMigrate.pm).
+- A backup or a snapshot leaves its guest locked (``exec_backup_task`` in PVE/VZDump.pm).
+- A disk move frees the volume to which the VM has just switched (``move_vm_disk`` in PVE/API2/Qemu.pm).
+- The start of a node's guests dies, and the remaining ones stay off (``startall`` in PVE/API2/Nodes.pm).
+- The scripts of Proxmox VE's packages write there too, and restart the same services.
 """
 
 from __future__ import annotations
@@ -10,52 +15,80 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import TypedDict
 
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import list_regained_networks
+from pve_corosync.cluster.layouts.layout_record import ASKED
+from pve_corosync.cluster.networks.reach import view_networks
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
-from pve_corosync.tools.tasks import START_ALL
+from pve_corosync.tools.tasks import START_ALL, read_node_and_type
 
-MIGRATION = "migration"
+#: the kinds of work besides ``START_ALL``. A master of 0.11.0 accepts no others than that and the first.
+MIGRATION, OTHER_TASK, PACKAGES = "migration", "task", "packages"
 #: the code of the finding at the end of the wait; in ``force`` it skips the wait.
 TASKS_RUNNING = "tasks-running"
 #: seconds between two checks.
-POLL_S = 2.0
+POLL_S = 3.0
 
 
 class AwaitedTask(TypedDict):
-    kind: str  #: :data:`MIGRATION` or ``START_ALL``
-    guest: str  #: the VMID of a migration
-    task: str  #: the UPID
+    kind: str  #: one of :func:`choose_kinds`
+    guest: str  #: the VMID, if the task names one
+    task: str  #: the UPID; for :data:`PACKAGES` the program
+
+
+#: the work of the nodes that have any.
+Work = Mapping[str, Sequence[AwaitedTask]]
 
 
 def choose_kinds(is_planned: bool, force: Collection[str]) -> list[str]:
-    """Return the kinds of tasks to wait for.
+    """Return the kinds of work to wait for.
 
     :param is_planned: no network that the move leaves has failed.
     """
     if TASKS_RUNNING in force:
         return []
-    return [START_ALL, MIGRATION] if is_planned else [START_ALL]
+    return [START_ALL, MIGRATION, OTHER_TASK, PACKAGES] if is_planned else [START_ALL]
 
 
-def describe_tasks(by_node: Mapping[str, Sequence[AwaitedTask]]) -> list[str]:
+def leaves_failed_network(cluster: Cluster) -> bool:
+    """Return whether a move leaves a network that is down or unstable, or was at the failover.
+
+    :param cluster: seen from the layout of the move.
+    """
+    record = cluster.find_newest_note(cluster.layout.cluster_name)
+    if record and record.layout == cluster.layout.name and {*(record.causes or {}).values()} - {ASKED}:
+        return True
+    view = view_networks(cluster)
+    left = {*view.left}.difference(list_regained_networks(cluster))
+    faulty = view.cut.keys() | view.unstable.keys() - view.tolerated
+    return any(name in left or view.usage[name].has_movable_users for name in faulty)
+
+
+def list_failed_targets(cluster: Cluster) -> list[str]:
+    """Return the networks that are down, among those to which the names and the data move."""
+    targets = {cluster.layout.primary, *list_regained_networks(cluster)}
+    return sorted(targets.intersection(view_networks(cluster).down))
+
+
+def describe_tasks(work: Work) -> list[str]:
     """Describe each task once; both ends report a migration."""
-    return [
-        format_message(f"awaited/{task['kind']}", node=upid.split(":")[1], guest=task["guest"])
-        for upid, task in _index_tasks(by_node).items()
-    ]
+    texts = []
+    for node, tasks in sorted(work.items()):
+        for task in tasks:
+            owner, kind = read_node_and_type(task["task"])
+            texts.append(format_message(f"awaited/{task['kind']}", node=owner or node, type=kind, **task))
+    return [*dict.fromkeys(texts)]
 
 
-def report_overdue(by_node: Mapping[str, Sequence[AwaitedTask]], seconds: float, is_planned: bool) -> Finding:
-    """Return the finding on tasks that have outlasted the wait. Only a planned move stops for them."""
+def report_overdue(work: Work, seconds: float, is_planned: bool) -> Finding:
+    """Return the finding on work that has outlasted the wait. Only a planned move stops for it."""
+    ids = [task["task"] for _node, tasks in sorted(work.items()) for task in tasks]
     return found(
         TASKS_RUNNING,
         "" if is_planned else "ignored",
         severity=None if is_planned else "warning",
-        words={"what": describe_tasks(by_node)},
-        tasks=[*_index_tasks(by_node)],
+        words={"what": describe_tasks(work)},
+        tasks=[*dict.fromkeys(ids)],
         seconds=round(seconds),
     )
-
-
-def _index_tasks(by_node: Mapping[str, Sequence[AwaitedTask]]) -> dict[str, AwaitedTask]:
-    return {task["task"]: task for _node, tasks in sorted(by_node.items()) for task in tasks}

@@ -26,6 +26,7 @@ from pve_corosync.results import Result, is_success
 from pve_corosync.run.apply import LAST
 from pve_corosync.run.layout_run import NOT_GATHERED
 from pve_corosync.run.survey import complete_facts
+from pve_corosync.run.task_wait import await_start
 from pve_corosync.run.write_guards import check_guards, find_guard, release_guards
 
 
@@ -36,10 +37,16 @@ def apply_on_node(run: NodeRun) -> Report:
     """
     with run.recorded(by=run.by if run.by == HIGHSTATE else "console"):
         findings = run.refresh_and_select_layout()
+        overdue: list[Finding] = []
+        if _begins_name_move(run):
+            findings, overdue = await_start(run, findings, run.refresh_and_select_layout)
         run.backend.write_journal(journal.SELECTED, layout=run.request.layout.name)
         if run.stays_out():
             run.joined, run.verdict = True, {}
             result = run.ends("already", format_message("alone-skipped", node=run.node_name))
+        elif overdue:
+            run.verdict = {}
+            result = run.ends("refused", format_message("nothing-changed"), *overdue)
         elif manual_work := _find_manual_work(run):
             run.verdict = {}
             result = run.ends("refused", format_message("nothing-changed"), manual_work)
@@ -73,6 +80,13 @@ def apply_on_node(run: NodeRun) -> Report:
     if run.verdict:
         report["verdict"] = run.verdict
     return report
+
+
+def _begins_name_move(run: NodeRun) -> bool:
+    """Return whether the names follow this run's links: in the run itself, or in later states."""
+    if run.test or run.rejoin or run.follows_peer or run.local_node.rolls_back:
+        return False
+    return run.keep_backup or run.names is not NameScope.NONE
 
 
 def _find_manual_work(run: NodeRun) -> Finding | None:

@@ -34,6 +34,8 @@ from pve_corosync.rules import next_boot
 from pve_corosync.rules.conf_copies import in_file
 from pve_corosync.rules.knet import check_slow_links
 from pve_corosync.tools import salt_errors
+from pve_corosync.tools.tasks import is_work
+from pve_corosync.verification.guest_tasks import report_unfinished_packages
 
 #: the schema of ``corosync.ready_facts``; a field that could not be read is None.
 FACTS_SCHEMA = {
@@ -42,12 +44,10 @@ FACTS_SCHEMA = {
     "jobs": JOBS_SCHEMA,
     "ceph": SURVEY_SCHEMA,
     "ha": HA_SCHEMA,
-    "tasks packages": [response_schemas.text],
+    "tasks packages unfinished_packages": [response_schemas.text],
     "incoming": response_schemas.flag,
     "problems!": {response_schemas.text: response_schemas.text},
 }
-#: console tasks, which last as long as the console is open.
-CONSOLES = ("vncproxy", "vncshell", "spiceproxy", "spiceshell", "termproxy")
 
 Row = TypeVar("Row", "Guest", "Job", "HaOnNode")
 
@@ -65,6 +65,7 @@ class RebootFacts:
     problems: Mapping[str, str]
     ceph: Mapping[str, Any] | None
     incoming: bool | None = None  #: a guest is migrating to it
+    unfinished_packages: list[str] | None = None
 
     @classmethod
     def from_dict(cls, row: dict[str, Any]) -> RebootFacts:
@@ -87,6 +88,7 @@ class RebootFacts:
             row["problems"],
             ceph,
             row.get("incoming"),
+            row.get("unfinished_packages"),
         )
 
 
@@ -366,9 +368,12 @@ class _RebootChecks(NodeChecks):
             return self._fail(subject, "reboot-busy", runs=list(dict.fromkeys(runs)))
         if tasks is None or self.facts.packages is None:
             return self._fail_unread(subject, "tasks" if tasks is None else "packages")
+        if packages := self.facts.unfinished_packages:
+            words = {"what": report_unfinished_packages(self.node.name, packages)["text"]}
+            return self._fail(subject, "reboot-busy", "unfinished", words, programs=packages)
         if self.facts.packages:
             return self._fail(subject, "reboot-busy", "packages", programs=self.facts.packages)
-        if tasks := [task for task in tasks if not any(f":{name}:" in task for name in CONSOLES)]:
+        if tasks := [task for task in tasks if is_work(task)]:
             return self._fail(subject, "reboot-busy", "tasks", tasks=tasks)
         if self.facts.incoming:
             return self._fail(subject, "reboot-busy", "incoming")

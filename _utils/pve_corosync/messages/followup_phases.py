@@ -47,9 +47,10 @@ replication-ended | {node} has ended the {kind} of job {job}, after {seconds} s 
 replication-unfreed | a replication may still hang on {node}: {error}
     -> salt {minion} pvesr.end_stalled
 task-hangs | the migration of guest {guest} from {node} has had no answer from {address} for {seconds} s. {effect}, and the lock `migrate` stops its replication
-    -> it goes on after the repair, or fails by itself. Do not stop it unread: the target may have the guest already. On {node}: pvenode task log '{task}'
+    -> it goes on after the repair, or fails by itself. Do not stop it unread: the target may have the guest already. On {node}: pvenode task log '{task}'; if it has failed, end its import on {target}: salt-call --local pvesr.end_stalled
 task-hangs/can-stop |
-    -> it goes on after the repair. While it hangs, you can stop it, and the guest stays on {node}: pvesh delete /nodes/{node}/tasks/{task}
+    -> it goes on after the repair. While it hangs, you can stop it, and the guest stays on {node}: pvesh delete /nodes/{node}/tasks/{task}; then end its import, which could destroy a disk, on {target}: salt-call --local pvesr.end_stalled
+migration-target | the target
 task-hangs/backup | a backup runs on {node}, and the server {address} has not answered for {seconds} s. It holds /var/run/vzdump.lock and its guest's lock `backup`, and a VM's writes may wait for it
     -> on {node}: pvenode task log '{task}'; to give it up: pvesh delete '/nodes/{node}/tasks/{task}'
 replication-held | the replication jobs are left to their schedule: HA is armed, and they share Corosync's last link

@@ -56,6 +56,8 @@ reboot-busy/tasks | a reboot ends what runs on {node}: {tasks}
     -> wait for its end: salt {minion} pve_node.tasks
 reboot-busy/packages | packages are being installed on {node}: {programs}
     -> wait for its end; then: {salt-run:corosync.ready {node}}
+reboot-busy/unfinished | {what}, so it may not boot
+    -> on {node}: dpkg --configure -a; apt-get -f install
 reboot-master | this Salt master runs on {node}, and no run outlasts its own reboot
     -> leave {node} out, and reboot it by hand as the last one: {salt-run:corosync.ready {node}} --out=json | grep '"result": "ready"' && systemctl reboot
 reboot-master/guest | this Salt master is {guest} on {node}. It would stop with the node, and the run with it

@@ -19,6 +19,17 @@ guest-locked/qm |
     -> if the VM also has a process on another node, stop that first, there: qm stop {guest} --skiplock --migratedfrom {node}. Then on {node}: qm unlock {guest}; if it is paused: qm resume {guest}
 guest-locked/pct |
     -> on {node}: pct unlock {guest}
+guest-lock-stale | guest {guest} on {node} has the lock `{lock}`, but no task runs there. It cannot be started, backed up or migrated
+guest-lock-stale/qm |
+    -> on {node}: qm unlock {guest}
+guest-lock-stale/pct |
+    -> on {node}: pct unlock {guest}
+guest-lock-stale/qm-snapshot |
+    -> on {node}: qm unlock {guest}; then delete the snapshot that has a `snapstate` in its file: qm delsnapshot {guest} NAME --force
+guest-lock-stale/pct-snapshot |
+    -> on {node}: pct unlock {guest}; then delete the snapshot that has a `snapstate` in its file: pct delsnapshot {guest} NAME --force
+packages-unfinished | dpkg has left {count} {packages:package|packages} half installed on {node}, such as {some}
+    -> before its next reboot, on {node}: dpkg --configure -a; apt-get -f install
 guests-not-started | {guests:guest|guests} {guests:and} on {node} {guests:is|are} still off: /etc/pve went away while the node was starting its guests
     -> pvesh create /nodes/{node}/startall --vms {ids}
 
@@ -27,9 +38,11 @@ await-tasks | wait for {what:and}
 awaited-tasks | waited for {what:and}
 awaited/migration | the migration of guest {guest} from {node}
 awaited/startall | the start of the guests on {node}
-names-to/busy | stopped, because a restart of pve-cluster would break a running task
+awaited/task | the task {type} on {node}
+awaited/packages | {task} on {node}
+names-to/busy | stopped during the wait for running tasks
 names-to/outdated | the names stay, because the cluster has changed to layout {layout} during the wait; apply the state again
-tasks-running | after {seconds} s, the names still wait for {what:and}: {tasks}
+tasks-running | after {seconds} s, the move still waits for {what:and}, which a restart of pve-cluster could break: {tasks}
     -> when that has ended, repeat the command. To move the names anyway, add {add:force=tasks-running}
 tasks-running/state | apply the state again when that has ended, or give it force: tasks-running
 tasks-running/ignored | the names move without further waiting for {what:and}, which has taken over {seconds} s

@@ -35,6 +35,7 @@ watch-fresh/unknown | {cause}; the uptime of Corosync on {node} is unknown
 watch-booting | {cause}; the nodes have just booted, so the watch waits {time} more for the rest to come up, unless you fail over
     -> {salt-run:corosync.status}
 watch-second-look | {cause}; checking again before any change
+watch-postponed | the move to {layout} waits for {what:and}, which a restart of pve-cluster could break
 watch-back-off | {cause}; next try in {seconds:.0f} s
 
 # it moves the cluster
@@ -78,6 +79,8 @@ watch-too-many | {cause}; {used} failovers in 24 hours, at most {most} are allow
 watch-between | no layout of the pillar is active
     -> {salt-run:corosync.plan}
 watch-between/names | the links of layout {layout} run, but some node names are on {networks:and}, which the watch cannot test
+    -> {salt-run:corosync.status}
+watch-between/astray | the links of layout {layout} run, but node names are still on {networks:and}
     -> {salt-run:corosync.status}
 watch-by-hand | layout {layout} was set manually; the watch leaves it
     -> to fail back: {salt-run:corosync.failback}

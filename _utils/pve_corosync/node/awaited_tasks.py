@@ -1,4 +1,4 @@
-"""The tasks that a restart of pve-cluster on this node would break; ``cluster.task_wait`` has the reasons."""
+"""The work that a restart of pve-cluster on this node would break; ``cluster.task_wait`` has the reasons."""
 
 from __future__ import annotations
 
@@ -8,11 +8,20 @@ from collections.abc import Collection
 
 from pve_corosync.cluster import task_wait
 from pve_corosync.cluster.stalls import list_migrations
-from pve_corosync.cluster.task_wait import MIGRATION, START_ALL, AwaitedTask
+from pve_corosync.cluster.task_wait import MIGRATION, OTHER_TASK, PACKAGES, START_ALL, AwaitedTask
 from pve_corosync.messages import format_message
-from pve_corosync.node import files, primary_network, stalled_transfers, tasks, transfer_peers, transfers
+from pve_corosync.node import (
+    files,
+    packages,
+    primary_network,
+    stalled_transfers,
+    tasks,
+    transfer_peers,
+    transfers,
+)
 from pve_corosync.node.processes import Process, ProcessTable
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.tools.transfers import Transfer
 
 log = logging.getLogger(__name__)
 
@@ -67,23 +76,48 @@ class LocalTaskWait:
 
 
 def list_awaited_tasks(kinds: Collection[str]) -> list[AwaitedTask]:
-    """Return the tasks of some kinds that work on this node. A migration that hangs is none of them."""
+    """Return the work of some kinds on this node. A migration or a backup that hangs is none."""
     if not kinds:
         return []
     table = ProcessTable()
     awaited = []
     if START_ALL in kinds:
-        awaited += [
-            AwaitedTask(kind=START_ALL, guest="", task=task.upid) for task in tasks.list_guest_starts(table)
-        ]
-    if MIGRATION in kinds and (ends := transfers.find_migration_ends(table)):
-        stalled = stalled_transfers.find_stalls(transfers.find_migration_ends)
-        found: dict[str, str] = {}
-        for process, end in ends.items():
-            if process not in stalled:
-                found |= {end["task"]: end["guest"]} if end["task"] else _ask_source(process, end["guest"])
-        awaited += [AwaitedTask(kind=MIGRATION, guest=guest, task=upid) for upid, guest in found.items()]
+        for task in tasks.list_guest_starts(table):
+            awaited.append(AwaitedTask(kind=START_ALL, guest="", task=task.upid))
+    if MIGRATION in kinds:
+        awaited += _list_migrations(table)
+    if OTHER_TASK in kinds:
+        awaited += _list_other_tasks(table)
+    if PACKAGES in kinds:
+        for program in packages.list_lock_holders():
+            awaited.append(AwaitedTask(kind=PACKAGES, guest="", task=program))
     return awaited
+
+
+def _list_migrations(table: ProcessTable) -> list[AwaitedTask]:
+    ends = transfers.find_migration_ends(table)
+    stalled = stalled_transfers.find_stalls(transfers.find_migration_ends) if ends else {}
+    found: dict[str, str] = {}
+    for process, end in ends.items():
+        if process not in stalled:
+            found |= {end["task"]: end["guest"]} if end["task"] else _ask_source(process, end["guest"])
+    return [AwaitedTask(kind=MIGRATION, guest=guest, task=upid) for upid, guest in found.items()]
+
+
+def _list_other_tasks(table: ProcessTable) -> list[AwaitedTask]:
+    excluded = {end["task"] for end in transfers.find_migration_ends(table).values()}
+    excluded.update(stall["task"] for stall in stalled_transfers.find_stalls(_find_backups).values())
+    awaited = []
+    for task in tasks.list_work(table):
+        if task.type != START_ALL and task.upid not in excluded:
+            awaited.append(AwaitedTask(kind=OTHER_TASK, guest=task.id, task=task.upid))
+    return awaited
+
+
+def _find_backups(table: ProcessTable) -> dict[Process, Transfer]:
+    return {
+        process: row for process, row in transfers.find_transfers(table).items() if row["kind"] == "backup"
+    }
 
 
 def _ask_source(receiver: Process, guest: str) -> dict[str, str]:

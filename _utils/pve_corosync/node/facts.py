@@ -112,7 +112,9 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         report["sent"] = sent
     table = processes.ProcessTable()
     report["spares_tasks"] = True
-    if tasks.list_guest_starts(table):
+    if tasks.has_work(table):
+        report["has_work"] = True
+    if tasks.list_guest_starts(table):  # for masters of 0.11.0
         report["is_starting_guests"] = True
     if running := transfers.find_transfers(table):
         report["transfers"] = [*running.values()]

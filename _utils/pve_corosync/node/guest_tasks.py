@@ -9,16 +9,24 @@ from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import guests
 from pve_corosync.tools.tasks import START_ALL, has_missed_etc_pve
 
+#: the locks that last only as long as their task. That task may name another guest, or none.
+TASK_LOCKS = ("backup", "snapshot", "snapshot-delete", "clone")
 
-def list_migration_locks(configs: Mapping[str, str]) -> list[str]:
-    """Return the guests that have the lock ``migrate``, and no task on this node.
+
+def find_stale_locks(configs: Mapping[str, str]) -> dict[str, str]:
+    """Return ``{VMID: lock}`` of the guests whose lock no task on this node can have set.
 
     :param configs: ``{VMID: configuration}``.
     """
-    locked = {vmid for vmid, text in configs.items() if guests.find_lock(text) == "migrate"}
-    if locked:
-        locked -= {task.id for task in tasks.list_running(ProcessTable())}
-    return sorted(locked, key=int)
+    locks = {vmid: guests.find_lock(configs[vmid]) for vmid in sorted(configs, key=int)}
+    if not any(locks.values()):
+        return {}
+    busy = {task.id for task in tasks.list_work(ProcessTable())}
+    stale = {}
+    for vmid, lock in locks.items():
+        if (lock == "migrate" and vmid not in busy) or (lock in TASK_LOCKS and not busy):
+            stale[vmid] = lock
+    return stale
 
 
 def list_missed_starts(configs: Mapping[str, str]) -> list[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from pve_corosync.node import files
+from pve_corosync.node import files, packages
 from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import system, tasks
 from pve_corosync.tools.tasks import Task
@@ -18,6 +18,15 @@ def list_running(table: ProcessTable) -> list[Task]:
     return [
         task for process, argv in workers.items() if (task := tasks.identify_worker(process.pid, argv[0]))
     ]
+
+
+def list_work(table: ProcessTable) -> list[Task]:
+    return [task for task in list_running(table) if tasks.is_work(task.upid)]
+
+
+def has_work(table: ProcessTable) -> bool:
+    """Return whether dpkg or any task but a console runs, even one that hangs. It starts no program."""
+    return bool(list_work(table) or packages.list_lock_holders())
 
 
 def list_guest_starts(table: ProcessTable) -> list[Task]:

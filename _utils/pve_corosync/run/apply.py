@@ -36,6 +36,7 @@ from pve_corosync.run.split_brain import Merge
 from pve_corosync.run.steady_links import await_steady_links
 from pve_corosync.run.step_monitor import StepMonitor
 from pve_corosync.run.survey import Purpose, complete_facts
+from pve_corosync.run.task_wait import await_start
 from pve_corosync.verification import step_effects
 
 #: what the names of a run's second attempt, of its rollback and of its changes to further layouts end in.
@@ -70,7 +71,11 @@ def apply(
     run.has_later_phases = bool(about.get("has_later_phases"))
     rollback = Rollback(run, back, confirm)
     with run.recorded(**about):
-        result = attempt(run, rollback, run.refresh_facts(seen))
+        findings = run.refresh_facts(seen)
+        overdue: list[Finding] = []
+        if run.has_later_phases and run.jid == backend.jid:  # neither a rollback nor a further layout
+            findings, overdue = await_start(run, findings, run.refresh_facts)
+        result = attempt(run, rollback, [*findings, *overdue])
         if (
             result == "failed" and run.rounds and not rollback.has_stalled
         ):  # the decisions below need the loss

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import certificates
 from pve_corosync.cluster.networks.shared_link import is_replication_held
+from pve_corosync.cluster.task_wait import describe_tasks
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
@@ -17,6 +18,7 @@ from pve_corosync.run.layout_choice import choose_tested_layout
 from pve_corosync.run.name_phase import describe_data_move, describe_name_move, move_primary
 from pve_corosync.run.replication_phase import list_jobs
 from pve_corosync.run.run import Run
+from pve_corosync.run.task_wait import find_work
 
 
 def preview_failover(request: Request, backend: MasterBackend) -> Report:
@@ -80,6 +82,8 @@ def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str,
     if jobs := {row["job"] for node in cluster.members.values() for row in node.transfers if row["job"]}:
         services += format_message("forecast/stalled", jobs=sorted(jobs))
     primary_text, findings = _forecast_primary(run, restarted)
+    if work := find_work(run.request, backend, observed):
+        primary_text = f"{format_message('await-tasks', what=describe_tasks(work))}; {primary_text}"
     texts = {
         "move_primary": primary_text,
         "update_certs": renewal_text,

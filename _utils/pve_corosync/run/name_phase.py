@@ -14,6 +14,7 @@ from pve_corosync.report import Changes
 from pve_corosync.results import Result
 from pve_corosync.rules import nodes as node_rules
 from pve_corosync.rules.pillar_match import check_name_addresses
+from pve_corosync.run.backend import Observation
 from pve_corosync.run.phase import Phase, phase
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Outage
@@ -33,11 +34,8 @@ def move_primary(run: Phase, test: bool = False, services: bool = True, is_rollb
         network = run.request.layout.primary
         wanted = phases.wanted_primary(run.request.layout)
         run.report["primary"] = {"network": network, "addresses": wanted}
-    observed = _wait_for_links(run, observed)
-    if run.request.layout.wrong_addresses:  # only pings show an outage of a network without a link
-        observed = complete_facts(run.request, run.backend, observed)
-    findings += check_name_addresses(run.request.view(observed))
-    if run.refused([*findings, *_check_links(run.request, observed)]):
+    observed, findings = _check_cluster(run, observed, findings)
+    if run.refused(findings):
         # only the steps that restore quorum do without a member that the pillar lacks
         run.add_findings(*node_rules.members(run.request.view(observed)), first=True)
         return "refused"
@@ -67,8 +65,8 @@ def move_primary(run: Phase, test: bool = False, services: bool = True, is_rollb
             return run.ends("refused", format_message("node-refused"))
         words = {"network": network, "nodes": hosts or nobody, "restarted": restarted, "data": data}
         return run.ends("test", format_message("names-to/test", **words))
-    tasks = TaskWait(run, observed, is_rollback)
-    if not tasks.await_reported(sorted({*hosts, *movers})):
+    tasks = TaskWait(run, observed, is_rollback, lambda: _check_cluster(run, *run.gather()))
+    if movers and not tasks.await_reported(sorted({*hosts, *movers})):
         return run.ends("failed", format_message("names-to/busy"))
     wait = run.settings["phase_timeout"] + move_guard.ADMISSION_TIMEOUT
     if hosts and run.do(format_message("names-to", network=network), hosts, "pve_node.names", call, wait)[1]:
@@ -97,6 +95,15 @@ def move_primary(run: Phase, test: bool = False, services: bool = True, is_rollb
     if not (hosts or movers or data or reloaded):
         return run.ends("already", format_message("names-to/already", network=network))
     return run.ends("done", format_message("names-to/done", network=network, restarted=restarted, data=data))
+
+
+def _check_cluster(run: Phase, observed: Cluster, findings: list[Finding]) -> Observation:
+    """Return the facts once the links work, and all findings that decide whether the names may move."""
+    observed = _wait_for_links(run, observed)
+    if run.request.layout.wrong_addresses:  # only pings show an outage of a network without a link
+        observed = complete_facts(run.request, run.backend, observed)
+    addresses = check_name_addresses(run.request.view(observed))
+    return observed, [*findings, *addresses, *_check_links(run.request, observed)]
 
 
 def _wait_for_links(run: Phase, observed: Cluster) -> Cluster:

@@ -1,96 +1,186 @@
-"""The wait of a move of the node names for migrations and for the start of guests, by master and console."""
+"""The waits of a move of the node names for the nodes' work: before its first step, and before a restart.
+
+``cluster.task_wait`` has the reasons. Anything may happen during a wait, so each check has fresh facts.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 from pve_corosync.cluster import response_schemas, task_wait
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.layout_record import ASKED
 from pve_corosync.cluster.networks.reach import view_networks
-from pve_corosync.cluster.task_wait import AwaitedTask
+from pve_corosync.cluster.task_wait import Work
+from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
+from pve_corosync.plan.request import Request
+from pve_corosync.run.backend import Observation, RunBackend
+from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.run import Run
-from pve_corosync.run.survey import complete_facts
+from pve_corosync.run.survey import Purpose, complete_facts
+from pve_corosync.run.write_guards import check_guards
+
+#: seconds between two checks of a node that has to start the Salt of each peer for them. It holds no lock.
+PEERS_POLL_S = 15.0
+
+
+def find_work(request: Request, backend: RunBackend, observed: Cluster) -> Work:
+    """Return the work that a move to the request's layout would break, if that move can wait."""
+    if not _may_have_to_wait(request, observed):
+        return {}
+    observed = complete_facts(request, backend, observed)
+    if not _may_have_to_wait(request, observed):
+        return {}
+    kinds = task_wait.choose_kinds(True, request.force)
+    return _select_tasks(_ask_for_tasks(backend, phases.movers(request.view(observed)), kinds), kinds)
+
+
+def await_start(
+    run: LayoutRun, findings: list[Finding], refresh: Callable[[], list[Finding]]
+) -> tuple[list[Finding], list[Finding]]:
+    """Wait until a planned move can begin; return the latest facts' findings, and the error if it cannot.
+
+    A run that resumes a move finishes the links first. One that is refused anyway says so at once.
+
+    :param findings: those of the run's facts. :param refresh: gives the run new facts, and returns theirs.
+    """
+    begun = run.backend.elapsed()
+    text = ""
+    while not _is_resumed(run) and _may_have_to_wait(run.request, run.observed):
+        run.observed = complete_facts(run.request, run.backend, run.observed, Purpose.CHANGE, findings)
+        work = find_work(run.request, run.backend, run.observed)
+        if not work or errors(run.make_plan(findings).findings, run.request.force):
+            break
+        waited_s = run.backend.elapsed() - begun
+        if waited_s >= run.settings["task_timeout"]:
+            return findings, [task_wait.report_overdue(work, waited_s, is_planned=True)]
+        text = _announce_wait(run, work, text)
+        run.backend.sleep(PEERS_POLL_S if run.request.console else task_wait.POLL_S)
+        findings = refresh()
+    return findings, []
 
 
 class TaskWait:
-    """All waits of one move. They share the setting ``task_timeout``.
+    """All waits of the phase that moves the names. They share the setting ``task_timeout``.
 
     :param is_rollback: a rollback waits for nothing. That of a node's timer shows in its facts.
+    :param check_again: repeats the checks that the phase has made before it began to wait.
     """
 
-    def __init__(self, run: Run, observed: Cluster, is_rollback: bool) -> None:
+    def __init__(
+        self, run: Run, observed: Cluster, is_rollback: bool, check_again: Callable[[], Observation]
+    ) -> None:
         self.run = run
         self.observed = observed
+        self.check_again = check_again
         is_rollback = is_rollback or any(node.rolls_back for node in observed.answered.values())
         #: what a node must not break. It is narrowed when a task turns up, so an idle cluster costs no call.
         self.kinds = [] if is_rollback else task_wait.choose_kinds(True, run.request.force)
         self.waited_s = 0.0
 
+    @property
+    def is_planned(self) -> bool:
+        return task_wait.MIGRATION in self.kinds
+
     def await_reported(self, nodes: Sequence[str]) -> bool:
-        """Do what :meth:`await_tasks` does, if the facts show a task."""
-        members = self.observed.answered.values()
-        has_migration = any(row["kind"] == "migration" for node in members for row in node.transfers)
-        is_starting = any(node.is_starting_guests for node in members)
-        return not (has_migration or is_starting) or self.await_tasks(nodes)
+        """Do what :meth:`await_tasks` does, if the facts show any work."""
+        return not any(node.has_work for node in self.observed.answered.values()) or self.await_tasks(nodes)
 
     def await_tasks(self, nodes: Sequence[str], refused: Mapping[str, object] | None = None) -> bool:
-        """Wait until some nodes have no such task; return False if the move must stop.
+        """Wait until some nodes have no such work; return False if the move must stop.
 
         :param refused: ``{node: its tasks}`` if it has just refused a restart. That counts toward the limit.
         """
         run = self.run
+        if not self.kinds or not nodes:
+            return True
+        if refused and response_schemas.checked([*refused.values()], [[response_schemas.AWAITED_TASK]])[1]:
+            self.kinds = []  # or it could refuse its restart for ever
+            return True
         begun = run.backend.elapsed()
         text = ""
-        while busy := self._find_tasks(nodes, refused):
+        problems: list[Finding] = []
+        failed_before = self._examine_networks()
+        while not problems and (work := self._find_work(nodes, refused)):
             refused = None
-            is_planned = task_wait.MIGRATION in self.kinds
             waited_s = self.waited_s + run.backend.elapsed() - begun
             if waited_s >= run.settings["task_timeout"]:
-                run.add_findings(task_wait.report_overdue(busy, waited_s, is_planned))
-                if is_planned:
-                    return False
+                problems = [task_wait.report_overdue(work, waited_s, self.is_planned)]
                 self.kinds = []
                 break
-            current = format_message("await-tasks", what=task_wait.describe_tasks(busy))
-            if current != text:
-                text = current
-                run.backend.warn(text)  # a failover's screen drops plain progress that follows another line
+            text = _announce_wait(run, work, text)
             run.backend.sleep(task_wait.POLL_S)
+            problems = self._check_networks(failed_before)
         self.waited_s += run.backend.elapsed() - begun
         if text:
             row = run.add_row(text, nodes, {}, begun)
             row["changed"] = False
             run.note_act(row)
-        return True
+        if text and not errors(problems):
+            self.observed, findings = self.check_again()
+            problems += errors(findings, run.request.force)
+        run.add_findings(*problems)
+        return not errors(problems)
 
-    def _find_tasks(
-        self, nodes: Sequence[str], answers: Mapping[str, object] | None
-    ) -> dict[str, list[AwaitedTask]]:
-        """Return the tasks of the nodes that have any. A node of an earlier release reports none."""
-        if not self.kinds or not nodes:
-            return {}
-        if task_wait.MIGRATION in self.kinds and self._has_network_failed():
-            self.kinds = task_wait.choose_kinds(False, ())
-        if answers is None:
-            wait = self.run.settings["exit_timeout"]
-            answers = self.run.ask(nodes, "pve_node.awaited_tasks", {"kinds": self.kinds}, wait)[0]
-        busy = {}
-        for name, answer in answers.items():
-            reported, error = response_schemas.checked(answer, [response_schemas.AWAITED_TASK])
-            if error:  # or it could refuse its restart for ever
-                self.kinds = []
-            elif tasks := [task for task in reported if task["kind"] in self.kinds]:
-                busy[name] = tasks
-        return busy
+    def _find_work(self, nodes: Sequence[str], answers: Mapping[str, object] | None) -> Work:
+        return _select_tasks(answers or _ask_for_tasks(self.run.backend, nodes, self.kinds), self.kinds)
 
-    def _has_network_failed(self) -> bool:
-        """Return whether the move leaves a network that is down or unstable, or was at the failover."""
+    def _check_networks(self, failed_before: Collection[str]) -> list[Finding]:
+        """Gather the facts, and return an error if a network that the move leads to has failed meanwhile."""
         request = self.run.request
-        record = self.observed.find_newest_note(request.config.cluster_name)
-        if record and record.layout == request.layout.name and {*(record.causes or {}).values()} - {ASKED}:
-            return True
-        view = view_networks(request.view(complete_facts(request, self.run.backend, self.observed)))
-        faulty = view.cut.keys() | view.unstable.keys() - view.tolerated
-        return any(name in view.left or view.usage[name].has_movable_users for name in faulty)
+        self.observed = self.run.backend.gather()[0]
+        if relapses := check_guards(request, self.observed):
+            return relapses
+        failed = [name for name in self._examine_networks() if name not in failed_before]
+        return [found("network-relapsed", network=name, layout=request.layout.name) for name in failed]
+
+    def _examine_networks(self) -> list[str]:
+        """Wait for less once a network that is left has failed; until then, return the failed targets."""
+        if not self.is_planned:
+            return []
+        request = self.run.request
+        cluster = request.view(complete_facts(request, self.run.backend, self.observed))
+        if task_wait.leaves_failed_network(cluster):
+            self.kinds = task_wait.choose_kinds(False, ())
+        return task_wait.list_failed_targets(cluster)
+
+
+def _may_have_to_wait(request: Request, observed: Cluster) -> bool:
+    """Return whether a planned move restarts pve-cluster beside work. Facts that came over ssh show none."""
+    is_reported = any(node.has_work for node in observed.answered.values())
+    if task_wait.TASKS_RUNNING in request.force or not (is_reported or request.console):
+        return False
+    cluster = request.view(observed)
+    if not phases.movers(cluster) or not all(node.quorate for node in cluster.members.values()):
+        return False
+    return not view_networks(cluster).is_outage and not task_wait.leaves_failed_network(cluster)
+
+
+def _is_resumed(run: LayoutRun) -> bool:
+    record = run.observed.find_newest_note(run.request.config.cluster_name)
+    return bool(record and record.layout == run.request.layout.name)
+
+
+def _ask_for_tasks(backend: RunBackend, nodes: Sequence[str], kinds: Sequence[str]) -> dict[str, object]:
+    wait = backend.settings["exit_timeout"]
+    answers = backend.call_nodes(nodes, "pve_node.awaited_tasks", {"kinds": kinds}, wait)
+    return phases.values(list(nodes), answers)[0]
+
+
+def _select_tasks(answers: Mapping[str, object], kinds: Collection[str]) -> Work:
+    """Return the work of some kinds. A node of an earlier release reports less, or none."""
+    work = {}
+    for name, answer in answers.items():
+        reported = response_schemas.checked(answer, [response_schemas.AWAITED_TASK])[0]
+        if tasks := [task for task in reported or () if task["kind"] in kinds]:
+            work[name] = tasks
+    return work
+
+
+def _announce_wait(run: Run, work: Work, shown: str) -> str:
+    """Say what the run waits for, unless that is ``shown`` already; return the text."""
+    text = format_message("await-tasks", what=task_wait.describe_tasks(work))
+    if text != shown:
+        run.backend.warn(text)  # a failover's screen drops plain progress that follows another line
+    return text

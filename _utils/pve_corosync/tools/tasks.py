@@ -14,8 +14,10 @@ INDEX = f"{FOLDER}/index"
 START_ALL = "startall"
 #: copies a volume to another node with the import of a migration (``copy`` in PVE/API2/Storage/Content.pm).
 COPY_VOLUME = "imgcopy"
+#: these last as long as a console is open, and write nothing. Any other task is work.
+CONSOLES = ("vncproxy", "vncshell", "spiceproxy", "spiceshell", "termproxy")
 
-_UPID = r"UPID:[^:\s/]+:([0-9A-F]{8}):\w+:([0-9A-F]+):(\w+):([^:\s/]*):[^:\s/]+:"
+_UPID = r"UPID:[^:\s/]+:([0-9A-F]{8}):\w+:([0-9A-F]+):([^:\s/]+):([^:\s/]*):[^:\s/]+:"
 _TITLE = re.compile(f"task ({_UPID})")
 _INDEX_ROW = re.compile(rf"^({_UPID}) ([0-9A-F]{{8}}) ", re.MULTILINE)
 #: from here on the target has the guest (``phase2`` in PVE/QemuMigrate.pm; PVE/LXC/Migrate.pm).
@@ -41,6 +43,17 @@ def identify_worker(pid: int, title: str) -> Task | None:
     if not match or int(match[2], 16) != pid:
         return None
     return Task(match[1], type=match[4], id=match[5], started=int(match[3], 16))
+
+
+def read_node_and_type(upid: str) -> tuple[str, str]:
+    """Return these fields of a task's id; both are "" for any other text."""
+    fields = upid.split(":")
+    return (fields[1], fields[5]) if len(fields) > 5 else ("", "")
+
+
+def is_work(upid: str) -> bool:
+    """Return whether a reboot or a restart of pve-cluster may harm a task."""
+    return read_node_and_type(upid)[1] not in CONSOLES
 
 
 def parse_index(text: str) -> list[Task]:

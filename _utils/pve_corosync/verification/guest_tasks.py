@@ -1,4 +1,4 @@
-"""The findings on what interrupted migrations and starts have left of guests. Pure."""
+"""The findings on what interrupted tasks have left of guests, and dpkg of packages. Pure."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pve_corosync.findings import Finding, found
 
 
 def check_guest_tasks(cluster: Cluster) -> list[Finding]:
-    """Return warnings on half-written volumes, locks without a task, and guests that were not started."""
+    """Return warnings on half-written volumes, locks without a task, unstarted guests, and packages."""
     findings = []
     for name, node in cluster.members.items():
         findings += [found("volume-partial", node=name, volume=volume) for volume in node.partial_volumes]
@@ -15,11 +15,23 @@ def check_guest_tasks(cluster: Cluster) -> list[Finding]:
         for guest, program in (leftovers.get("locked") or {}).items():
             if not _may_be_migrating(cluster, guest):
                 findings.append(found("guest-locked", program, node=name, guest=guest))
+        for guest, row in (leftovers.get("stale_locks") or {}).items():
+            lock = row["lock"]
+            case = f"{row['program']}-snapshot" if lock.startswith("snapshot") else row["program"]
+            findings.append(found("guest-lock-stale", case, node=name, guest=guest, lock=lock))
+        if packages := node.exit.get("unfinished_packages"):
+            findings.append(report_unfinished_packages(name, packages))
         if guests := leftovers.get("unstarted"):
             findings.append(
                 found("guests-not-started", node=name, guests=guests, words={"ids": ",".join(guests)})
             )
     return findings
+
+
+def report_unfinished_packages(node: str, packages: list[str]) -> Finding:
+    """Return the warning on an upgrade that has stopped half-way. That can leave hundreds of packages."""
+    words = {"count": len(packages), "some": packages[:3]}
+    return found("packages-unfinished", words=words, node=node, packages=packages)
 
 
 def _may_be_migrating(cluster: Cluster, guest: str) -> bool:

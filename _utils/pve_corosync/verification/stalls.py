@@ -66,7 +66,8 @@ def _report_task(node: str, stall: Stall) -> Finding:
         return found("task-hangs", "backup", node=node, **stall)
     key = "migration/vzmigrate" if ":vzmigrate:" in stall["task"] else "migration/qmigrate"
     case = "can-stop" if stall.get("can_stop") else ""
-    return found("task-hangs", case, node=node, words={"effect": format_message(key)}, **stall)
+    words = {"effect": format_message(key), "target": stall["peer"] or format_message("migration-target")}
+    return found("task-hangs", case, node=node, words=words, **stall)
 
 
 def _choose_command(cluster: Cluster) -> str:

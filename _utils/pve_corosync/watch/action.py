@@ -15,6 +15,7 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.ha import SAFE_LOSS
 from pve_corosync.cluster.layouts import effective_layout
+from pve_corosync.cluster.task_wait import TASKS_RUNNING
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import summarize_findings
 from pve_corosync.diagnosis.failover_search import search_failover
@@ -131,7 +132,9 @@ class WatchAction:
         if links_ok:
             times["way"] = ended
         times = _round_times(times)
-        state = dataclasses.replace(followup.after(state, decision, ok, links_ok, ended), times=times)
+        has_waited = {item["code"] for item in errors(moved.get("findings", []))} == {TASKS_RUNNING}
+        state = followup.after(state, decision, ok, links_ok, ended, has_waited)
+        state = dataclasses.replace(state, times=times)
         if has_outage := _has_met_outage(moved):
             state = dataclasses.replace(state, suspect=suspicion.adopt_outage(self.policy.hold, ended))
         self.keep(state, state.goal.next if state.goal and not has_outage else ended, self.seen)

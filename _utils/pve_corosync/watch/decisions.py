@@ -456,7 +456,18 @@ class Situation:
         cluster = self.seen.view.cluster
         if cluster.skip and all(node.lost_quorum for node in cluster.members.values()):
             return case._do_nothing("watch-silent", "skipped", nodes=sorted(cluster.skip))
+        if astray := self._list_networks_with_stray_names(Layouts(self.layouts, self.home)[self.layout]):
+            return case._do_nothing("watch-between", "astray", layout=self.layout, networks=astray)
         return case._do_nothing("watch-healthy", layout=self.layout)
+
+    def _list_networks_with_stray_names(self, layout: Layout) -> list[str]:
+        """Return the pillar's networks on which a node has its name, although the layout has another."""
+        networks = set()
+        for name, node in self.seen.view.cluster.members.items():
+            published = node.published.get(name)
+            if published and published != layout.primary_addresses.get(name):
+                networks.update(net for net, row in layout.networks.items() if row.get(name) == published)
+        return sorted(networks)
 
     # -- the failover layout is active
 

@@ -56,11 +56,14 @@ def ha_refuses(expected_loss_s: float, seen: WatchedCluster, state: State, now: 
     return found("watch-ha", "late" if state.lost else "", words=words)
 
 
-def after(state: State, decision: Decision, ok: bool, links_ok: bool, now: float) -> State:
+def after(
+    state: State, decision: Decision, ok: bool, links_ok: bool, now: float, has_waited: bool = False
+) -> State:
     """Return the state after an act.
 
     :param decision: what was carried out. :param ok: whether everything was reached.
     :param links_ok: whether its layout is active.
+    :param has_waited: it has stopped only for the nodes' work, which uses up no try.
     """
     goal = state.goal
     last = {"do": decision.do, "layout": decision.layout, "ok": ok, "time": now}
@@ -68,8 +71,10 @@ def after(state: State, decision: Decision, ok: bool, links_ok: bool, now: float
     if not goal:
         return state
     if not ok:  # what follows the links has tries of its own
-        tries = 1 + (goal.tries if goal.links or not links_ok else 0)
-        wait = compute_back_off(tries)
+        tries = goal.tries if goal.links or not links_ok else 0
+        if not has_waited:
+            tries += 1
+        wait = compute_back_off(max(tries, 1))
         if not links_ok or tries < REST_TRIES:
             state = replace(state, goal=replace(goal, tries=tries, next=now + wait, links=links_ok))
     if links_ok and goal.kind == "failover":

@@ -84,6 +84,16 @@ def test_the_lock_of_a_migration_is_reported_only_without_its_task(node):
     assert node.salt["pve_guests.interrupted"]()["locked"] == {}
 
 
+@pytest.mark.parametrize("lock", ["backup", "snapshot", "snapshot-delete", "clone"])
+def test_the_lock_of_another_task_is_stale_only_while_no_work_runs(node, lock):
+    node.file("etc/pve/nodes/pve1/qemu-server/107.conf", f"lock: {lock}\n")
+    node.file("etc/pve/nodes/pve1/qemu-server/104.conf", "lock: suspended\n")  # it needs no task
+    add_process(node.root, 4711, [f"task {format_upid('vncproxy', '107')}"])
+    assert node.salt["pve_guests.interrupted"]()["stale_locks"] == {"107": {"lock": lock, "program": "qm"}}
+    add_process(node.root, 4711, [f"task {format_upid('vzdump')}"])
+    assert node.salt["pve_guests.interrupted"]()["stale_locks"] == {}
+
+
 def test_a_state_is_requested_only_for_a_guest_that_ha_manages(node):
     node.tool("ha-manager", "exit 0")
     for vmid in ("104", "999"):

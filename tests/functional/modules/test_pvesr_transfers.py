@@ -408,7 +408,7 @@ def test_an_idle_migration_is_judged_by_its_other_end(node):
     ]:
         node.file("of-peer", of_peer)
         assert node.list_causes() == causes, of_peer
-        assert node.list_awaited("migration") == [("migration", "100")] * (not causes)
+        assert node.list_awaited("migration", "task") == [("migration", "100")] * (not causes)
 
 
 @pytest.mark.parametrize(
@@ -447,6 +447,13 @@ def test_a_migration_to_this_node_is_awaited_only_while_its_task_lives_and_is_no
         node.run_on_peer(*of_source)
         node.file("of-peer", format_row(40000, 22, retries=retries))
         assert node.list_awaited("migration", "startall") == awaited
+
+
+def test_a_backup_is_awaited_unless_its_server_does_not_answer(node):
+    node.send("vzdump", silent_s=0)
+    assert node.list_awaited("task") == [("task", "100")]
+    node.file("own", format_row(40000, 8007, retries=6))
+    assert node.list_awaited("task") == []
 
 
 def test_a_restart_of_pve_cluster_spares_only_the_tasks_that_it_is_asked_to(node):

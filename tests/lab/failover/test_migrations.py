@@ -3,6 +3,7 @@
 The tests type only Proxmox VE's own commands, but they need the stand-ins for ``zfs`` and ``cstream``.
 """
 
+import re
 import shlex
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -160,10 +161,13 @@ def test_a_cut_migration_whose_source_waits_for_its_target_is_reported_and_can_b
         item for item in run(cluster, "corosync.status")[1]["findings"] if item["code"] == "task-hangs"
     ]
     assert hanging["data"]["can_stop"] and list_receivers(cluster)
-    cluster.exec("pve1", ["sh", "-c", "pvesh" + hanging["remedy"].partition("pvesh")[2]], check=True)
+    stop, end_import = re.findall(r"(?:pvesh|salt-call) [^;]+", hanging["remedy"])
+    cluster.exec("pve1", shlex.split(stop), check=True)
     assert not find_task(cluster) and "import-orphaned" in codes(
         run(cluster, "corosync.status")[1], "warning"
     )
+    cluster.exec("pve2", shlex.split(end_import), timeout=200, check=True)
+    assert not list_receivers(cluster)
 
 
 def test_a_planned_move_waits_for_a_slow_migration(cluster):

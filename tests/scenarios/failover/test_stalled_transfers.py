@@ -157,7 +157,9 @@ def test_a_failed_job_has_the_cause_from_its_log_and_its_next_try(site):
 def test_the_command_that_stops_a_migration_is_printed_only_while_that_is_safe(site, can_stop):
     task = "UPID:pve1:00000007:0A:0B:vzmigrate:100:root@pam:"
     strand_send(site, kind="migration", task=task, job="", can_stop=can_stop)
-    assert ("pvesh delete" in select(site.status(), "task-hangs")[0]["remedy"]) == bool(can_stop)
+    remedy = select(site.status(), "task-hangs")[0]["remedy"]
+    assert ("pvesh delete" in remedy) == bool(can_stop)
+    assert remedy.endswith("salt-call --local pvesr.end_stalled"), "its import outlives it"
 
 
 @pytest.mark.parametrize(("due", "shown"), [("2026-11-23_09:45:07", "09:45:07"), ("pending", "")])
@@ -193,6 +195,20 @@ def test_status_and_the_checklist_name_what_interrupted_tasks_have_left(site):
     handover = {"kind": "migration", "pid": 7, "guest": "100", "job": "", "volume": "", "task": "UPID:pve2:"}
     more["pve2"] = {"transfers": [handover]}
     assert not select(site.status(), "guest-locked")
+
+
+def test_status_warns_of_stale_locks_and_of_an_unfinished_upgrade(site):
+    locks = {"100": {"lock": "backup", "program": "qm"}, "101": {"lock": "snapshot", "program": "pct"}}
+    left = {"guests": {"locked": {}, "stale_locks": locks, "unstarted": []}, "unfinished_packages": ["zfs"]}
+    report_exit = site.backend.corosync_exit_facts
+    site.backend.corosync_exit_facts = lambda name, primary: (
+        report_exit(name, primary) | {"pve1": left}.get(name, {})
+    )
+    report = site.status()
+    backup, snapshot = select(report, "guest-lock-stale")
+    assert backup["remedy"].endswith("qm unlock 100") and "pct delsnapshot 101" in snapshot["remedy"]
+    assert select(report, "packages-unfinished")[0]["data"] == {"node": "pve1", "packages": ["zfs"]}
+    assert report["retcode"] == 0 and site.type(FAILOVER)["retcode"] == 0
 
 
 def test_a_receive_under_its_guest_has_one_command(site):

@@ -272,7 +272,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
 
     def report_facts(self, name):
         """What ``corosync.facts`` returns on a node."""
-        return self.sim.facts(name, self.sim.find_partition(name)) | self.read_kept_facts(name)
+        facts = self.sim.facts(name, self.sim.find_partition(name)) | self.read_kept_facts(name)
+        return facts | {"has_work": True} if self.list_running_tasks(name) else facts
 
     def call_nodes(self, nodes, function, kwarg, wait, on_response=None, grace=None):
         if self.is_displaced():

@@ -6,19 +6,20 @@ import json
 from pve_corosync import addresses as ip
 from pve_corosync.cluster import certificates
 from pve_corosync.cluster.facts import CLUSTER_FW
-from pve_corosync.node import data_network, files, firewall_access, primary_network
+from pve_corosync.node import data_network, files, firewall_access, primary_network, write_guard
 from pve_corosync.node import services as node_services
 from pve_corosync.tools.firewall_access import find_open_subnet
 
 from tests.support.builders.checklist_facts import exit_facts
 from tests.support.simulator.simulated_machine import on_node
+from tests.support.simulator.simulated_tasks import TaskFunctions
 from tests.support.simulator.simulated_waits import WaitFunctions
 
 NOT_MOUNTED = "/etc/pve is not mounted"
 _find_open_subnet = functools.cache(find_open_subnet)
 
 
-class FollowupFunctions(WaitFunctions):
+class FollowupFunctions(WaitFunctions, TaskFunctions):
     """A part of ``SimulatedCluster``, which has the attributes."""
 
     @functools.cached_property
@@ -101,10 +102,6 @@ class FollowupFunctions(WaitFunctions):
     def pve_node_migration_network(self, name):
         return self.datacenter.get(name, {"set": {}, "networks": {}, "problems": []})
 
-    def pve_node_awaited_tasks(self, name, kinds):
-        """No task runs, unless a test replaces this."""
-        return []
-
     def pve_node_restart_pve_cluster(self, name, address, timeout=60, force=(), after=None, spare=()):
         if after and not (gate := self.corosync_primary_gate(name, after, timeout))["ok"]:
             return {"changed": False, "waits_for": gate}
@@ -113,6 +110,9 @@ class FollowupFunctions(WaitFunctions):
         assert self.sim.daemons[name].hosts[name] == address, "it publishes what the name leads to"
         if refusal := self.run_on_node(name, lambda: primary_network.build_guard((), force).check_restart()):
             return refusal
+        if refusal := self.run_on_node(name, write_guard.check_address, address):
+            return refusal
+        self.break_tasks(name)
         self.sim.daemons[name].published = address
         self.due.add(name)
         if after is None:

@@ -19,7 +19,7 @@ import tempfile
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
 
-from pve_corosync.node import etc_pve_client, files, ping, runs, subprocesses
+from pve_corosync.node import awaited_tasks, etc_pve_client, files, ping, runs, subprocesses
 
 from tests.support.simulator import simulation
 from tests.support.simulator.simulated_firewall import FirewallPrograms
@@ -57,6 +57,10 @@ def on_node(backend, name):
         (subprocesses, "run", machine.run),
         *replace_everywhere(time=Clock(backend), socket=Sockets(machine), ThreadPoolExecutor=InlineExecutor),
     ]
+    if backend.started_tasks:  # the machine has no processes
+        changes.append(
+            (awaited_tasks, "list_awaited_tasks", lambda kinds: backend.pve_node_awaited_tasks(name, kinds))
+        )
     with replaced(changes):
         yield machine
 
@@ -248,6 +252,7 @@ class Machine(FirewallPrograms):
         if arguments[0] == "show":
             return 0, "\n".join(map(self._show_unit, arguments[arguments.index("--") + 1 :]))
         if arguments == ["restart", "pve-cluster.service"]:
+            self.backend.break_tasks(self.name)
             self.daemon.published = self.daemon.hosts[self.name]
             self.backend.due.add(self.name)
             self.backend.on_restart()

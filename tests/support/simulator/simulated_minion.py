@@ -168,4 +168,5 @@ class PeerSsh:
     def parse(self, name, minion):
         if not name:
             raise self.FactsError("no output")
-        return self.machine.backend.report_facts(name) | {"minion": minion, "bursts": None, "flaps": None}
+        unread = dict.fromkeys(("bursts", "flaps", "has_work"))
+        return self.machine.backend.report_facts(name) | {"minion": minion} | unread

@@ -368,8 +368,14 @@ def test_a_running_task_forbids_the_reboot(own, runs):
     assert set(against(observed(3), own, runs=runs)) == {"reboot-busy"}
 
 
+def test_an_upgrade_that_has_stopped_half_way_forbids_the_reboot():
+    packages = ["proxmox-kernel"]
+    item = against(observed(3), {"packages": packages, "unfinished_packages": packages})["reboot-busy"]
+    assert item["data"]["programs"] == packages and "dpkg --configure -a" in item["remedy"]
+
+
 def test_a_console_that_is_open_is_no_work():
-    assert against(observed(3), {"tasks": ["UPID:pve2:1:vncproxy:100:root@pam:"]}) == {}
+    assert against(observed(3), {"tasks": ["UPID:pve2:00001267:0A:0B:vncproxy:100:root@pam:"]}) == {}
 
 
 @pytest.mark.parametrize("part", ["guests", "jobs", "tasks", "packages"])

@@ -1,0 +1,41 @@
+"""The watch's wait for the nodes' work, such as a backup, before a move that nothing forces.
+
+A run would wait too, but for minutes only, and would hold the cluster's lock meanwhile.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from pve_corosync.cluster.task_wait import describe_tasks
+from pve_corosync.findings import found
+from pve_corosync.plan.request import Request
+from pve_corosync.run.backend import RunBackend
+from pve_corosync.run.task_wait import find_work
+from pve_corosync.watch.decisions import LATER_S, Decided, Decision
+from pve_corosync.watch.state import State
+from pve_corosync.watch.watched_cluster import WatchedCluster
+
+
+def postpone_move(
+    decided: Decided, seen: WatchedCluster, before: State, request: Request, backend: RunBackend
+) -> Decided:
+    """Return a decision unchanged, or the wait that replaces a planned move while the nodes have work.
+
+    Links that are half changed are finished first.
+
+    :param before: the state that the decision was made from.
+    """
+    decision, state = decided
+    if not decision.layout or not state.goal or state.goal.faults or not seen.layout:
+        return decided
+    observed = seen.diagnosis.observed
+    request = request.with_layout(decision.layout).with_skipped(seen.skipped).with_effective_layout(observed)
+    work = find_work(request, backend, observed)
+    if not work:
+        return decided
+    goal = None
+    if decision.do == "go-on" and before.goal:  # it must not expire, however long the work takes
+        goal = replace(before.goal, next=state.goal.next)
+    why = found("watch-postponed", words={"layout": decision.layout, "what": describe_tasks(work)})
+    return Decision("wait", why, again_in=LATER_S), replace(state, goal=goal, blamed=before.blamed)
