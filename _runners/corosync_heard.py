@@ -38,6 +38,10 @@ PAUSE_S = 2.0
 LOAD_S = 10.0
 #: what is wrong still, as the last look has seen, is looked at again after this.
 STILL_S = 60
+#: a node whose events have stopped for so long gets a check: its minion may be dead.
+UNHEARD_S = 300
+#: the longest time between two checks. The notes of 0.11.0 allow a day.
+HOUR_S = 3600
 START_S = 10
 #: looks that work side by side, four for each GiB of memory: one has some 70 MB. Half of
 #: all clusters may lose one network at one moment.
@@ -109,11 +113,9 @@ def event(minion: Any, kind: Any = "", wrong: Any = False) -> str:
     passed = time.monotonic() - _STARTED.get(cluster, float("-inf"))
     if passed < (PAUSE_S if note.get("looked", now) >= now - passed else LOAD_S):
         return "too soon"
-    due = note.get("due")
     known = passed < STILL_S if kind == "still" else kind in ("begin", "alive") and not wrong
-    later = due is None or note.get("looked", now) <= now < due  # a look ahead of now: the clock went back
     missed = _missed_change(note)
-    if note and known and later and not missed:
+    if note and known and not missed and not _is_due(note, now):
         return "nothing to do"
     if _held(note.get("lock")):
         return "under way"
@@ -125,6 +127,8 @@ def event(minion: Any, kind: Any = "", wrong: Any = False) -> str:
         return "too many"
     _STARTED[cluster] = time.monotonic()
     _mark_heard(minion)
+    with contextlib.suppress(OSError):  # its age shows a watch none of whose checks has ever ended
+        _locate_mark(minion, "first").touch(mode=0o600, exist_ok=False)
     _start(str(minion))
     return "started"
 
@@ -169,10 +173,27 @@ def notify(message: Any) -> str:
 
 def _mark_heard(minion: str) -> None:
     """Keep when this minion was heard, as the time of a file: its age shows a reactor that is broken."""
-    path = pathlib.Path(__opts__["cachedir"], FOLDER, f"{minion}.seen")
+    path = _locate_mark(minion, "seen")
     with contextlib.suppress(OSError):
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         path.touch(mode=0o600)
+
+
+def _locate_mark(minion: str, kind: str) -> pathlib.Path:
+    return pathlib.Path(__opts__["cachedir"], FOLDER, f"{minion}.{kind}")
+
+
+def _is_due(note: dict, now: float) -> bool:
+    """Return whether the time has come for a check, or a node's events have stopped since the last one."""
+    looked = note.get("looked", now)
+    due = note.get("due")
+    if due is not None and not looked <= now < min(due, looked + HOUR_S):  # or the clock went back
+        return True
+    for minion in note.get("minions", ()):
+        with contextlib.suppress(OSError):
+            if looked < _locate_mark(minion, "seen").stat().st_mtime + UNHEARD_S <= now:
+                return True
+    return False
 
 
 def _missed_change(note: dict) -> bool:

@@ -61,7 +61,8 @@ watch-refused/rejoin | {node} could not rejoin: {why}
 # it leaves that to the operator
 watch-blocked | the watch cannot act: {why}
     -> {salt-run:corosync.status}
-watch-blocked/forecast | the watch is armed, but {forecast}
+blocker/silent | {nodes:and} {nodes:does|do} not answer the master, so a failover would leave {nodes:it|them} without quorum
+blocker/minority | without {nodes:and}, no failover can bring a majority together
 watch-only-tells | {cause}; report only, as corosync:watch:failover is not set
     -> {salt-run:corosync.status}
 watch-nothing-left | {cause}; layout {layout} is active already
@@ -104,7 +105,7 @@ watch-healing/dead | {networks:and} {networks:is|are} still down between some no
 # the watch itself
 watch | report only: {used} of {most} failovers in 24 hours
 watch/armed | armed: {used} of {most} failovers in 24 hours
-watch/blocked | armed, but {forecast}
+watch/blocked | BLOCKED: {why}
 watch/boot-grace | The nodes have just booted: the watch waits {time} more for switches and nodes. {verdict}, if you cannot wait:
 watch/holds | The watch fails over by itself in {time}. {verdict}, if you do not want to wait:
 watch/begins | The watch is about to fail over. {verdict}, if you do not want to wait:
@@ -117,6 +118,9 @@ watch/silent | SILENT: {text} -> {remedy}
 watch/last | {ago} ago: {why}{remedy}
 watch/last-waits | {ago} ago: waiting for the time of the failback
 watch/remedy |  -> {remedy}
+watch-unchecked | the last check of the watch ended {ago} ago; it would miss an outage
+    -> to see what stops a check: {salt-run:corosync.watch_look}
+watch-unchecked/never | events arrive, but no check of the watch has ended yet; it would miss an outage
 watch-unheard | no beacon events received from {nodes:and}{time}
     -> have {nodes:and} report to the watch: salt -L {minions} state.apply corosync.watch
 watch-unheard/never | the watch cannot act yet: no beacon event has reached the master

@@ -45,7 +45,7 @@ SCREENS: dict[str, tuple[str, Callable[[Report], list[Block]]]] = {
 #: the patterns that colour a line; the first one that matches wins.
 COLOURS = {
     "LIGHT_RED": r"\bNO [A-Z]{4,}|\bERROR\b|\bFAIL(ED)?\b|\bDOWN\b|CLOSED|READ-ONLY|DISARMED|cannot reach",
-    "YELLOW": r"\bWARNING\b|one more failure|, but if |does not answer|DRIFT|WITHOUT|SILENT",
+    "YELLOW": r"\bWARNING\b|one more failure|, but if |does not answer|DRIFT|WITHOUT|SILENT|BLOCKED",
     "GREEN": r"is healthy on|reached and verified|reached already|already active|checks passed",
     "CYAN": r"^ +(salt-run|salt-call|salt) |^(go on|do it): ",
 }

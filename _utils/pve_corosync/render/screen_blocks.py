@@ -89,7 +89,7 @@ def _find_covered_codes(report: Report) -> set[str]:
         if verdict.get("kind") == "dead-link":
             codes.add("link-dead")
     if report.get("watch", {}).get("state") == "silent":
-        codes.add("watch-unheard")
+        codes.update(("watch-unheard", "watch-unchecked"))
     return codes
 
 

@@ -8,7 +8,7 @@ from pve_corosync.cluster import ha
 from pve_corosync.findings import Finding, found
 from pve_corosync.watch import suspicion
 from pve_corosync.watch.decisions import BLIND, LATER_S, Decision, compute_back_off
-from pve_corosync.watch.state import DAY_S, State
+from pve_corosync.watch.state import ROUTINE_S, State
 from pve_corosync.watch.watched_cluster import WatchedCluster
 
 #: so often the part after the links (names, certificates, replication) is tried again.
@@ -25,7 +25,7 @@ def due(decision: Decision, state: State, now: float) -> float:
     """
     code = decision.why["code"]
     if code == "watch-paused":
-        return min(state.paused_until, now + DAY_S)
+        return state.paused_until
     if state.suspect:  # it lives from check to check, also where nothing comes of it
         return now + (suspicion.SUSPECT_GAP_S / 2 if decision.do == "nothing" else 0)
     if decision.again_in is not None:
@@ -34,8 +34,8 @@ def due(decision: Decision, state: State, now: float) -> float:
         return now + min(LATER_S, now - (state.said or {"time": now})["time"])
     if state.goal:
         return now + LATER_S if decision.do == "nothing" else state.goal.next
-    # once a day in any case: a pillar that is broken since is reported before the night on which it matters
-    return now + (LATER_S if state.away and not state.told else DAY_S)
+    # in any case, so that a pillar that is broken since is reported before the outage in which it matters
+    return now + (LATER_S if state.away and not state.told else ROUTINE_S)
 
 
 def ha_refuses(expected_loss_s: float, seen: WatchedCluster, state: State, now: float) -> Finding | None:

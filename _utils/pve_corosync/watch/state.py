@@ -13,7 +13,10 @@ from pve_corosync.cluster.networks.stability import StablePeriod
 
 T = TypeVar("T")
 
+HOUR_S = 3600
 DAY_S = 86400
+#: a check is due after this in any case. It waits for the next event, and so comes within the hour.
+ROUTINE_S = 3300
 
 
 @dataclass(frozen=True)
@@ -83,6 +86,30 @@ class RejoinState:
 
 
 @dataclass(frozen=True)
+class Blocker:
+    """What keeps the watch from acting; see ``watch.readiness``."""
+
+    kind: str
+    subject: str  #: the nodes, codes or network that it is about
+    text: str
+    remedy: str
+
+    @property
+    def reason(self) -> str:
+        """What stays the same while the blocker does. Its text may have times and counts."""
+        return f"{self.kind}:{self.subject}"
+
+
+@dataclass(frozen=True)
+class BlockedPeriod:
+    """A time in which every check has found a blocker."""
+
+    blocker: Blocker  #: the last one
+    since: float  #: from when the wait for the next mail counts
+    mailed: list[str] = field(default_factory=list)  #: the reasons that have had their mail
+
+
+@dataclass(frozen=True)
 class State:
     """The state saved between checks; the defaults are those of a new watch."""
 
@@ -103,6 +130,7 @@ class State:
     timers: TimerState = field(default_factory=TimerState)
     outage: SeenOutage | None = None
     rejoin: RejoinState = field(default_factory=RejoinState)
+    blocked: BlockedPeriod | None = None
 
     @classmethod
     def from_dict(cls, row: dict) -> State:
@@ -134,7 +162,7 @@ class State:
 def _build_record(kind: type[T], row: dict) -> T:
     """Build a dataclass and its parts from a dict, ignoring unknown keys."""
     parts: dict[str, type] = {"suspect": Suspicion, "goal": Goal, "timers": TimerState, "outage": SeenOutage}
-    parts["rejoin"] = RejoinState
+    parts |= {"rejoin": RejoinState, "blocked": BlockedPeriod, "blocker": Blocker}
     row = row | {key: _build_record(part, row[key]) for key, part in parts.items() if row.get(key)}
     names = [part.name for part in dataclasses.fields(kind)]  # type: ignore[arg-type]
     return kind(**{name: row[name] for name in names if name in row})

@@ -18,7 +18,7 @@ from pve_corosync.adapters import lookup
 from pve_corosync.adapters.master import Master
 from pve_corosync.cluster import response_schemas
 from pve_corosync.node import files, stored_records
-from pve_corosync.watch.state import State
+from pve_corosync.watch.state import ROUTINE_S, State
 
 STATE = "watch.json"
 PAUSE = "watch-pause.json"
@@ -56,6 +56,11 @@ _STATE_SHAPE = {
     },
     "outage": {"networks!": response_schemas.TEXTS, "first! seen!": response_schemas.number},
     "rejoin": {"skipped!": response_schemas.TEXTS, "tries! next!": response_schemas.number},
+    "blocked": {
+        "blocker!": {"kind! subject! text! remedy!": response_schemas.text},
+        "since!": response_schemas.number,
+        "mailed!": response_schemas.TEXTS,
+    },
     "away": {"since!": response_schemas.number},
     "healthy": {"since!": response_schemas.number, "pings": [[response_schemas.number]]},
     "told lost": response_schemas.number,
@@ -117,12 +122,15 @@ class WatchStore:
         files.remove(self._path(IMPORTS))
 
     def record_check(self, minions: Iterable[str], due: float | None, checked_at: float) -> None:
-        """Record a check for the reactor: its lock, when the next routine check is due, and when it queried
-        the nodes (it missed any later event).
+        """Record a check for the reactor: its lock, its minions, when the next routine check is due, and when
+        it queried the nodes (it missed any later event).
 
         :param minions: ids that passed the pillar's schema, and so are safe in a file name.
         """
-        row = {"lock": self._path(LOCK), "due": due, "looked": checked_at}
+        minions = sorted(minions)
+        latest = time.time() + ROUTINE_S
+        due = latest if due is None else min(due, latest)
+        row = {"lock": self._path(LOCK), "due": due, "looked": checked_at, "minions": minions}
         for minion in minions:
             lookup.write(os.path.join(self.base, NOTES, f"{minion}.json"), row)
 
@@ -159,11 +167,11 @@ class WatchStore:
 
 
 def read_watch_data(master: Master, name: str, minions: dict[str, str]) -> dict:
-    """Return the master's data on a cluster's watch: ``{"state", "heard", "minions", "now"}``.
+    """Return the master's data on a cluster's watch: ``{"state", "heard", "first", "minions", "now"}``.
 
     ``state`` is from the last check. ``heard`` has, per node and in epoch seconds, when the reactor
     (``corosync_heard.event``) last received its beacon, or when the master started if that is later; 0 if
-    it has never received any of this cluster.
+    it has never received any of this cluster. ``first`` is when it first started a check, or 0.
 
     :param name: the cluster's name. :param minions: ``{node: minion id}``.
     """
@@ -171,9 +179,11 @@ def read_watch_data(master: Master, name: str, minions: dict[str, str]) -> dict:
     seen = {node: files.changed(os.path.join(notes, f"{minion}.seen")) for node, minion in minions.items()}
     started = master.started() if any(seen.values()) else 0
     last_beacon = {node: max(started, at) for node, at in seen.items()}
+    firsts = [files.changed(os.path.join(notes, f"{minion}.first")) for minion in minions.values()]
     return {
         "state": WatchStore(master, name).load(),
         "heard": last_beacon,
+        "first": min(filter(None, firsts), default=0),
         "minions": minions,
         "now": time.time(),
     }

@@ -1,10 +1,11 @@
-"""The watch status for operators: its mode, its last decision, and nodes that send no events."""
+"""The watch status for operators: its mode, its last decision, and events or checks that do not come."""
 
 from __future__ import annotations
 
 import shlex
 import time
-from dataclasses import asdict
+from collections.abc import Collection
+from dataclasses import asdict, replace
 from typing import Any
 
 from pve_corosync import timespec
@@ -14,39 +15,57 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import ClusterConfig, WatchPolicy
 from pve_corosync.report import Report, WatchStatus
 from pve_corosync.texts import lasting
+from pve_corosync.watch import readiness
 from pve_corosync.watch.headline import announce_watch
 from pve_corosync.watch.protection import add_protection
-from pve_corosync.watch.readiness import describe_block
-from pve_corosync.watch.state import State
+from pve_corosync.watch.state import HOUR_S, Blocker, State
+
+#: seconds without a beacon event that cannot be chance: five in a row are then lost.
+BEACON_TIMEOUT_S = 300
+#: seconds after which the hourly check is overdue.
+CHECK_TIMEOUT_S = HOUR_S + 2 * BEACON_TIMEOUT_S
+#: the blockers that status judges itself, so that it needs no note of the last check.
+OBSERVED = (readiness.ABSENT, readiness.FORECAST, readiness.NO_NETWORK)
 
 
 def add_watch_status(
-    report: Report, config: ClusterConfig | None, stored: dict[str, Any], cluster: Cluster
+    report: Report,
+    config: ClusterConfig | None,
+    stored: dict[str, Any],
+    cluster: Cluster,
+    skip: Collection[str] = (),
 ) -> Report:
     """Add the watch status and the protection to the status report of a cluster.
 
     :param report: from ``diagnosis.status.build_status``. :param config: None if the pillar is invalid.
-    :param stored: from ``watch.store.read_watch_data``.
+    :param stored: from ``watch.store.read_watch_data``. :param skip: the nodes that were not waited for.
     """
     now = stored["now"]
     policy = config.watch if config else None
     reachable = report["observed"]["nodes"]
     last_beacon = {node: at for node, at in stored["heard"].items() if node in reachable}
-    beacon_finding = check_beacons(policy, last_beacon, stored["minions"], now)
-    report |= {"watch": build_watch_status(policy, stored["state"], now, beacon_finding)}
+    silence = check_silence(policy, stored | {"heard": last_beacon})
     state = stored["state"]
+    if state.blocked and state.blocked.blocker.kind in OBSERVED:
+        state = replace(state, blocked=None)
+    report |= {"watch": build_watch_status(policy, state, now, silence)}
     # what a run has half done allows no forecast
     if config and report["watch"]["state"] == "armed" and report["verdict"]["kind"] != "busy":
         report = announce_watch(report, config, state, cluster, now)
-        if forecast := describe_block(report["verdict"].get("next"), config, cluster, report["in_force"]):
-            text = format_message("watch/blocked", forecast=forecast)
-            report["watch"] |= {"state": "blocked", "armed": False, "text": text}
+        outage = report["verdict"].get("next")
+        blocker = readiness.check_absent_nodes(config, cluster, skip)
+        if blocker := blocker or readiness.check_forecast(outage, config, cluster, report["in_force"]):
+            report["watch"] |= {"state": "blocked", "armed": False, "text": _describe_blocker(blocker)}
     if report["watch"]["last_check"] and report["verdict"]["kind"] == "away" and _is_counting(state):
         ago = lasting(now - state.checked["time"])  # the verdict has the time that is left
         report["watch"]["last_check"] = format_message("watch/last-waits", ago=ago)
-    if beacon_finding and report["verdict"]["ok"]:
-        report["findings"] = ordered([*report["findings"], beacon_finding])
+    if silence and report["verdict"]["ok"]:
+        report["findings"] = ordered([*report["findings"], silence])
     return add_protection(report, config, cluster) if config else report
+
+
+def _describe_blocker(blocker: Blocker) -> str:
+    return format_message("watch/blocked", why=blocker.text)
 
 
 def _is_counting(state: State) -> bool:
@@ -55,12 +74,12 @@ def _is_counting(state: State) -> bool:
 
 
 def build_watch_status(
-    policy: WatchPolicy | None, state: State, now: float, beacon_finding: Finding | None = None
+    policy: WatchPolicy | None, state: State, now: float, silence: Finding | None = None
 ) -> WatchStatus:
-    """Return the watch status; only :func:`add_watch_status` knows whether it is ``blocked``.
+    """Return the watch status, as the master's files have it.
 
     :param policy: None if the pillar has no watch. :param state: the saved state.
-    :param beacon_finding: from :func:`check_beacons`.
+    :param silence: from :func:`check_silence`.
     """
     paused = max(0, round(state.paused_until - now))
     used = len(state.list_recent_failovers(now))
@@ -70,9 +89,10 @@ def build_watch_status(
     if policy is None:
         kind = "off"
         text = format_message("watch/off")
-    elif beacon_finding and beacon_finding["severity"] == "warning":
+    elif silence and silence["severity"] == "warning":
         kind = "silent"
-        text = format_message("watch/silent", text=beacon_finding["text"], remedy=beacon_finding["remedy"])
+        armed = armed and silence["code"] == "watch-unheard" and not silence["data"]["since"]  # it is new
+        text = format_message("watch/silent", text=silence["text"], remedy=silence["remedy"])
         if paused:
             text = format_message("watch/also-paused", seconds=paused, text=text)
     elif paused:
@@ -81,6 +101,10 @@ def build_watch_status(
         text = format_message("watch/paused", seconds=paused, time=until)
     elif not policy.failover:
         text = format_message("watch/no-failover")
+    elif armed and state.blocked:
+        kind = "blocked"
+        armed = False
+        text = _describe_blocker(state.blocked.blocker)
     else:
         text = format_message("watch/armed" if armed else "watch", used=used, most=policy.at_most)
     last_check = ""
@@ -102,24 +126,40 @@ def build_watch_status(
     }
 
 
-#: seconds without a beacon event that cannot be chance: five in a row are then lost.
-BEACON_TIMEOUT_S = 300
+def check_silence(policy: WatchPolicy | None, stored: dict[str, Any]) -> Finding | None:
+    """Return the finding if the watch gets no events, or ends no check.
+
+    :param policy: None without a watch. :param stored: from ``watch.store.read_watch_data``.
+    """
+    if policy is None:
+        return None
+    unheard = _check_beacons(stored["heard"], stored["minions"], stored["now"])
+    if unheard and unheard["severity"] == "warning":
+        return unheard
+    return _check_last_check(stored["state"], stored.get("first", 0), stored["now"]) or unheard
 
 
-def check_beacons(
-    policy: WatchPolicy | None, last_beacon: dict[str, float], minions: dict[str, str], now: float
-) -> Finding | None:
+def _check_last_check(state: State, first_start: float, now: float) -> Finding | None:
+    """Return the warning if the last check is too long ago, or if checks start and none has ever ended."""
+    if check := state.checked or state.said:
+        if now - check["time"] > CHECK_TIMEOUT_S:
+            return found("watch-unchecked", since=check["time"], words={"ago": lasting(now - check["time"])})
+    elif first_start and now - first_start > BEACON_TIMEOUT_S:
+        return found("watch-unchecked", "never", since=None)
+    return None
+
+
+def _check_beacons(last_beacon: dict[str, float], minions: dict[str, str], now: float) -> Finding | None:
     """Return the finding for nodes whose events do not reach the master, or None.
 
     It is a warning only if all nodes are affected, as with a broken reactor, because one node's event
     triggers a check of all nodes.
 
-    :param policy: None without a watch.
     :param last_beacon: ``heard`` of ``watch.store.read_watch_data``, for the nodes that are reachable now.
     :param minions: ``{node: minion id}``.
     """
     overdue = sorted(node for node, at in last_beacon.items() if now - at > BEACON_TIMEOUT_S)
-    if policy is None or not overdue:
+    if not overdue:
         return None
     all_overdue = len(overdue) == len(last_beacon)
     last = max(last_beacon[node] for node in overdue)

@@ -141,6 +141,42 @@ def test_a_look_that_a_clock_ahead_has_put_off_is_due(opts, started):
     assert heard.event("pve1", "alive") == "started"
 
 
+def age_marks(opts, **ages):
+    for name, seconds in ages.items():
+        path = REPO.__class__(opts["cachedir"], heard.FOLDER, f"{name}.seen" if name != "lock" else name)
+        path.touch()
+        os.utime(path, (time.time() - seconds,) * 2)
+
+
+def test_a_note_of_an_earlier_release_puts_no_check_off_for_a_day(opts, started):
+    note(opts, due=time.time() + 80000, looked=time.time() - 3700)
+    age_marks(opts, lock=9000)
+    assert heard.event("pve1", "alive") == "started"
+
+
+@pytest.mark.parametrize(
+    ("unheard_s", "checked_s", "answer"),
+    [(130, 1000, "nothing to do"), (310, 1000, "started"), (900, 500, "nothing to do")],
+    ids=["one event is lost", "its events have stopped", "a check has followed"],
+)
+def test_a_node_whose_events_stop_gets_one_check(opts, started, unheard_s, checked_s, answer):
+    master = types.SimpleNamespace(state_dir=lambda: f"{opts['cachedir']}/pve-corosync")
+    kept = store.WatchStore(master, "prod")
+    kept.record_check(["pve1", "pve2", "never-heard"], time.time() + 2000, time.time() - checked_s)
+    age_marks(opts, pve2=unheard_s)
+    assert heard.event("pve1", "alive") == answer
+
+
+def test_the_first_start_of_a_check_is_kept(opts, started):
+    master = types.SimpleNamespace(started=lambda: 0, state_dir=lambda: f"{opts['cachedir']}/pve-corosync")
+    assert store.read_watch_data(master, "prod", {"pve1": "pve1"})["first"] == 0
+    assert heard.event("pve1", "begin") == "started"
+    os.utime(f"{master.state_dir()}/watch/pve1.first", (5, 5))
+    heard._STARTED.clear()
+    assert heard.event("pve1", "alive") == "started"
+    assert store.read_watch_data(master, "prod", {"pve1": "pve1", "pve2": "pve2"})["first"] == 5
+
+
 def test_of_many_clusters_that_lose_one_network_only_so_many_are_looked_at_at_once(
     opts, started, monkeypatch
 ):

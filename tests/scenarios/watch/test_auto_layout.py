@@ -138,7 +138,7 @@ def test_the_cause_names_each_network_once(watched):
     assert look(world)["summary"].startswith(cause)
 
 
-@pytest.mark.parametrize(("design", "within"), [("recommended", 60), ("minimum", 86400)])
+@pytest.mark.parametrize(("design", "within"), [("recommended", 60), ("minimum", 3600)])
 def test_only_a_network_in_use_without_a_link_is_polled(watched, design, within):
     world = watched(design)
     look(world)

@@ -93,15 +93,15 @@ def test_a_pause_that_looks_like_a_time_of_day_says_how_long_it_is(world):
 
 def test_the_end_of_a_pause_is_looked_at(world):
     look(world)
-    assert count_down(world) == 86400
+    assert count_down(world) == 3300
     watch(world, pause=60)
     assert count_down(world) == 60
     watch(world, resume=True)
     assert count_down(world) == 0
     watch(world, pause=7 * 86400)
-    assert count_down(world) == 86400, "the nodes' metrics tell of a watch that looks once a day"
+    assert count_down(world) == 3300, "the nodes would take a pause without checks for a dead master"
     look(world)
-    assert count_down(world) == 86400
+    assert count_down(world) == 3300
 
 
 @pytest.mark.parametrize(

@@ -1,9 +1,11 @@
 """The watch says when it could not act, and status says when it is at work."""
 
+import contextlib
 from unittest import mock
 
 import pytest
 from pve_corosync.node import runs
+from pve_corosync.watch import decisions
 
 from tests.support.incidents.player import Player
 from tests.support.incidents.sequence import Sequence
@@ -94,6 +96,64 @@ def test_an_armed_watch_warns_if_no_failover_would_end_the_next_outage(failover)
         assert world.run("corosync.watch_look")["result"] == (
             "watch-blocked" if failover else "watch-healthy"
         )
+
+
+def list_states(world):
+    """Return the state of the watch by ``corosync.watch``, and by status."""
+    return [world.run(function)["watch"]["state"] for function in ("corosync.watch", "corosync.status")]
+
+
+def test_a_watch_whose_checks_have_stopped_is_not_armed_although_events_arrive():
+    with open_watched_cluster("guide/3") as line:
+        assert line.world.next_check <= line.world.now + 3600 - 60, "it waits for the next event"
+        line.world.nodes.sleep(2 * 3600)
+        line._note_beacons()
+        assert list_states(line.world) == ["silent", "silent"]
+        status = line.world.run("corosync.status")
+        assert (status["retcode"], status["watch"]["armed"]) == (0, False)
+        (item,) = [item for item in status["findings"] if item["code"] == "watch-unchecked"]
+        line.world.type(item["remedy"].partition(": ")[2])
+        assert list_states(line.world) == ["armed", "armed"]
+
+
+def test_a_watch_whose_checks_fail_is_blocked():
+    with open_watched_cluster("guide/3") as line:
+        with mock.patch.object(decisions, "decide", side_effect=KeyError("a bug")):
+            with contextlib.suppress(KeyError):
+                line.world.run("corosync.watch_look", minion="pve1.site.example")
+        assert list_states(line.world) == ["blocked", "blocked"]
+        assert "a bug" in line.world.run("corosync.watch")["watch"]["text"]
+        line.world.run("corosync.watch_look")
+        assert list_states(line.world) == ["armed", "armed"]
+
+
+@pytest.mark.parametrize("setup", ["guide/2", "guide/3"])
+def test_a_dead_minion_blocks_the_watch_until_it_is_back(setup):
+    with open_watched_cluster(setup) as line:
+        world = line.world
+        world.stopped_minions.add("pve2")
+        assert list_states(world) == ["armed", "blocked"], "status sees it before the next check"
+        assert world.run("corosync.watch_look")["result"] == "watch-silent"
+        assert list_states(world) == ["blocked", "blocked"]
+        line.watch(line.now + 400)
+        assert "pve1" in list_blocked(world)
+        assert "pve2" in world.run("corosync.watch")["watch"]["text"]
+        world.stopped_minions.clear()
+        assert list_states(world) == ["blocked", "armed"]
+        world.run("corosync.watch_look")
+        assert list_states(world) == ["armed", "armed"] and not list_blocked(world)
+
+
+@pytest.mark.parametrize(("setup", "state"), [("guide/2", "blocked"), ("guide/3", "armed")])
+def test_a_node_that_is_off_blocks_the_watch_only_if_the_others_need_it(setup, state):
+    with open_watched_cluster(setup) as line:
+        line.world.power_off("pve2")
+        line.settle()
+        line.watch(70)
+        assert list_states(line.world) == [state, state]
+        line.cut_network("private")
+        line.watch(70)
+        assert bool(line.outsiders) == (state == "blocked")
 
 
 def test_status_says_that_the_watch_holds_and_keeps_the_command():

@@ -60,15 +60,15 @@ def test_if_no_action_is_allowed_the_watch_checks_rarely_and_repeats_its_decisio
     assert {decision["code"] for decision in entries} == {"watch-too-many"}, "one event in 5 minutes"
 
 
-def test_a_cluster_that_needs_no_action_is_checked_once_a_day():
+def test_a_cluster_that_needs_no_action_is_checked_within_an_hour():
     made = Watch()
     made.look(seen())
-    assert made.due() == 86400
+    assert made.due() == 3300
     made = failed_over()
     made.policy["home"] = "ask"
     made.look(seen(layout="degraded"))
     made.look(seen(layout="degraded"), 600)
-    assert made.due() == 86400, "it was told, and waits for someone"
+    assert made.due() == 3300, "it was told, and waits for someone"
 
 
 def test_with_home_ask_the_watch_names_the_failback_command():

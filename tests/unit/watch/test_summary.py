@@ -62,7 +62,21 @@ def test_nodes_that_do_not_answer_say_nothing_of_the_reactor():
     world = observed()
     del world["nodes"]["pve2"]
     world["silent"] = ["pve2"]
-    assert status_of(kept(50, 9000), world)[0]["watch"]["state"] == "armed"
+    report, item = status_of(kept(50, 9000), world)
+    assert (report["watch"]["state"], item) == ("blocked", None), "not silent: it is the node that is missing"
+
+
+@pytest.mark.parametrize(
+    ("checked_ago", "started_ago", "state"),
+    [(3600, 9000, "armed"), (4300, 9000, "silent"), (None, 10, "armed"), (None, 400, "silent")],
+    ids=["checked", "overdue", "the first check runs", "no check has ever ended"],
+)
+def test_events_alone_make_no_watch_armed(checked_ago, started_ago, state):
+    check = checked_ago and {"code": "watch-healthy", "text": "", "time": NOW - checked_ago}
+    report, _item = status_of(kept(50, 50, checked=check) | {"first": NOW - started_ago})
+    assert (report["watch"]["state"], report["watch"]["armed"]) == (state, state == "armed")
+    assert any(item["code"] == "watch-unchecked" for item in report["findings"]) == (state == "silent")
+    assert report["retcode"] == 0
 
 
 def test_in_an_outage_only_the_watch_line_reports_missing_beacons():
