@@ -163,6 +163,35 @@ def authkey_managed(name: Path = "/etc/corosync/authkey") -> dict:
 
 
 @state
+def watch_timer_managed(name: Name, enabled: Flag = True) -> dict:
+    """
+    Ensure that a systemd timer mails root if the watch has not checked this node for three hours.
+
+    The timer needs neither minion nor master, and changes nothing. See watch.md in the manual.
+
+    name
+        The ID of the state. It has no effect.
+
+    enabled
+        With ``False``, remove the timer.
+
+    .. code-block:: yaml
+
+        timer of the watch:
+          corosync.watch_timer_managed: []
+    """
+    timer = __salt__["corosync.set_watch_timer"](enabled, test=__opts__["test"])
+    wanted = "installed" if enabled else "removed"
+    if not timer["changed"]:
+        return {"comment": format_message(f"watch-timer/{wanted}", unit=timer["unit"])}
+    changes = {wanted: timer["unit"]}
+    if __opts__["test"]:
+        comment = format_message("watch-timer/test", unit=timer["unit"], change=wanted)
+        return {"changes": changes, "result": None, "comment": comment}
+    return {"changes": changes, "comment": format_message(f"watch-timer/{wanted}", unit=timer["unit"])}
+
+
+@state
 def job_cache_cleared(name: Name) -> dict:
     """
     Delete the job results that the minion has cached, unless its configuration has ``cache_jobs: True``.

@@ -226,6 +226,7 @@ class Report(TypedDict, total=False):
     changes: Changes
     services: dict[str, Any]
     certificates: dict[str, Any]
+    fingerprints: dict[str, list[str]]  #: the nodes whose certificate is ``new``, or was ``restored``
     jobs: Rows
     links: dict[Any, Any]
     ways: Rows  #: the link tests, one for each direction

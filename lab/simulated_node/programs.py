@@ -46,8 +46,10 @@ def systemctl(node: Node, words: list[str]) -> int:
         if verb == "show":
             print("\n\n".join(_unit(own, name) for name in names if name[0].islower()))  # no properties
             return 0
+        if verb == "enable":  # with --now
+            own["units"] |= dict.fromkeys(names, 0)
         known = [name for name in names if name in own["units"]]
-        if verb == "is-active":
+        if verb == "is-active" or (verb == "is-enabled" and names[0].endswith(".timer")):
             return 0 if all(own["units"].get(name) for name in names) else 3
         for name in known:
             own["units"][name] = 0 if verb == "stop" else time.monotonic_ns() // 1000
@@ -55,7 +57,7 @@ def systemctl(node: Node, words: list[str]) -> int:
                 own["running"] = None if verb == "stop" else cluster.parsed(node.world.local(node.name))
             elif name == "pve-cluster" and verb != "stop":
                 own["published"] = node.world.resolve(node.name, node.name)[0]
-            elif name.endswith(".timer"):
+            elif name.endswith(".timer") and verb != "enable":
                 del own["units"][name]
     missing = sorted(set(names) - set(known))
     return fail(f"Failed to {verb} {missing[0]}: Unit {missing[0]} not loaded.", 5) if missing else 0

@@ -4,6 +4,8 @@ import contextlib
 import pathlib
 import subprocess
 
+from pve_corosync.node import watch_timer
+
 from tests.support.salt_site import PUBLIC
 
 STATE = "beacon_|-watch of corosync_|-corosync_|-present"
@@ -44,11 +46,14 @@ def test_the_state_starts_the_beacon_and_takes_it_out(site):
                 change = event("salt/beacon/pve1.lab.internal/corosync/change")
             assert states_run(site), "the beacon looks beside it"
         assert "no quorum" in change["wrong"] and "quorum is lost" in change["changes"], change
-    row = watched(site)[STATE]
-    assert (row["result"], row["changes"]) == (True, {}), row
+    rows = watched(site)
+    assert [(row["result"], row["changes"]) for row in rows.values()] == [(True, {})] * 2, rows
+    timer = pathlib.Path(site.world.root("pve1") + watch_timer.TIMER_FILE)
+    assert timer.exists()
     site.write_pillar(watch=False)
     assert watched(site)[STATE.replace("present", "absent")]["result"] is True
     assert "corosync" not in site.salt("pve1", "beacons.list", "return_yaml=False").data["pve1"]
+    assert not timer.exists()
 
 
 def test_the_state_has_the_minion_write_its_metrics(site, tmp_path):

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from pve_corosync.adapters import cluster_store, managed_cluster
+from pve_corosync.adapters import cluster_store, managed_cluster, master_checks
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import ordered
 from pve_corosync.node import stored_records
 from pve_corosync.report import Report
 from pve_corosync.rules.stored_files import report_damaged
@@ -27,4 +28,10 @@ def query_status(
     }
     findings += managed.master.served()
     findings += report_damaged(stored_records.find_damaged(managed.folder))
-    return examine_cluster(managed.name, managed.parsed_pillar, managed, observed, findings, **context)
+    findings += master_checks.check_disk(managed)
+    report, observed = examine_cluster(
+        managed.name, managed.parsed_pillar, managed, observed, findings, **context
+    )
+    if report["verdict"]["ok"]:  # in an outage, nobody waits for this
+        report["findings"] = ordered([*report["findings"], *master_checks.check_place(managed, observed)])
+    return report, observed

@@ -55,6 +55,12 @@ def find_recorded_cluster(state_dir: str, minion: str) -> str | None:
     return name if isinstance(members, list) and minion in members else None
 
 
+def find_former_cluster(state_dir: str, minion: str) -> str | None:
+    """Return a cluster whose last pillar had a minion, although the index may have dropped it since."""
+    clusters = get(state_dir, MEMBERS).items()
+    return next((name for name, members in clusters if isinstance(members, list) and minion in members), None)
+
+
 def get(state_dir: str, name: str) -> dict:
     """Return what :func:`put` kept under a name; empty where nothing usable is there."""
     path = os.path.join(state_dir, name)

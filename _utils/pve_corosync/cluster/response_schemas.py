@@ -329,8 +329,8 @@ EXIT = {
 #: could not be read is None.
 FACT_FORMS = {
     "node minion pillar refused disk disk_folder gateway master_source": text,
-    "time uptime": number,
-    "quit_on_old_file watch_blocked": flag,
+    "time uptime unchecked_s": number,
+    "quit_on_old_file watch_blocked lacks_sendmail": flag,
     "corosync": {"version state": text, "encrypts": flag},
     "local cluster_file": COPY,
     "runtime!": maybe(RUNTIME),

@@ -13,14 +13,16 @@ from pve_corosync.commands import Console
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.receives import put_receives_first
 from pve_corosync.diagnosis.status import compare_layouts, conclude_status
-from pve_corosync.findings import Finding
+from pve_corosync.findings import Finding, found
 from pve_corosync.masterless import backend, local_step
 from pve_corosync.masterless.minion import LocalMinion
+from pve_corosync.node import watch_timer
 from pve_corosync.pillar import reader
 from pve_corosync.report import Report, add_failure_finding
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.stalled_transfers import add_stalls
 from pve_corosync.run.survey import Purpose, complete_facts
+from pve_corosync.texts import lasting
 from pve_corosync.verification.receives import check_receives
 
 
@@ -56,6 +58,8 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
             observed = add_stalls(local, observed)
         receives = check_receives(observed, request.console)
         conclusion = put_receives_first(conclusion, receives, request.console)
+        if request.config.watch:
+            findings += _check_watch(Node(facts["node"], facts))
         findings = request.config.add_warnings(findings + receives)
     except (RunError, reader.LayoutError) as exc:
         findings = minion.explain_refusal(exc.findings)
@@ -64,6 +68,13 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
     report["state"] = state_rows.list_node_states(observed)
     report["matrix"] = state_rows.build_link_matrix(observed)
     return add_failure_finding(report | conclude_status(conclusion, findings, report["state"], skip))
+
+
+def _check_watch(node: Node) -> list[Finding]:
+    """Return a warning if the watch has not checked this node for long."""
+    if not node.unchecked_s or node.unchecked_s < watch_timer.LIMIT_S:
+        return []
+    return [found("watch-unchecked", "node", node=node.name, words={"ago": lasting(node.unchecked_s)})]
 
 
 def _name_console_command(item: Finding, console: Console) -> Finding:

@@ -67,6 +67,8 @@ orch-other | {names:and} on this master {names:is|are} not this project's; use t
 highstate-none | no top.sls assigns the state `corosync` to the nodes: highstate does not enforce the layout
     -> add it to your own top.sls; see uses.md in the manual
 watch-pillar | {why}
+watch-pillar/lost | no node of cluster {cluster} has the pillar `corosync` any more
+    -> restore its line in the pillar's top file, then: {salt-run:corosync.watch_look cluster={cluster}}
 watch-refused | the move to layout {layout} failed: {why}
     -> see salt-run corosync.journal; the watch tries again by itself
 watch-refused/by-hand |

@@ -102,6 +102,38 @@ watch-healing | {networks:and} {networks:is|are} up again; the cluster can fail 
 watch-healing/unstable | {cause}; layout {layout} stays
 watch-healing/dead | {networks:and} {networks:is|are} still down between some nodes; layout {layout} stays
 
+# mails
+mail/failover | cluster {cluster}: the watch has failed over to layout {layout}
+mail/home | cluster {cluster}: the watch has failed back to layout {layout}
+mail/given-up | cluster {cluster}: the watch has given up the move to layout {layout}
+mail/failing | cluster {cluster}: the watch's move to layout {layout} keeps failing
+mail/blocked | cluster {cluster}: the watch has been unable to act for an hour
+mail/next | Next, on the Salt master: {salt-run:corosync.status}
+mail/unchecked | cluster {cluster}: the watch has stopped checking
+mail/unchecked/text | The Salt master has not checked {node} for {seconds:duration}. If a network fails, no failover may follow.
+mail/unchecked/next | Next, on the Salt master: systemctl status salt-master; {salt-run:corosync.watch_look cluster={cluster}}
+mail/checked | cluster {cluster}: the watch checks again
+mail/checked/text | The Salt master has checked {node} again.
+mail/checked/next | Next, on the Salt master: {salt-run:corosync.status cluster={cluster}}
+watch-certificates/new | the certificate is new on {nodes:and}
+    -> give the new fingerprint to clients that pin it, such as Datacenter Manager: pvenode cert info
+watch-certificates/restored | the earlier certificate is back on {nodes:and}
+    -> give the earlier fingerprint to clients that pin it, such as Datacenter Manager: pvenode cert info
+watch-no-sendmail | {nodes:and} {nodes:has|have} no sendmail, and can only log the mails of the watch
+    -> for the mails of the watch, install postfix on {nodes:and}, or set corosync:watch:mail to false
+watch-timer/installed | {unit} runs
+watch-timer/removed | {unit} is not installed
+watch-timer/test | {unit} would be {change}
+
+# the master
+master-inside | the Salt master runs on {node}, so HA may reset it in the middle of a failover
+    -> move the master out of the cluster: docs/install.md
+master-inside/guest | the Salt master is guest {guest} of this cluster: without quorum it cannot start, and HA may reset its node
+master-disk-low/space | the Salt master has only {percent} % of the space free in {folder}; with a full disk, it runs no check and no failover
+    -> make room on the master: df -h {folder}
+master-disk-low/inodes | the Salt master has only {percent} % of the inodes free in {folder}; without any, it runs no check and no failover
+    -> find and delete many small files on the master: df -i {folder}
+
 # the watch itself
 watch | report only: {used} of {most} failovers in 24 hours
 watch/armed | armed: {used} of {most} failovers in 24 hours
@@ -121,6 +153,8 @@ watch/remedy |  -> {remedy}
 watch-unchecked | the last check of the watch ended {ago} ago; it would miss an outage
     -> to see what stops a check: {salt-run:corosync.watch_look}
 watch-unchecked/never | events arrive, but no check of the watch has ended yet; it would miss an outage
+watch-unchecked/node | the watch has not checked {node} for {ago}; it would miss an outage
+    -> on the master: systemctl status salt-master; {salt-run:corosync.watch_look}
 watch-unheard | no beacon events received from {nodes:and}{time}
     -> have {nodes:and} report to the watch: salt -L {minions} state.apply corosync.watch
 watch-unheard/never | the watch cannot act yet: no beacon event has reached the master

@@ -29,6 +29,7 @@ from pve_corosync.node import (
     files,
     firewall_facts,
     free_space,
+    mail,
     partial_volumes,
     pong_sample,
     processes,
@@ -42,6 +43,7 @@ from pve_corosync.node import (
     tasks,
     transfers,
     undo_notes,
+    watch_timer,
 )
 from pve_corosync.tools import (
     bonds,
@@ -104,6 +106,10 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     if node.is_stopped and boot.has_quit_on_old_file():
         report["quit_on_old_file"] = True
     pong_sample.mark_counting(node, read_at)
+    if (silence := watch_timer.measure_silence()) is not None:
+        report["unchecked_s"] = round(silence)
+    if not mail.has_sendmail():
+        report["lacks_sendmail"] = True
     report["guards_moves"] = True
     report[COMBINES_CALLS] = True
     if runs.is_locked(runs.GOING_BACK):

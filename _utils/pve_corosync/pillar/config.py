@@ -25,6 +25,7 @@ class WatchPolicy:
     healthy_for: int  #: seconds that the network must be stable before the failback
     at_most: int  #: failovers in 24 hours
     boot_grace: int  #: seconds after the boot of all nodes in which it changes nothing
+    mail: bool = True  #: whether root gets mails
 
 
 @dataclass(frozen=True)

@@ -75,6 +75,7 @@ primary_hold | number | 5 to 3600 s | 30 | the same, if writes work, but the net
 healthy_for | number | 10 to 604800 s | 600 | how long the network must be stable before the failback
 at_most | number | 1 to 100 | 3 | failovers in 24 hours
 boot_grace | number | 0 to 3600 s | 300 | how long the watch changes nothing after all nodes have booted
+mail | flag | | true | `false`: neither the watch nor the nodes send [mail to root](watch.md#mails)
 
 # corosync:device | device-value
 host | address | | needed | the arbiter, on a network that does not fail with the links

@@ -491,7 +491,7 @@ class Reading:
         if given is None or given is False:
             return None
         wrong = given != {} and not self.has_keys(given, place, WATCH)
-        return self.section({} if wrong else given, place, WATCH, {"failover": None})
+        return self.section({} if wrong else given, place, WATCH, {"failover": None, "mail": True})
 
     def _device(self, given: Any, place: str, key: Key) -> dict[str, Any] | bool | None:
         """Return the quorum device: None if the pillar leaves it as it is, False if there is to be none."""

@@ -42,6 +42,9 @@ def build_report(outcomes: Sequence[PhaseOutcome], command: str) -> Report:
     report = cast(Report, {key: value for key, value in decisive.items() if key in INHERITED_KEYS})
     if failed:
         report |= {"failed": phases.PHASES[failed], "again": command}
+    for outcome in outcomes:  # also that of a phase which has run again since
+        if any(outcome.report.get("fingerprints", {}).values()):
+            report["fingerprints"] = outcome.report["fingerprints"]
     changed = [row["phase"] for row in rows if row["changed"]]
     if changed and decisive["result"] == "refused":  # its own summary says that nothing changed
         report["summary"] = format_message("refused-later", phases=changed)

@@ -408,6 +408,7 @@ def update_certs(run: Phase, force: bool | None = None, services: bool = True) -
     bad |= {node: "" for node in updates if node not in outcomes}
     restored = [node for node, row in outcomes.items() if row.get("restored")]
     renewed = [node for node in outcomes if updates[node] and node not in restored]
+    run.report["fingerprints"] = {"new": sorted(renewed), "restored": sorted(restored)}
     host_keys = [node for node, row in outcomes.items() if not updates[node] and row["changed"]]
     read_back = {node: row["facts"] for node, row in outcomes.items() if row.get("facts")}
     facts |= read_back

@@ -9,9 +9,10 @@ from typing import Any
 from pve_corosync import __version__, pillar_generator
 from pve_corosync.adapters import salt_config
 from pve_corosync.api.errors import RunError
+from pve_corosync.diagnosis.master_host import check_master_host, locate_master
 from pve_corosync.findings import found
 from pve_corosync.messages import format_message
-from pve_corosync.node import files
+from pve_corosync.node import files, hardware
 from pve_corosync.plan.protection import plan_protection
 from pve_corosync.setup.deployment import Deployment, build_deployment
 from pve_corosync.setup.master_change import MasterChange, list_clusters
@@ -55,6 +56,9 @@ class Setup(MasterChange):
         nodes = self._write_tops(plan) or survey.nodes
         if not self.test:
             self.refresh_pillar()
+        self.findings += check_master_host(
+            locate_master(files.boot_id(), hardware.list_machine_ids(), self._query)
+        )
         generated = {minion for pillar in plan.pillars for minion in pillar.minions}
         lacks_protection = self.protect and self._check_protection(nodes, generated)
         return self._list_next_steps(plan, nodes, has_edit=plan.lacks_pillar or lacks_protection)
@@ -109,6 +113,11 @@ class Setup(MasterChange):
                 yield SharedNames(
                     backend, sorted(names.intersection(listed)), position < backends.index("roots")
                 )
+
+    def _query(self, function: str, call: dict[str, Any]) -> dict[str, Any]:
+        """Return the answers, by minion, of the nodes that have this release."""
+        words = [f"{name}={value}" for name, value in call.items()]
+        return self.cli.call([*self.answers], function, *words) if self.answers else {}
 
     def _is_current(self, answer: Any) -> bool:
         return isinstance(answer, dict) and answer.get("facts", {}).get("code", {}).get("core") == self.code

@@ -33,6 +33,7 @@ from pve_corosync.watch import (
     auto_layout,
     decisions,
     followup,
+    mails,
     rejoin,
     suspicion,
     timers,
@@ -123,6 +124,7 @@ class WatchAction:
             layout = moved["layout"]
             decision = dataclasses.replace(decision, layout=layout)
             state = dataclasses.replace(state, goal=dataclasses.replace(state.goal, layout=layout))
+        goal = state.goal
         ok = moved.get("retcode") == exit_codes.OK
         links = next(iter(moved.get("phases") or ()), None)
         links_ok = links is not None and links["retcode"] == exit_codes.OK
@@ -140,6 +142,9 @@ class WatchAction:
             words = {"layout": layout, "why": moved.get("summary") or "see the journal"}
             words["command"] = commands.to_layout(layout, self.home)
             findings = [*refused, found("watch-refused", "" if state.goal else "by-hand", words=words)]
+        findings = findings + mails.report_certificates(moved)
+        if goal:
+            mails.queue_move(self.kept, goal, state, decision.why["text"], findings)
         return layout, {
             "summary": f"{decision.do} to {layout}: {'done' if ok else 'not done'}",
             "findings": findings,

@@ -131,6 +131,8 @@ class State:
     outage: SeenOutage | None = None
     rejoin: RejoinState = field(default_factory=RejoinState)
     blocked: BlockedPeriod | None = None
+    senders: list[str] = field(default_factory=list)  #: the minions for its mails; see ``watch.mails``
+    move_notes: list[str] = field(default_factory=list)  #: what the goal's tries have for the mail on it
 
     @classmethod
     def from_dict(cls, row: dict) -> State:

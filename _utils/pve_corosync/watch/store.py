@@ -9,22 +9,29 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
+import glob
+import logging
 import os
 import time
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from typing import TypedDict
 
 from pve_corosync.adapters import lookup
 from pve_corosync.adapters.master import Master
 from pve_corosync.cluster import response_schemas
 from pve_corosync.node import files, stored_records
-from pve_corosync.watch.state import ROUTINE_S, State
+from pve_corosync.watch.state import DAY_S, ROUTINE_S, State
+
+log = logging.getLogger(__name__)
 
 STATE = "watch.json"
 PAUSE = "watch-pause.json"
 IMPORTS = "watch-imports.json"
 LOCK = "watch.lock"
 NOTES = "watch"
+MAILS = "watch-mails"
+MAIL_LOCK = "watch-mails.lock"
 
 #: seconds after which an unchanged decision is reported again.
 REPEAT_AFTER_S = 300
@@ -33,6 +40,7 @@ IDLE_S = 600
 
 _PAUSE_SHAPE = {"until!": response_schemas.number}
 _IMPORTS_SHAPE = {"text!": response_schemas.text, "time!": response_schemas.number}
+_MAIL_SHAPE = {"subject! body! key!": response_schemas.text, "seconds! time!": response_schemas.number}
 _SUSPICION_SHAPE = {
     "kind!": response_schemas.text,
     "first! seen! since! due!": response_schemas.number,
@@ -66,10 +74,19 @@ _STATE_SHAPE = {
     "told lost": response_schemas.number,
     "last": {"do!": response_schemas.text, "time!": response_schemas.number},
     "failovers unstable": [response_schemas.number],
-    "blamed": response_schemas.TEXTS,
+    "blamed senders move_notes": response_schemas.TEXTS,
     "said checked": {"code!": response_schemas.text, "time!": response_schemas.number},
     "times": {response_schemas.text: response_schemas.maybe(response_schemas.number)},
 }
+
+
+class Mail(TypedDict):
+    """The arguments of ``corosync.send_mail``."""
+
+    subject: str
+    body: str
+    key: str
+    seconds: float
 
 
 class WatchStore:
@@ -85,10 +102,10 @@ class WatchStore:
         self.folder = os.path.join(self.base, lookup.folder_name(name))
 
     @contextlib.contextmanager
-    def lock(self) -> Iterator[bool]:
+    def lock(self, name: str = LOCK) -> Iterator[bool]:
         """Try to lock this cluster for a check; yield whether the lock was acquired."""
         os.makedirs(self.folder, mode=0o700, exist_ok=True)
-        with open(self._path(LOCK), "a", encoding="ascii") as file:
+        with open(self._path(name), "a", encoding="ascii") as file:
             try:
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
@@ -120,6 +137,34 @@ class WatchStore:
 
     def remove_import_note(self) -> None:
         files.remove(self._path(IMPORTS))
+
+    def queue_mail(self, mail: Mail) -> None:
+        now = time.time()
+        try:
+            files.write_json(os.path.join(self._path(MAILS), f"{now:.3f}.json"), {**mail, "time": now})
+        except OSError as exc:  # no check fails for a mail
+            log.warning("the mail %r is lost: %s", mail["subject"], exc)
+
+    @contextlib.contextmanager
+    def open_mail_queue(self) -> Iterator[dict[str, Mail]]:
+        """Yield the queued mails by their paths, the oldest first; none while another process sends them.
+
+        A mail that no node has taken for a day is dropped.
+        """
+        pattern = os.path.join(glob.escape(self._path(MAILS)), "*.json")
+        queue = {}
+        with contextlib.ExitStack() as stack:
+            if glob.glob(pattern) and stack.enter_context(self.lock(MAIL_LOCK)):
+                for path in sorted(glob.glob(pattern)):
+                    mail = stored_records.read(path, _MAIL_SHAPE)
+                    if mail and time.time() - mail.pop("time") < DAY_S:
+                        queue[path] = mail
+                    else:
+                        files.remove(path)
+            yield queue
+
+    def remove_mail(self, path: str) -> None:
+        files.remove(path)
 
     def record_check(self, minions: Iterable[str], due: float | None, checked_at: float) -> None:
         """Record a check for the reactor: its lock, its minions, when the next routine check is due, and when

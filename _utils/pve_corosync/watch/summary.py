@@ -61,6 +61,9 @@ def add_watch_status(
         report["watch"]["last_check"] = format_message("watch/last-waits", ago=ago)
     if silence and report["verdict"]["ok"]:
         report["findings"] = ordered([*report["findings"], silence])
+    lacking = [name for name, node in cluster.answered.items() if node.lacks_sendmail]
+    if lacking and policy and policy.mail and report["verdict"]["ok"]:
+        report["findings"] = ordered([*report["findings"], found("watch-no-sendmail", nodes=lacking)])
     return add_protection(report, config, cluster) if config else report
 
 

@@ -73,6 +73,7 @@ class Nodes(HangingSteps, SimulatedCluster):
         self.failures = collections.Counter()  # how often each was
         self.faulty_since = {}  # of read_beacon
         self.first_release = set()  # the nodes that run it
+        self.checked_at = {}  # node -> when the watch asked it last
         self.pillars = None  # the world's ``NodePillars``
 
     def report_facts(self, name):
@@ -84,6 +85,10 @@ class Nodes(HangingSteps, SimulatedCluster):
         current = dict.fromkeys(keys, True) | {"code": {}}  # how a master tells the release of a node
         daemon = self.sim.daemons[name]
         current |= {"uptime": self.clock - daemon.booted}
+        if name in self.checked_at:
+            current["unchecked_s"] = self.clock - max(self.checked_at[name], daemon.booted)
+        if name in self.no_sendmail:
+            current["lacks_sendmail"] = True
         facts = current | super().report_facts(name) | {"time": Clock(self).time()}
         facts |= self.pillars.report_digest(name) if self.pillars else {}
         if daemon.has_quit and name not in self.first_release:
@@ -210,6 +215,7 @@ class Nodes(HangingSteps, SimulatedCluster):
 
     def corosync_watch_facts(self, name, timeout=None):
         facts = self.report_facts(name)
+        self.checked_at[name] = self.clock
         if name not in self.first_release:
             daemon = self.sim.daemons.get(name)  # a node that has not joined has none
             facts = facts | {"watch_blocked": bool(daemon) and runs.BLOCKED in daemon.disk}

@@ -148,6 +148,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         )  # by HA for a maintenance; nodes that its guests do not leave
         self.tasks = {}  # node -> what is at work there
         self.guests = {}  # what pvecm.guests returns
+        self.mails = []  # (node, message) of those to root
+        self.no_sendmail = set()  # the nodes without a mail server
+        self.watch_timers = set()  # the nodes on which the timer of the watch runs
         self.open = set()  # (address, port) where something answers
         self.datacenter = {}  # what pve_node.migration_network returns
 

@@ -8,6 +8,8 @@ is not in :meth:`Machine.run` is not installed.
 import atexit
 import base64
 import contextlib
+import email
+import email.policy
 import errno
 import functools
 import ipaddress
@@ -19,7 +21,7 @@ import tempfile
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
 
-from pve_corosync.node import etc_pve_client, files, ping, runs, subprocesses
+from pve_corosync.node import etc_pve_client, files, mail, ping, runs, subprocesses, watch_timer
 
 from tests.support.simulator import simulation
 from tests.support.simulator.simulated_firewall import FirewallPrograms
@@ -218,6 +220,8 @@ class Machine(FirewallPrograms):
     def run(self, argv, timeout=5.0, data=None, kill=True):
         program, *arguments = map(str, argv)
         handler = {"ip": self._ip, "getent": self._getent, "ssh": self._ssh, "systemctl": self._systemctl}
+        if program == self.root + mail.SENDMAIL and self.name not in self.backend.no_sendmail:
+            handler[program] = functools.partial(self._sendmail, data)
         answer = self.run_firewall_program(program, arguments, data)
         if not answer and program not in handler:
             return subprocesses.Result(subprocesses.NOT_FOUND, "", f"{program}: not found", 0.0)
@@ -244,7 +248,29 @@ class Machine(FirewallPrograms):
         address = next(word for word in arguments if word.startswith("root@")).removeprefix("root@")
         return (255, "Connection timed out") if self.connect(address) else (0, "")
 
+    def _sendmail(self, data, arguments):
+        if self.daemon.full:
+            return 75, "postdrop: warning: uid=0: No space left on device"
+        assert arguments[-1] == "root"
+        self.backend.mails.append((self.name, email.message_from_bytes(data, policy=email.policy.default)))
+        return 0, ""
+
+    def _control_watch_timer(self, verb):
+        if watch_timer.TIMER_FILE not in self.daemon.disk:
+            return 1, "no such unit"
+        if verb == "enable":
+            self.backend.watch_timers.add(self.name)
+        elif verb == "disable":
+            self.backend.watch_timers.discard(self.name)
+        elif self.name not in self.backend.watch_timers:
+            return 1, "inactive"
+        return 0, ""
+
     def _systemctl(self, arguments):
+        if arguments == ["daemon-reload"]:
+            return 0, ""
+        if arguments[-1] == watch_timer.TIMER:
+            return self._control_watch_timer(arguments[0])
         if arguments[0] == "show":
             return 0, "\n".join(map(self._show_unit, arguments[arguments.index("--") + 1 :]))
         if arguments == ["restart", "pve-cluster.service"]:

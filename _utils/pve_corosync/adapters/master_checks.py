@@ -1,0 +1,49 @@
+"""The warnings of status on the master's own machine: its disk, and its place."""
+
+from __future__ import annotations
+
+import os
+import time
+from typing import Any
+
+from pve_corosync.adapters import lookup
+from pve_corosync.adapters.managed_cluster import ManagedCluster
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.response_schemas import number, text
+from pve_corosync.diagnosis.master_host import check_master_host, locate_master
+from pve_corosync.findings import Finding, found
+from pve_corosync.node import free_space, stored_records
+from pve_corosync.plan import phases
+
+PLACE = "master-place.json"
+#: a master hardly moves without a reboot, and listing the guests takes a node a second.
+PLACE_KEPT_S = 86400
+_PLACE_SCHEMA = {"boot!": text, "nodes!": [text], "time!": number, "place!": {text: text}}
+
+
+def check_disk(managed: ManagedCluster) -> list[Finding]:
+    """Return a warning if ``cachedir`` is almost full. With a full one, Salt runs no job and no runner."""
+    rows = free_space.list_low_disks([managed.master.opts["cachedir"]])
+    return [found("master-disk-low", row["lacks"], **row) for row in rows]
+
+
+def check_place(managed: ManagedCluster, observed: Cluster) -> list[Finding]:
+    """Return a warning if the master is a node or a guest of the cluster."""
+    nodes = sorted(observed.answered)
+    path = os.path.join(managed.folder, PLACE)
+    kept = stored_records.read(path, _PLACE_SCHEMA) if os.access(path, os.R_OK) else None
+    is_same = kept and (kept["boot"], kept["nodes"]) == (managed.boot, nodes)
+    if is_same and 0 <= time.time() - kept["time"] < PLACE_KEPT_S:
+        return check_master_host(kept["place"])
+    failures: dict[str, str] = {}
+
+    def query(function: str, call: dict[str, Any]) -> dict[str, Any]:
+        events = managed.call_nodes(nodes, function, call, managed.settings["gather_timeout"])
+        answers, errors = phases.values(nodes, events)
+        failures.update(errors)
+        return answers
+
+    place = locate_master(managed.boot, managed.machine_ids, query)
+    if place or not failures:
+        lookup.write(path, {"boot": managed.boot, "nodes": nodes, "time": time.time(), "place": place})
+    return check_master_host(place)

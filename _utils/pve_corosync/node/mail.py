@@ -1,0 +1,62 @@
+"""Mail to root, which Proxmox VE passes on to its notification targets, also without quorum.
+
+``/root/.forward`` pipes it to proxmox-mail-forward (its ``src/main.rs``). The subject becomes the title.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+import time
+
+from pve_corosync.cluster.response_schemas import number, text
+from pve_corosync.node import files, runs, stored_records, subprocesses
+
+log = logging.getLogger(__name__)
+
+#: every mail server has this program (Debian Policy, 11.6).
+SENDMAIL = "/usr/sbin/sendmail"
+#: it only queues the mail.
+TIMEOUT_S = 10.0
+LAST_MAIL = f"{files.RUN_DIR}/mail.json"
+
+
+def has_sendmail() -> bool:
+    return os.access(files.path(SENDMAIL), os.X_OK)
+
+
+def send(subject: str, body: str) -> bool:
+    """Hand a mail to the mail server, and return True. Without one, log the text and return False.
+
+    :raises files.Failed: the mail server has not taken it.
+    """
+    from email.message import EmailMessage  # every call for facts loads this file
+
+    message = EmailMessage()
+    message["To"] = "root"
+    message["Subject"] = " ".join(subject.split())
+    message["Auto-Submitted"] = "auto-generated"
+    message.set_content(body)
+    result = subprocesses.run([files.path(SENDMAIL), "-i", "root"], TIMEOUT_S, message.as_bytes())
+    if result.rc == subprocesses.NOT_FOUND:
+        log.warning("%s\n%s", subject, body)
+        return False
+    if result.rc != 0:
+        raise files.Failed(f"{SENDMAIL}: {result.complaint}")
+    return True
+
+
+def send_once(subject: str, body: str, key: str, seconds: float) -> str:
+    """Send a mail, unless the last one had the same key and is at most some seconds old.
+
+    Two masters that watch one cluster both ask for it. Return ``sent``, ``logged`` or ``repeated``.
+    """
+    with runs.locked("mail", TIMEOUT_S):
+        last = stored_records.read(files.path(LAST_MAIL), {"key!": text, "time!": number})
+        if last and last["key"] == key and 0 <= time.time() - last["time"] < seconds:
+            return "repeated"
+        is_sent = send(subject, body)
+        with contextlib.suppress(OSError):  # an error would make the master ask another node
+            files.write_json(files.path(LAST_MAIL), {"key": key, "time": time.time()})
+    return "sent" if is_sent else "logged"

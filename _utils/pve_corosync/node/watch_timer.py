@@ -1,0 +1,90 @@
+"""The systemd timer by which a node notices that the watch has stopped checking it.
+
+It starts :mod:`.node.watch_alarm`, and needs neither minion nor master. A downgrade removes that file and
+leaves the units behind, where their condition keeps them from running.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+
+from pve_corosync.node import files, runs, subprocesses
+
+#: seconds without a check after which a node raises the alarm. The watch checks hourly.
+LIMIT_S = 3 * 3600
+TIMER = "pve-corosync-watch-alarm.timer"
+TIMER_FILE = f"/etc/systemd/system/{TIMER}"
+SERVICE_FILE = TIMER_FILE.replace(".timer", ".service")
+#: exists from an alarm until the checks return.
+RECORD = f"{files.STATE_DIR}/watch-alarm.json"
+#: Salt's own Python changes its path with an upgrade of Salt.
+SYSTEM_PYTHON = "/usr/bin/python3"
+
+_TIMER_TEXT = """\
+# Written by the state corosync.watch of pve-corosync.
+[Unit]
+Description=Mail root if the watch of pve-corosync stops checking this node
+
+[Timer]
+OnCalendar=*:0/10
+
+[Install]
+WantedBy=timers.target
+"""
+_SERVICE_TEXT = """\
+# Written by the state corosync.watch of pve-corosync.
+[Unit]
+Description=Mail root if the watch of pve-corosync has stopped checking this node
+ConditionPathExists={program}
+
+[Service]
+Type=oneshot
+TimeoutStartSec=120
+Environment=LIMIT_S={limit}
+ExecStart="{python}" -I -S "{program}" $LIMIT_S
+"""
+
+
+def measure_silence() -> float | None:
+    """Return for how many seconds no check has come; None if this node has never expected one.
+
+    Only the time since the boot, and since the timer was installed, counts.
+    """
+    since = max(runs.watch_looked() or 0, files.changed(files.path(TIMER_FILE)))
+    return time.time() - max(since, files.booted()) if since else None
+
+
+def install(test: bool) -> bool:
+    """Have the timer run, now and after each boot; return whether that takes a change."""
+    program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "watch_alarm.py")
+    python = SYSTEM_PYTHON if os.path.exists(SYSTEM_PYTHON) else sys.executable
+    service = _SERVICE_TEXT.format(python=python, program=program.replace("%", "%%"), limit=LIMIT_S)
+    units = {files.path(SERVICE_FILE): service.encode(), files.path(TIMER_FILE): _TIMER_TEXT.encode()}
+    outdated = [path for path, data in units.items() if files.read(path) != data]
+    if not outdated and _is_timer("is-enabled") and _is_timer("is-active"):
+        return False
+    if not test:
+        for path in outdated:
+            files.ensure_folder(os.path.dirname(path), 0o755)
+            files.replace(path, units[path])
+        subprocesses.output(["systemctl", "daemon-reload"], 60)
+        subprocesses.output(["systemctl", "enable", "--now", TIMER], 60)
+    return True
+
+
+def remove(test: bool) -> bool:
+    """Take the timer and its record away; return whether there is one."""
+    present = [path for path in (TIMER_FILE, SERVICE_FILE) if files.read(files.path(path)) is not None]
+    if present and not test:
+        if TIMER_FILE in present:
+            subprocesses.output(["systemctl", "disable", "--now", TIMER], 60)
+        for path in (RECORD, *present):
+            files.remove(files.path(path))
+        subprocesses.output(["systemctl", "daemon-reload"], 60)
+    return bool(present)
+
+
+def _is_timer(question: str) -> bool:
+    return subprocesses.run(["systemctl", question, TIMER]).rc == 0

@@ -1,0 +1,114 @@
+"""Mail to root on real daemons. A stand-in for sendmail in each node keeps the mails in a folder there."""
+
+import email
+import email.policy
+import time
+
+import pytest
+from pve_corosync.messages import format_message
+from pve_corosync.node import mail, watch_timer
+
+from lab.cluster import wait_for
+from lab.patience import patient
+from lab.seed import MASTER
+from tests.lab.support.links import DEGRADED
+from tests.lab.support.phases import run
+from tests.lab.support.watching import KEPT, acted, await_first_check, brought, forgotten, in_force
+
+pytestmark = [pytest.mark.waits, pytest.mark.nightly]
+
+MAILBOX = "/run/lab-mails"
+SENDMAIL = (
+    f'#!/bin/sh\nmkdir -p {MAILBOX} && cat > {MAILBOX}/.new && mv {MAILBOX}/.new "{MAILBOX}/$(date +%s%N)"\n'
+)
+SERVICE = watch_timer.TIMER.replace(".timer", ".service")
+#: the timer fires so often in these tests.
+TICK_S = 4
+
+
+@pytest.fixture(scope="module")
+def with_watch(booted_lab):
+    with brought(booted_lab) as lab:
+        yield lab
+    for node in lab.nodes:
+        assert lab.exec(node, ["systemctl", "cat", watch_timer.TIMER]).returncode, "it goes with the watch"
+
+
+@pytest.fixture
+def watched(with_watch, lab):
+    """A watch that has checked its cluster, whose nodes have a mail server."""
+    forgotten(lab, home="ask")
+    for node in lab.nodes:
+        lab.write(node, mail.SENDMAIL, SENDMAIL)
+        lab.exec(node, ["chmod", "+x", mail.SENDMAIL], check=True)
+    await_first_check(lab)
+    yield lab
+    for node in lab.nodes:
+        lab.exec(node, ["rm", "-rf", mail.SENDMAIL, MAILBOX, *list_drop_in_folders()], check=True)
+        lab.exec(node, ["systemctl", "daemon-reload"], check=True)
+        lab.exec(node, ["systemctl", "start", "salt-minion"], check=True)
+    lab.exec(MASTER, ["systemctl", "start", "salt-master"], check=True)
+    lab.wait_minions()
+
+
+def list_drop_in_folders():
+    return [f"/run/systemd/system/{unit}.d" for unit in (watch_timer.TIMER, SERVICE)]
+
+
+def shorten_limit(lab, seconds):
+    texts = [
+        f"[Timer]\nOnCalendar=*:*:0/{TICK_S}\nAccuracySec=100ms\n",
+        f"[Service]\nEnvironment=LIMIT_S={seconds}\n",
+    ]
+    for node in lab.nodes:
+        for folder, text in zip(list_drop_in_folders(), texts):
+            lab.exec(node, ["mkdir", "-p", folder], check=True)
+            lab.write(node, f"{folder}/lab.conf", text)
+        lab.exec(node, ["systemctl", "daemon-reload"], check=True)
+
+
+def read_mails(lab):
+    """Return the mails of all nodes, the oldest first."""
+    names = [(name, node) for node in lab.nodes for name in lab.exec(node, ["ls", MAILBOX]).stdout.split()]
+    texts = [lab.exec(node, ["cat", f"{MAILBOX}/{name}"], check=True).stdout for name, node in sorted(names)]
+    return [email.message_from_string(text, policy=email.policy.default) for text in texts]
+
+
+def await_mails(lab, count):
+    """Return the subjects once there are so many mails, and any further one has had its time."""
+    wait_for(lambda: len(read_mails(lab)) >= count, 150, every=1, what=f"mail number {count}")
+    time.sleep(3 * TICK_S)
+    mails = read_mails(lab)
+    print(mails[-1])
+    return [message["Subject"] for message in mails]
+
+
+def test_a_stopped_master_sends_one_mail_and_its_return_one_more(watched):
+    lab = watched
+    cluster = run(lab, "corosync.status")[1]["cluster"]
+    alarm, all_clear = (format_message(f"mail/{key}", cluster=cluster) for key in ("unchecked", "checked"))
+    lab.exec(MASTER, ["systemctl", "stop", "salt-master"], check=True)
+    for node in lab.nodes:
+        lab.exec(node, ["systemctl", "stop", "salt-minion"], check=True)
+    shorten_limit(lab, round(patient(45)))
+    assert await_mails(lab, 1) == [alarm]
+
+    lab.exec(
+        MASTER, ["sh", "-c", f'sed -i \'s/"due": [0-9.]*/"due": 0/\' {KEPT}/watch/*.json'], check=True
+    )  # its hour is over, too
+    lab.exec(MASTER, ["systemctl", "start", "salt-master"], check=True)
+    for node in lab.nodes:
+        lab.exec(node, ["systemctl", "start", "salt-minion"], check=True)
+    assert await_mails(lab, 2) == [alarm, all_clear]
+
+
+def test_a_failover_by_the_watch_sends_exactly_one_mail(watched):
+    lab = watched
+    lab.cut("vrack")
+    in_force(lab, DEGRADED, 180)
+    acted(lab, "failover", "go-on")
+    await_mails(lab, 1)
+    cluster = run(lab, "corosync.watch_look")[1]["cluster"]
+    (message,) = read_mails(lab)
+    assert message["Subject"] == format_message("mail/failover", cluster=cluster, layout="degraded")
+    assert "pvenode cert info" in message.get_content()
