@@ -17,7 +17,8 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import Report, Tested
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
-from pve_corosync.run.followup_phases import Phase, phase
+from pve_corosync.run.closed_substitute import suggest_edit
+from pve_corosync.run.phase import Phase, phase
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, judge_stability, measure
 from pve_corosync.run.ssh_ports import ask_ssh_ports
@@ -50,12 +51,18 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     if active and not links:
         outlook = verdict.of_request(request, observed).get("next") if needs_failover else None
         if outlook and not outlook["ok"]:
+            if outlook["ok"] is None:
+                run.add_findings(found("protect-no-network", "failover", network=outlook["network"]))
             return run.ends("failed", outlook["text"])
         return run.ends("already", format_message("test-links/none"))
 
     result = _test_ports(run, links, observed)
+    if run.report.get("untested"):  # as if a node does not run a link that the others have
+        run.add_findings(*errors(plan.findings, request.force))
     if result == "done":
         result = _test_nodes(run, plan, observed)
+    if result == "failed" and needs_failover:
+        run.add_findings(*suggest_edit(run, observed))
     if result == "done" and not active and run.add_problems(errors(plan.findings)):
         result = run.ends("failed", errors(plan.findings, request.force)[0]["text"])
     if result == "done":
@@ -153,7 +160,7 @@ def _is_active(request: Request, observed: Cluster) -> bool:
 def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Result:
     if not links:
         return "done"
-    results, heard = measure(run, links, format_message("test-links", count=len(links)))
+    results, heard = measure(run, links, observed, format_message("test-links", count=len(links)))
     tested = judge(links, observed, results, heard)
     unstable = judge_stability(run, links, observed, results)
     has_problems = run.add_problems([*tested["findings"], *unstable, *alive(links, tested["ways"])])

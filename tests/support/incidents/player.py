@@ -18,6 +18,7 @@ from tests.support.incidents import (
     pillar_edits,
     pillar_mistakes,
     power_cuts,
+    preference,
     watch_duty,
 )
 from tests.support.incidents.rules import GRAVE_RULES, BrokenRule
@@ -75,6 +76,7 @@ class Player(
     node_faults.NodeFaults,
     power_cuts.PowerCuts,
     pillar_mistakes.PillarMistakes,
+    preference.Preferences,
 ):
     """The events of a sequence, and the operator who responds to them.
 
@@ -252,7 +254,8 @@ class Player(
     def highstate(self, node):
         for name in self.world.running:
             if node in (None, name):
-                results = self.world.highstate(name)
+                with self.judge_preference():
+                    results = self.world.highstate(name)
                 self.log(
                     f"    {name}: " + " | ".join(row["comment"] for row in results.values() if row["comment"])
                 )
@@ -272,6 +275,13 @@ class Player(
                 calls = len(self.world.calls)
                 self._type("salt-run corosync.watch_look")
                 watch_duty.check_next_run(self.world.called[calls:])
+            if (
+                is_on_duty
+                and report["result"] == "watch-booting"
+                and watch_duty.may_await_late_port(self.world)
+            ):
+                self.world.nodes.sleep(watch_duty.GRACE_S)
+                self._type("salt-run corosync.watch_look")
             self.world.nodes.sleep(2 * WATCH["healthy_for"])
         if is_on_duty and not self.is_disturbed:
             watch_duty.check_duty(self.judge)
@@ -422,8 +432,9 @@ class Player(
         self.substitutes.update(SUBSTITUTE.findall(line))
         verdicts = [report.get("verdict") or {} for report in self.reports]
         applies_edit = any(row.get("kind") == "pillar-changed" and row["command"] == line for row in verdicts)
-        self.reports = self.world.type(line, consoles)
-        self.log(f"  $ {line}" + "".join(f" @{name}" for name in consoles if name), self.reports)
+        with self.judge_preference(line):
+            self.reports = self.world.type(line, consoles)
+            self.log(f"  $ {line}" + "".join(f" @{name}" for name in consoles if name), self.reports)
         self.calm.check(is_automatic="watch_look" in line or bool(FAILBACK.search(line)))
         if ASKING.search(line):
             return self.reports

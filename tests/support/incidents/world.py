@@ -42,12 +42,14 @@ from tests.support.simulator.node_pillars import NodePillars
 from tests.support.simulator.simulated_cluster import SimulatedCluster
 from tests.support.simulator.simulated_machine import Clock, replace_everywhere, replaced
 from tests.support.simulator.simulated_minion import Minion, load_folder, set_dunders
+from tests.support.simulator.simulated_qdevice import DeviceFunctions
 from tests.support.simulator.simulated_samples import SimulatedSampler
 from tests.support.simulator.simulated_steps import HangingSteps
 from tests.support.simulator.simulated_task import SimulatedTask
 
 #: the functions of nodes by which a run changes the cluster.
 CHANGING = {"corosync.step", "pve_node.names", "pve_node.restart_pve_cluster", "pve_node.data_network"}
+CHANGING |= {"corosync.device_start", "corosync.device_stop", "pvecm.add", "pvecm.delnode"}
 #: seconds after which the lock of a dead run expires on a node.
 LOCK_TTL_S = 900
 #: seconds that it takes to start a command, and to get the answers to a call.
@@ -62,7 +64,7 @@ class Killed(BaseException):
     """The process of a run is gone: nothing that it does from here on has an effect."""
 
 
-class Nodes(HangingSteps, SimulatedCluster):
+class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
     """Nodes whose steps fail as real ones do if a network fails during a run, and that hold locks."""
 
     def __init__(self, request, sim):
@@ -72,6 +74,7 @@ class Nodes(HangingSteps, SimulatedCluster):
         self.cut = set()  # (network, node, peer) of the paths that are down
         self.failures = collections.Counter()  # how often each was
         self.faulty_since = {}  # of read_beacon
+        self.pongs = {}  # of count_pongs
         self.first_release = set()  # the nodes that run it
         self.checked_at = {}  # node -> when the watch asked it last
         self.pillars = None  # the world's ``NodePillars``
@@ -201,7 +204,6 @@ class Nodes(HangingSteps, SimulatedCluster):
             }
             for key in ("dead_for", "disturbed_for")
         }
-        pongs = {True: int(self.clock), False: 0}
         return noted | {
             "state": "running",
             "age": self.clock - self.sim.daemons[name].booted,
@@ -210,8 +212,18 @@ class Nodes(HangingSteps, SimulatedCluster):
             "local": facts["local"]["version"],
             "links": links,
             "downs": {peer: dict.fromkeys(rows, self.sim.ring) for peer, rows in links.items()},
-            "pongs": {peer: {key: pongs[up] for key, up in rows.items()} for peer, rows in links.items()},
+            "pongs": {peer: self.count_pongs(name, peer, rows) for peer, rows in links.items()},
         }
+
+    def count_pongs(self, name, peer, links):
+        """A link that is down keeps its count, until Corosync starts again or the link is replaced."""
+        daemon, counts = self.sim.daemons[name], {}
+        for number, is_up in links.items():
+            key = name, daemon.starts, peer, daemon.links[int(number)].get(peer)
+            if is_up:
+                self.pongs[key] = 1 + int(self.clock)
+            counts[number] = self.pongs.get(key, 0)
+        return counts
 
     def corosync_watch_facts(self, name, timeout=None):
         facts = self.report_facts(name)
@@ -231,7 +243,7 @@ class Master(master.Master):
             {"cachedir": world.cache, "pve_corosync": {}, "conf_file": "/etc/salt/master"},
             client=None,
             bus=None,
-            accepted=lambda target, kind: {id for id in world.node_of if kind != "list" or id in target},
+            accepted=world.list_accepted,
             pillar=lambda minion: {
                 "corosync": copy.deepcopy(world.pillars.compile(world.node_of.get(minion)))
             },
@@ -246,6 +258,9 @@ class Master(master.Master):
 
     def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, **_more):  # noqa: PLR0913
         world = self.world
+        if arbiters := [row for row in world.sim.arbiters.values() if row.minion in ids]:
+            world.nodes.sleep(CALL_S)
+            return {row.minion: row.respond(fun, kwarg) for row in arbiters if row.is_up}
         names = [world.node_of[minion] for minion in ids if world.is_connected(world.node_of[minion])]
         if not world.is_killed:
             world.nodes.await_job(names, fun, kwarg, lambda: self.on_wait(ids))
@@ -345,6 +360,9 @@ class Scenario:
         daemon.published = daemon.hosts[name]
         daemon.disk = {path: data for path, data in daemon.disk.items() if not path.startswith(files.RUN_DIR)}
         daemon.start(daemon.local)
+        self.sim.stop_qdevice(name)
+        if daemon.qdevice["enabled"]:
+            self.sim.start_qdevice(name)
         self.sim.silent.discard(name)
         self.nodes.due.discard(name)
         self.nodes.busy.pop(name, None)
@@ -389,6 +407,12 @@ class Scenario:
         os.mkdir(self.cache)
 
     # ---- Salt
+
+    def list_accepted(self, target, kind):
+        """Return the minions that a target selects; any but a list selects the nodes."""
+        if kind != "list":
+            return {*self.node_of}
+        return {*self.node_of, *(row.minion for row in self.sim.arbiters.values())} & {*target}
 
     def publish(self, minions, function, kwarg, on_response=None):
         """Return ``{minion: return event}`` of the minions that the master reaches."""

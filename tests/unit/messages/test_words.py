@@ -27,7 +27,7 @@ from tests.support.builders.rules_world import changed, layout, observed
 from tests.support.builders.verdicts import GOLDEN_FILE, format_heading
 from tests.support.simulator import device_cluster as devices
 from tests.support.simulator import simulation
-from tests.support.simulator.network_designs import DESIGNS, build_site
+from tests.support.simulator.network_designs import DESIGNS, Design, build_site
 from tests.support.simulator.simulated_cluster import cluster, run
 
 WORDS = pathlib.Path(__file__).parent / "words"
@@ -71,6 +71,14 @@ def test_findings_of_the_rules_match_the_golden_file(written):
     keep(messages.rules, found, written)
 
 
+CLOSED_NETWORKS = [
+    (Design(("ring0", "ring1"), "ring0", unused=("bulk",)), ["bulk"]),
+    (Design(("private",), "private", unused=("lan", "public")), ["public"]),
+    (Design(("ring0", "ring1"), "lan"), ["ring0"]),
+    (Design(("ring0", "ring1"), "lan"), ["ring0", "ring1"]),
+]
+
+
 def test_findings_of_a_port_test_match_the_golden_file(written):
     both, links = [("0 public", *NODES), ("0 public", *reversed(NODES))], fresh()
     good, own = build_responses(links), {"port": 5412, "own": 5405}
@@ -81,6 +89,7 @@ def test_findings_of_a_port_test_match_the_golden_file(written):
         "no address": build_responses(links, silent=[("0 public", "pve2")]),
         "no answer": good | {"0 public": {"pve1": good["0 public"]["pve1"], "pve2": None}},
         "a port in use": good | {"0 public": {"pve1": {"busy": "named", "peers": {}}}},
+        "a port of Corosync": good | {"0 public": {"pve1": {"busy": "corosync", "peers": {}}}},
         "a small MTU": changed(good, "0 public.pve1.peers.pve2.mtu", 1000),
         "one after the other": {"0 public": {name: late | {"busy": "", "peers": {}} for name in NODES}},
     }
@@ -98,6 +107,11 @@ def test_findings_of_a_port_test_match_the_golden_file(written):
     found["no ssh"] = rehearsal.probe(closed.request, closed)["findings"]
     closed.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": 22, "current": 2222}
     found["ssh on another port"] = rehearsal.probe(closed.request, closed)["findings"]
+    for design, networks in CLOSED_NETWORKS:
+        with build_site(design) as site:
+            site.sim.admits_peer_ssh = lambda network, *_pair, closed=networks: network not in closed
+            report = rehearsal.probe_failovers(site.backend.request, site.backend)
+        found[f"no ssh on {' and '.join(networks)}"] = report["findings"][-1:]
     keep(messages.probe, found, written)
 
 
@@ -106,6 +120,18 @@ def test_findings_on_a_qdevice_match_the_golden_file(written):
     for name in ("odd", "silent", "cut", "two_node", "votes", "filtered", "namesake"):
         backend = devices.cluster()
         found[name] = devices.carry_out(getattr(devices, name)(backend) or backend)["findings"]
+    for name, nodes in {"one of four is silent": 4, "the fourth has not joined": 3}.items():
+        backend = devices.cluster(nodes=("pve1", "pve2", "pve3", "pve4"))
+        backend.sim = simulation.Sim({0: "vrack"}, [*backend.sim.daemons][:nodes], silent=["pve4"])
+        found[name] = devices.carry_out(backend)["findings"]
+    backend = devices.cluster(nodes=("pve1", "pve2", "pve3", "pve4"))
+    backend.sim.harm("pve4", "it is off")
+    backend.request = build_request(load_config(backend.request.config.raw_pillar | {"skip": ["pve4"]}))
+    found["one of four is skipped"] = devices.carry_out(backend)["findings"]
+    backend = devices.cluster()
+    backend.sim.add_qdevice()
+    backend.sim.harm("pve2", "it is off")
+    found["its vote is needed"] = devices.carry_out(backend, False)["findings"]
     shared = devices.DEVICE | {"host": simulation.address("vrack", 99)}
     for name, wanted in {"none": None, "no minion": {"host": devices.HOST}, "shared": shared}.items():
         found[name] = devices.carry_out(devices.cluster(wanted))["findings"]
@@ -117,7 +143,7 @@ def test_findings_on_a_qdevice_match_the_golden_file(written):
     in_use = replace(backend.request.config.device, **shared)
     found["shared, in use"] = qdevice_state.check_device(view, backend.request.layout, in_use)
     backend = devices.cluster()
-    found["no layout"] = qdevice_state.check_all_healthy(
+    found["no layout"] = qdevice_state.check_members(
         topology.Topology(as_cluster(backend.gather()[0], backend.request.layout)), []
     )
     view = topology.Topology(
