@@ -40,8 +40,8 @@ LOAD_S = 10.0
 STILL_S = 60
 #: a node whose events have stopped for so long gets a check: its minion may be dead.
 UNHEARD_S = 300
-#: the longest time between two checks. The notes of 0.11.0 allow a day.
-HOUR_S = 3600
+#: the hourly check is overdue after this, whatever the note says: those of 0.11.0 allow a day.
+OVERDUE_S = 3900
 START_S = 10
 #: looks that work side by side, four for each GiB of memory: one has some 70 MB. Half of
 #: all clusters may lose one network at one moment.
@@ -187,7 +187,7 @@ def _is_due(note: dict, now: float) -> bool:
     """Return whether the time has come for a check, or a node's events have stopped since the last one."""
     looked = note.get("looked", now)
     due = note.get("due")
-    if due is not None and not looked <= now < min(due, looked + HOUR_S):  # or the clock went back
+    if due is not None and not looked <= now < min(due, looked + OVERDUE_S):  # or the clock went back
         return True
     for minion in note.get("minions", ()):
         with contextlib.suppress(OSError):

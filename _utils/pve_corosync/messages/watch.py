@@ -103,10 +103,10 @@ watch-healing/unstable | {cause}; layout {layout} stays
 watch-healing/dead | {networks:and} {networks:is|are} still down between some nodes; layout {layout} stays
 
 # mails
-mail/failover | cluster {cluster}: the watch has failed over to layout {layout}
-mail/home | cluster {cluster}: the watch has failed back to layout {layout}
-mail/given-up | cluster {cluster}: the watch has given up the move to layout {layout}
-mail/failing | cluster {cluster}: the watch's move to layout {layout} keeps failing
+mail-move/failover | cluster {cluster}: the watch has failed over to layout {layout}
+mail-move/home | cluster {cluster}: the watch has failed back to layout {layout}
+mail-move/given-up | cluster {cluster}: the watch has given up the move to layout {layout}
+mail-move/failing | cluster {cluster}: the watch's move to layout {layout} keeps failing
 mail/blocked | cluster {cluster}: the watch has been unable to act for an hour
 mail/next | Next, on the Salt master: {salt-run:corosync.status}
 mail/unchecked | cluster {cluster}: the watch has stopped checking

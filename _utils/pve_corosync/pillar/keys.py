@@ -98,7 +98,9 @@ class Key:
 
     @property
     def value(self) -> int | str | None:
-        """The default of a number or a choice; None if the table describes it in prose."""
+        """The default of a number, a flag or a choice; None if the table describes it in prose."""
+        if self.kind == "flag":
+            return self.default == "true"
         word = re.fullmatch(r"`(\w+)`", self.default)
         return int(self.default) if self.default.isdigit() else word[1] if word else None
 

@@ -62,7 +62,7 @@ def queue_move(store: WatchStore, goal: Goal, state: State, cause: str, findings
     if not outcome or not state.senders:
         return
     problems = [_format(item) for item in findings if item["code"] != "watch-certificates"]
-    subject = format_message(f"mail/{outcome}", cluster=store.name, layout=goal.layout)
+    subject = format_message(f"mail-move/{outcome}", cluster=store.name, layout=goal.layout)
     body = "\n\n".join([*notes, *problems, format_message("mail/next")])
     key = f"{outcome} {goal.layout} {goal.version}"
     store.queue_mail(Mail(subject=subject, body=body, key=key, seconds=SAME_MOVE_S))

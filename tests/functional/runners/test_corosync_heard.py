@@ -149,7 +149,7 @@ def age_marks(opts, **ages):
 
 
 def test_a_note_of_an_earlier_release_puts_no_check_off_for_a_day(opts, started):
-    note(opts, due=time.time() + 80000, looked=time.time() - 3700)
+    note(opts, due=time.time() + 80000, looked=time.time() - 4000)
     age_marks(opts, lock=9000)
     assert heard.event("pve1", "alive") == "started"
 

@@ -110,5 +110,5 @@ def test_a_failover_by_the_watch_sends_exactly_one_mail(watched):
     await_mails(lab, 1)
     cluster = run(lab, "corosync.watch_look")[1]["cluster"]
     (message,) = read_mails(lab)
-    assert message["Subject"] == format_message("mail/failover", cluster=cluster, layout="degraded")
+    assert message["Subject"] == format_message("mail-move/failover", cluster=cluster, layout="degraded")
     assert "pvenode cert info" in message.get_content()

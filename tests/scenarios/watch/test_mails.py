@@ -14,7 +14,7 @@ from tests.support.simulator.timeline import open_watched_cluster
 pytestmark = pytest.mark.slow
 
 HOUR_S = 3600
-KINDS = ("failover", "home", "given-up", "failing", "blocked")
+SUBJECTS = ("mail-move/failover", "mail-move/home", "mail-move/given-up", "mail-move/failing", "mail/blocked")
 #: the worlds of these tests leave it out.
 PREDICT_OUTAGE = next_outage.predict_outage
 
@@ -23,8 +23,8 @@ def list_mails(world):
     """Return the kind of each mail that root has got."""
     layouts = {*world.pillar["layouts"], *(layout for layout, _skip in world.watch_runs)}
     kinds = {
-        format_message(f"mail/{kind}", cluster=world.pillar["cluster_name"], layout=layout): kind
-        for kind in KINDS
+        format_message(key, cluster=world.pillar["cluster_name"], layout=layout): key.partition("/")[2]
+        for key in SUBJECTS
         for layout in layouts
     }
     return [kinds[message["Subject"]] for _node, message in world.nodes.mails]
