@@ -25,6 +25,7 @@ class WatchPolicy:
     healthy_for: int  #: seconds that the network must be stable before the failback
     at_most: int  #: failovers in 24 hours
     boot_grace: int  #: seconds after a node's boot in which it waits for what is not up yet
+    mail: bool = True  #: whether root gets mails
 
 
 @dataclass(frozen=True)
