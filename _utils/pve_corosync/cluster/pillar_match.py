@@ -10,7 +10,7 @@ import difflib
 import enum
 from collections.abc import Iterator
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 from pve_corosync import addresses as ip
@@ -77,6 +77,31 @@ def find_wrong_addresses(layout: Layout, observed: Cluster) -> list[WrongAddress
     :param layout: best the one that runs. In a cluster of two, it decides whose networks are swapped.
     """
     return [*_AddressCheck(layout, observed).find_all()]
+
+
+def find_foreign_addresses(layout: Layout, node: Node) -> list[WrongAddress]:
+    """Return the pillar's addresses of one member that it lacks, and in whose place it has another one.
+
+    Rented servers share no subnet, so any public address that the pillar lacks may be the one that was meant.
+    """
+    if not _is_member(node) or _check_identity(layout, node):
+        return []
+    wrong = {row.network: row for row in find_wrong_addresses(layout, Cluster({node.name: node}))}
+    listed = {network: row[node.name] for network, row in layout.networks.items() if node.name in row}
+    unlisted = [
+        at for at in node.own if at not in listed.values() and not (ip.unusable(at) or ip.private(at))
+    ]
+    used = {*node.resolved(node.name), *(link.get(node.name) for link in node.running.values())}
+    for network, value in listed.items():
+        others = [address for address in unlisted if ip.family(address) == ip.family(value)]
+        if others and not ip.private(value) and value not in used:
+            actual = max(others, key=partial(_rate_likeness, value))
+            wrong.setdefault(network, WrongAddress(node.name, network, value, actual))
+    return [row for row in wrong.values() if node.lacks(row.value)]
+
+
+def _rate_likeness(one: str, other: str) -> float:
+    return difflib.SequenceMatcher(None, one, other).ratio()
 
 
 def _check_identity(layout: Layout, node: Node) -> Mismatch | None:
@@ -171,4 +196,4 @@ class _AddressCheck:
     def _choose(self, node: Node, value: str, candidates: list[str]) -> str:
         """Return the candidate that is in use, or else the one that most resembles the pillar's value."""
         used = {row.get(node.name) for row in self.in_use}
-        return max(candidates, key=lambda at: (at in used, difflib.SequenceMatcher(None, value, at).ratio()))
+        return max(candidates, key=lambda at: (at in used, _rate_likeness(value, at)))

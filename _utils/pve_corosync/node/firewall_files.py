@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
+import json
 import random
 import time
 from collections.abc import Callable
 
 from pve_corosync import conf
-from pve_corosync.cluster.facts import CLUSTER_FW
+from pve_corosync.cluster.facts import CLUSTER_FW, VMLIST
 from pve_corosync.node import cluster_file, etc_pve_client, files, subprocesses
 from pve_corosync.tools import firewall
 
@@ -29,6 +31,19 @@ def get_host_fw() -> str:
 def read_host_options() -> dict[str, bool]:
     """Return :func:`.firewall.host_options` of this node."""
     return firewall.host_options(_read(get_host_fw()) or b"")
+
+
+def is_management_set_named(cluster_fw: bytes) -> bool:
+    """Return whether a rule of the cluster, of this node or of its guests names the set ``management``."""
+    if firewall.names_management_set(cluster_fw):
+        return True
+    names = [get_host_fw()]
+    with contextlib.suppress(KeyError, ValueError):  # there is no guest
+        for vmid, guest in json.loads(_read(VMLIST) or b"")["ids"].items():
+            if guest["node"] == files.host():
+                names.append(f"firewall/{vmid}.fw")
+    texts = etc_pve_client.read(names, cluster_file.READ_TIMEOUT).values()
+    return any(firewall.names_management_set(text.encode("latin-1")) for text in texts if text)
 
 
 def edit_cluster_fw(edit: Edit, timeout: float = WRITE_TIMEOUT) -> bool:

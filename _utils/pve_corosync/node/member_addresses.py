@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -56,7 +56,7 @@ def read_used_addresses(node: Node, networks: Networks, present: Networks) -> Us
         may_close=all(is_known) and not are_names_split(names, networks),
     )
     for subnet in _read_data_subnets(texts["datacenter.cfg"] or ""):
-        in_subnet = _find_data_addresses(subnet, node, used, online, networks, present)
+        in_subnet = _find_data_addresses(subnet, node, used, networks, present)
         used = replace(used, shared=in_subnet | used.shared)
     return used
 
@@ -114,7 +114,6 @@ def _find_data_addresses(
     subnet: str,
     node: Node,
     used: UsedAddresses,
-    online: dict[str, str],
     networks: Networks,
     present: Networks,
 ) -> dict[str, str]:
@@ -122,8 +121,6 @@ def _find_data_addresses(
 
     No file has these addresses, so the members are asked, as Proxmox VE asks them before a migration. Rules
     that stay as they are, with one address there for each node, need no answer.
-
-    :param online: ``{address: member}`` of the names of those that can be asked.
     """
 
     def select(addresses: dict[str, str]) -> dict[str, str]:
@@ -140,19 +137,25 @@ def _find_data_addresses(
     is_in_doubt = has_gap or (surplus > 0 and bool(kept.keys() - listed.keys()))
     if not is_in_doubt and listed.keys() <= admitted.keys():
         return kept | own
-    answers = _ask_addresses({name: at for at, name in online.items() if name != used.node})
+    answers = {member.name: member.own for member in ask_members({*used.members} - {used.node})}
     reported = select({at: name for name, addresses in answers.items() for at in addresses}) | own
     unanswered = {*used.members} - {used.node, *answers}
     return {at: name for at, name in kept.items() if unanswered and name not in answers} | reported
 
 
-def _ask_addresses(nodes: dict[str, str]) -> dict[str, list[str]]:
-    """Return ``{node: its addresses}`` of the nodes that answer over SSH at these addresses."""
+def ask_members(names: Collection[str]) -> list[Node]:
+    """Return those of some nodes that are members, and report their addresses over SSH.
+
+    They are asked where pmxcfs publishes them, never at an address of the pillar.
+    """
+    if not names:
+        return []
     from pve_corosync.node.peers import Peers  # few jobs ask other nodes
 
-    answers = Peers({name: name for name in nodes}, {"names": nodes}).facts({})
-    return {
-        name: [ip.canonical(text.partition("/")[0]) for row in facts["addresses"].values() for text in row]
-        for name, facts in answers.items()
-        if facts["addresses"]
+    text = etc_pve_client.read([".members"], cluster_file.READ_TIMEOUT)[".members"]
+    nodelist = pve.pmxcfs_members(text)["nodelist"] if text else {}
+    online = {
+        name: row["ip"] for name, row in nodelist.items() if name in names and row["online"] and row["ip"]
     }
+    answers = Peers({name: name for name in online}, {"names": online}).facts({})
+    return [Node(name, facts) for name, facts in answers.items() if facts["addresses"]]

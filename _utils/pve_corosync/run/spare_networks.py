@@ -34,7 +34,7 @@ def measure_spares(call: MinionCall, cluster: Cluster) -> Cluster:
     if not networks or len(cluster.members) < 2 or len(cluster.links) > link_options.MAX_LINK:
         return cluster
     cluster = reach.record_pings(cluster, ask("corosync.ping", {"networks": [*networks.values()]}))
-    silent = set()
+    silent: set[str] = set()
     for node in cluster.members.values():
         silent.update(address for address, answer in node.pings.items() if answer is None)
     port = link_options.port(find_free_number(cluster), {})

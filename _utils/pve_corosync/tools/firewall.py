@@ -35,7 +35,7 @@ SSH_SET = "pve-corosync-ssh"
 MARK = "# pve-corosync"
 #: marks the entries of :mod:`.firewall_access`, which the rest of this module leaves alone.
 FAILOVER_MARK = f"{MARK}-failover"
-#: the comment of the entry for the subnet of the nodes' names, in a set that an earlier release made.
+#: the comment of the entry for the subnet of the nodes' names, in a set ``management`` that we made.
 LOCAL_NETWORK = "local network"
 #: the ports from which Linux opens connections (net.ipv4.ip_local_port_range), and those above them.
 CLIENT_PORTS = "32768:65535"
@@ -45,6 +45,7 @@ _HEADER = re.compile(r"^\s*\[(\w+)(?:\s+(\S+))?\]\s*(?:#.*)?$")
 _OPTION = re.compile(r"^\s*(\w+):\s*(\S+)\s*$")
 _ALIAS = re.compile(r"^\s*local_network\s+(\S+)", re.IGNORECASE)
 _ACCEPTS_SSH = re.compile(r"^\s*IN\s+(SSH\(ACCEPT\)|ACCEPT\s.*-dport\s+(22|ssh)\b)", re.IGNORECASE)
+_MANAGEMENT_USE = re.compile(r"\s\+(dc/)?management(\s|$)", re.IGNORECASE)
 #: a header of rules takes no comment: this line before it says that we made it.
 _SECTION_NOTE = f"{MARK}: made the next section\n"
 
@@ -157,6 +158,7 @@ def cluster_fw(
     ssh_ports: Iterable[int] = (DEFAULT_PORT,),
     *,
     local_network: str | None = None,
+    needs_set: bool = False,
 ) -> bytes:
     """Return the file with the nodes let in: corosync's UDP ports and ssh; that UDP dropped for all others.
 
@@ -168,6 +170,7 @@ def cluster_fw(
         else it is left to those and to the policy.
     :param ssh_ports: the TCP ports on which the nodes reach each other by ssh.
     :param local_network: a subnet that would lose its access because the set ``management`` exists.
+    :param needs_set: a rule in another file names that set.
     :raises FirewallError: text before the first section; a bad address.
     """
     sections = _theirs(data)
@@ -187,7 +190,7 @@ def cluster_fw(
     admins = {network(item): "management" for item in management}
     admins = {item: admins[item] for item in drop_covered(admins)}
     lines = [f"{rule} {MARK}" for rule in rules(ports, close_ssh, bool(admins), ssh_ports)]
-    uses_set = _uses_management_set(parse_sections(data))
+    uses_set = needs_set or has_management_set(data) or names_management_set(data)
     if not uses_set:
         lines.append(_format_management_rule(SET))
     put_first(sections, "RULES", lines)
@@ -201,13 +204,21 @@ def cluster_fw(
     return join_sections(sections)
 
 
-def _uses_management_set(sections: list[FirewallSection]) -> bool:
-    """Return whether the nodes get their access by the set ``management``, and not by a rule.
+def names_management_set(data: bytes) -> bool:
+    """Return whether a rule in any file of the firewall names the set ``management``, even a disabled one."""
+    sections = parse_sections(data)
+    lines = [*_lines(sections, "rules"), *_lines(sections, "group")]
+    return any(_MANAGEMENT_USE.search(line.partition("#")[0]) for line in lines)
 
-    The state never makes that set: once it exists, proxmox-firewall before 1.2.0 stops accepting the subnet
-    of the node's name (firewall.rs create_management_ipset, before commit 0d7d42d). One that an earlier
-    release made stays, because any host.fw, and any guest or its backup, may have a rule that uses it.
+
+def has_management_set(data: bytes) -> bool:
+    """Return whether cluster.fw has the set ``management``, other than for a failover.
+
+    The state makes that set only for a rule that names it: once it exists, proxmox-firewall before 1.2.0
+    stops accepting the subnet of the node's name (firewall.rs create_management_ipset, before commit
+    0d7d42d). It then stays, because any host.fw, and any guest or its backup, may have such a rule.
     """
+    sections = parse_sections(data)
     lines = _lines(sections, "ipset", "management")
     is_theirs = any(section.has_header(MANAGEMENT_SET) and not section.made for section in sections)
     return is_theirs or any(

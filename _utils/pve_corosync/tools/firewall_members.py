@@ -14,6 +14,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from pve_corosync import addresses as ip
+from pve_corosync.pillar.layout import WrongAddress
 from pve_corosync.tools import firewall
 from pve_corosync.tools.firewall_additions import Rules
 
@@ -39,6 +40,21 @@ class UsedAddresses:
 def map_addresses(networks: Networks) -> dict[str, str]:
     """Return ``{canonical address: node}`` of all networks."""
     return {ip.canonical(address): node for row in networks.values() for node, address in row.items()}
+
+
+def replace_addresses(networks: Networks, wrong: Collection[WrongAddress]) -> Networks:
+    """Return the networks with the nodes' own addresses in place of wrong ones.
+
+    If a node has the address that the pillar gives to another, the two may be swapped. So its entry stays
+    until the other node has reported its own.
+    """
+    corrected = {name: dict(addresses) for name, addresses in networks.items()}
+    known = {(row.network, row.node) for row in wrong}
+    for row in wrong:
+        holders = [node for node, address in networks[row.network].items() if address == row.actual]
+        if all((row.network, node) in known for node in holders):
+            corrected[row.network][row.node] = row.actual
+    return corrected
 
 
 def are_names_split(names: dict[str, list[str]], networks: Networks) -> bool:

@@ -195,6 +195,21 @@ def test_any_file_comes_back_to_the_byte(lines):
     assert kept == [line for line in data.decode().splitlines() if line and line not in ours]
 
 
+@pytest.mark.parametrize(
+    ("text", "is_made"),
+    [
+        ("[RULES]\nIN ACCEPT -source +management -p tcp -dport 9100\n", True),
+        ("[group admins]\n|IN SSH(ACCEPT) -source +dc/Management\n", True),
+        ("[RULES]\nIN ACCEPT -source +management-2 # was +management\n", False),
+        ("[RULES]\nIN ACCEPT -source management\n", False),
+    ],
+)
+def test_the_set_management_is_made_for_a_rule_that_names_it(text, is_made):
+    once = fw.cluster_fw(text.encode(), NETWORKS)
+    assert (b"[IPSET management]" in once) == is_made
+    assert fw.cluster_fw(once, NETWORKS) == once and fw.remove(once) == text.encode()
+
+
 def test_a_changed_address_replaces_the_old_one():
     moved = dict(NETWORKS, public={"pve1": "198.51.100.77", "pve2": "203.0.113.20"})
     text = fw.cluster_fw(fw.cluster_fw(THEIRS, NETWORKS), moved).decode()
