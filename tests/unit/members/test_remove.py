@@ -117,7 +117,7 @@ def test_guests_and_jobs_block_the_removal_unless_forced(code):
 def test_each_obstacle_has_its_command():
     found = in_use("pve3", {"pve3/lxc/7.conf": "a"}, {"9-0": {"target": "pve3"}})
     assert "mv /etc/pve/nodes/pve3/lxc/7.conf /etc/pve/nodes/$(hostname)/lxc/7.conf" in found[0]["remedy"]
-    assert found[1]["remedy"].startswith("pvesr delete 9-0;")
+    assert found[1]["remedy"].startswith("pvesr delete 9-0 --keep;")
 
 
 def test_a_running_run_goes_first_and_the_lock_of_a_killed_one_is_taken_over():
@@ -132,13 +132,13 @@ def test_a_running_run_goes_first_and_the_lock_of_a_killed_one_is_taken_over():
     assert "run-dead" in codes(report, "warning") + codes(report, "info")
 
 
-def test_a_qdevice_must_be_removed_before_a_node():
+def test_a_qdevice_stops_a_removal_until_the_pillar_gives_it_up():
     backend = leaving()
-    edit(backend, "quorum {\n", "quorum {\n  device {\n    model: net\n  }\n")
+    backend.sim.add_qdevice()
     report = remove(backend)
     assert codes(report) == ["remove-qdevice"] and backend.calls == []
     (item,) = [item for item in report["findings"] if item["code"] == "remove-qdevice"]
-    assert item["data"] == {"nodes": ["pve1", "pve2"]} and "corosync.device" in item["remedy"]
+    assert item["data"] == {"nodes": ["pve1", "pve2"]} and "corosync:device" in item["remedy"]
 
 
 def test_the_last_of_two_nodes_gets_quorum_only_by_force():
