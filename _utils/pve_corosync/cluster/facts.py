@@ -91,6 +91,8 @@ RECORDS: dict[str, dict[str, Any]] = {
 }
 #: what runs out of time under timeout(1).
 TIMED_OUT = (124, 137)
+#: so many commands that hang use up the time for an answer (``node.peers.ASK_TIMEOUT``).
+HANGS_IN_ONE_ANSWER = 3
 #: ``RING_ROOT`` is for tests; a node has no such variable.
 SCRIPT = (
     'export LC_ALL=C PATH="$PATH:/usr/sbin:/usr/bin:/sbin:/bin"\nR=${RING_ROOT-}\n'
@@ -129,7 +131,7 @@ def parse(answer: str, minion: str = "") -> dict:
     """Return the facts of a node that was asked over ssh.
 
     :param answer: what :data:`SCRIPT` printed, perhaps broken off.
-    :raises FactsError: not one line of it is there, or the connection failed before ``/etc/pve`` was read.
+    :raises FactsError: not one line of it is there, or the connection failed before its end.
     """
     rows = {}
     for line in split_lines(answer):
@@ -142,10 +144,20 @@ def parse(answer: str, minion: str = "") -> dict:
             rows[words[0]] = Row(int(words[1]), text)
     if not rows:
         raise FactsError(f"no facts in the answer: {answer.strip()[:200] or 'it is empty'}")
-    lost = dict(COMMANDS).keys() - {*rows, "link", *PVE_FILES}
-    if lost and not any(row.late for row in rows.values()):  # files that were not sent would seem missing
+    if _has_broken_off(rows):  # files that were not sent would seem to be missing, or to hang
         raise FactsError("the answer broke off")
     return build(rows, minion)
+
+
+def _has_broken_off(rows: dict[str, Row]) -> bool:
+    """Return whether the end of an answer is missing, and no command that hangs explains it."""
+    lost = [name for name, _command in COMMANDS if name not in rows]
+    if not lost or lost[0] == "link":  # the first read of a blocked /etc/pve may outlast its timeout
+        return False
+    late = [name for name, row in rows.items() if row.late]
+    if lost[0] in PVE_FILES and {"link", *PVE_FILES}.intersection(late):
+        return False
+    return len(late) < HANGS_IN_ONE_ANSWER
 
 
 def build(rows: dict, minion: str = "") -> dict:

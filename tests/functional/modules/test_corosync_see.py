@@ -205,6 +205,27 @@ def test_a_peer_that_is_slow_on_four_networks_does_not_cost_four_timeouts(pair, 
     assert peers.facts(own) == {} and waits[1:] == [4]
 
 
+def format_answer(end, hung=()):
+    """Return the rows of an answer before the one named ``end``."""
+    names = [name for name, _command in node_facts.COMMANDS]
+    return "".join(f"{name} {124 if name in hung else 1} \n" for name in names[: names.index(end)])
+
+
+@pytest.mark.parametrize(
+    ("end", "hung"), [("key", ()), ("resources", ()), ("key", ["quorum"]), ("members", ["quorum"])]
+)
+def test_an_answer_that_ends_early_for_no_reason_shows_no_fault_of_the_peer(end, hung):
+    with pytest.raises(node_facts.FactsError):
+        node_facts.parse(format_answer(end, hung))
+
+
+@pytest.mark.parametrize(
+    ("end", "hung"), [("link", ()), ("members", ["link"]), ("link", ["cmap", "stats", "quorum"])]
+)
+def test_an_answer_that_ends_at_a_blocked_etc_pve_shows_that(end, hung):
+    assert node_facts.parse(format_answer(end, hung))["pmxcfs"]["state"] == "hung"
+
+
 def test_nonsense_is_no_answer():
     with pytest.raises(node_facts.FactsError, match="Welcome"):
         node_facts.parse("Welcome to pve2\n")
