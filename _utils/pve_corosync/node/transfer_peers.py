@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 
@@ -46,11 +47,14 @@ class TransferPeer:
         """Return root's processes outside its containers; none if they are not known."""
         return process_list.parse_processes(self._ask(process_list.COMMAND))
 
-    def has_address(self, address: str) -> bool:
+    def has_address(self, address: str) -> bool | None:
+        """Return whether it has an address; None if that is not known."""
         try:
             interfaces = corosync.ip_addresses(self._ask(["ip", "-j", "address", "show"]))
         except corosync.OutputError:
-            return False
+            return None
+        if not interfaces:
+            return None
         return any(text.partition("/")[0] == address for texts in interfaces.values() for text in texts)
 
     def _ask(self, remote: list[str]) -> str:
@@ -77,20 +81,30 @@ def find_member(address: str) -> str:
     """Return the other member that has an address, or "". The network of migrations may be in no file."""
     known = primary_network.build_guard((), ())
     own = Node("", {"local": {"text": files.read_text(files.path(files.LOCAL_CONF))}})
-    config = parse_pillar(last_pillar.load().get("pillar")).config
     networks = [*own.configured.values(), known.names, known.published]
     members = sorted({name for network in networks for name in network} - {files.host()})
-    for network in (*networks, *(config.networks.values() if config else ())):
+    if name := _look_up(address, members, networks):
+        return name
+    asked = {name: TransferPeer(name) for name in members}
+    with ThreadPoolExecutor(len(members) or 1) as pool:
+        futures = {
+            name: pool.submit(copy_context().run, asked[name].has_address, address) for name in members
+        }
+    answers = {name: future.result() for name, future in futures.items()}
+    if name := next((name for name in members if answers[name]), ""):
+        return name
+    # the pillar may be wrong: it counts only for a node that is offline, or that has lost its card
+    config = parse_pillar(last_pillar.load().get("pillar")).config
+    name = _look_up(address, members, config.networks.values() if config else ())
+    return name if name and (asked[name].is_unreachable or None not in answers.values()) else ""
+
+
+def _look_up(address: str, members: list[str], networks: Iterable[dict[str, str]]) -> str:
+    for network in networks:
         for name in members:
             if name in network and ip.canonical(network[name]) == address:
                 return name
-
-    def has_address(name: str) -> bool:
-        return TransferPeer(name).has_address(address)
-
-    with ThreadPoolExecutor(len(members) or 1) as pool:
-        answers = {name: pool.submit(copy_context().run, has_address, name) for name in members}
-    return next((name for name, answer in answers.items() if answer.result()), "")
+    return ""
 
 
 def find_owner(guest: str) -> str:

@@ -9,12 +9,20 @@ import subprocess
 from unittest import mock
 
 import pytest
-from pve_corosync.node import files, partial_volumes, processes, replication_state, stalled_transfers
+from pve_corosync.node import (
+    files,
+    last_pillar,
+    partial_volumes,
+    processes,
+    replication_state,
+    stalled_transfers,
+)
 from pve_corosync.node.import_scan import ImportScan
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.fakes._pve_world import World, until
 from tests.support.fakes.fake_proc import add_process
+from tests.support.simulator import simulated_cluster
 
 pytestmark = pytest.mark.slow
 
@@ -317,6 +325,43 @@ def test_an_import_from_an_unlisted_address_is_ended_only_if_a_member_has_that(n
     node.file("addresses", json.dumps([{"ifname": "eth2", "flags": ["UP"], "addr_info": own}]))
     node.run_on_peer()
     assert bool(node.end_orphans()) == is_member
+
+
+def start_import_beside_pillar(node, listed):
+    """Start an import from 10.99.0.2, which the pillar gives to the node ``listed``. pve3 is idle."""
+    pillar = simulated_cluster.pillar(["pve1", "pve2", "pve3"])
+    pillar["nodes"][listed]["addresses"]["bulk"] = "10.99.0.2"
+    node.file(last_pillar.PATH.lstrip("/"), json.dumps({"format": 1, "since": 1, "pillar": pillar}))
+    nodes = {f"pve{number}": {"id": number, "online": 1, "ip": f"10.66.0.{number}"} for number in (1, 2, 3)}
+    node.file("etc/pve/.members", json.dumps({"nodename": "pve1", "version": 1, "nodelist": nodes}))
+    login = LOGIN | {"SSH_CONNECTION": "10.99.0.2 40000 10.99.0.1 22"}
+    receiver = node.start_import(MIGRATION, silent_s=12, login=login)[0]
+    node.file("own", format_row(22, 40000, 12).replace(OLD, "10.99.0.2"))
+    node.file("of-peer", format_row(40000, 22, 12))
+    node.file("idle", f"      1 {HOST}  900000 /sbin/init\n")
+    for name, address in (("addresses", "10.99.0.2"), ("other", "10.99.0.3")):
+        own = [{"local": address, "prefixlen": 24}]
+        node.file(name, json.dumps([{"ifname": "eth2", "flags": ["UP"], "addr_info": own}]))
+    answers = '*Alias=pve3*" ps "*) cat idle ;; *Alias=pve3*" ip "*) cat other ;; '
+    answers += '*" ps "*) cat processes ;; *" ip "*) cat addresses ;; *) cat of-peer ;;'
+    node.tool("ssh", f'cd "$WORLD/root"; case "$*" in {answers} esac')
+    return receiver
+
+
+def test_the_source_of_an_import_is_the_node_that_has_the_address_whatever_the_pillar_says(node):
+    receiver = start_import_beside_pillar(node, "pve3")
+    node.run_on_peer(describe_task())
+    assert node.end_orphans() == [] and receiver.poll() is None
+    node.run_on_peer()
+    assert node.end_orphans()
+
+
+def test_the_pillar_names_a_source_that_is_offline(node):
+    start_import_beside_pillar(node, "pve2")
+    node.tool("ssh", UNREACHABLE)
+    assert node.end_orphans() == []
+    node.place_guest("pve1")
+    assert node.end_orphans()
 
 
 @pytest.mark.parametrize("start", [TransferNode.receive, lambda node: node.start_import(MIGRATION)])
