@@ -19,7 +19,9 @@ from pve_corosync.pillar import lossy_links
 from pve_corosync.pillar.digest import list_differences
 from pve_corosync.pillar.keys import TOTEM_KEYS
 from pve_corosync.pillar.last_good import INVALID, restore_validation_errors
+from pve_corosync.plan.phases import movers
 from pve_corosync.plan.request import Request
+from pve_corosync.rules.pillar_match import list_links_without_fallback
 
 CODE = "pillar-render"
 #: how many differing keys a message names.
@@ -89,9 +91,19 @@ def _can_undo(request: Request, copy: dict, key: str) -> bool:
 
 
 def is_urgent(request: Request, observed: Cluster) -> bool:
-    """Return whether a run is needed in an outage, or finishes a failover."""
-    view = reach.view_networks(observed.toward(request.layout, request.skip))
-    return view.needs_failover or _has_failover_begun(request, observed)
+    """Return whether a run is needed in an outage or for the last link, or finishes a failover."""
+    cluster = observed.toward(request.layout, request.skip)
+    if reach.view_networks(cluster).needs_failover or _lifts_timers(cluster):
+        return True
+    return _has_failover_begun(request, observed)
+
+
+def _lifts_timers(cluster: Cluster) -> bool:
+    """Return whether a run takes the timers from a link that has lost its fallback, and moves no name."""
+    links = set(list_links_without_fallback(cluster))
+    return any(links.intersection(node.slow_links) for node in cluster.members.values()) and not movers(
+        cluster
+    )
 
 
 def _has_failover_begun(request: Request, observed: Cluster) -> bool:

@@ -57,6 +57,13 @@ def _would_block_timer_lift(cluster: Cluster, wrong: WrongAddress) -> bool:
     layout = cluster.layout
     if wrong.network == layout.primary and cluster.node(wrong.node).published.get(wrong.node) != wrong.actual:
         return False
+    return bool(list_links_without_fallback(cluster))
+
+
+def list_links_without_fallback(cluster: Cluster) -> list[int]:
+    """Return the links of ``leave_lossy_links`` whose fallback is down, if the layout is active."""
+    layout = cluster.layout
     down = reach.view_networks(cluster).down
     failed = [number for number, link in layout.links.items() if link.network in down]
-    return list_yielding(layout, failed) != list_yielding(layout) and is_active(cluster, layout)
+    links = sorted({*list_yielding(layout)} - {*list_yielding(layout, failed)})
+    return links if links and is_active(cluster, layout) else []

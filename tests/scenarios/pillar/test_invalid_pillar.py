@@ -147,6 +147,24 @@ def test_loss_on_the_link_that_corosync_sends_on_is_an_outage(site, by):
     assert site.links()[0] != "ring0"
 
 
+@pytest.mark.parametrize("console", [None, "pve2"], ids=["master", "console"])
+def test_the_timers_of_the_last_link_are_lifted_and_then_nothing_more_is_applied(console):
+    with build_site(DESIGNS["recommended"], 3) as site:
+        site.pillar["leave_lossy_links"] = True
+        assert site.type("salt-run corosync.apply")["retcode"] == 0
+        good = copy.deepcopy(site.pillar)
+        for name in site.nodes:
+            site.backend.run_on_node(name, last_pillar.save, good, compute_digest(good))
+        serve_pillar(site, good | {"failback_after": "10 minutes"})
+        site.sim.dead = {"ring1"}
+        site.world.settle()
+        (command,) = [row["remedy"] for row in site.status()["findings"] if row["code"] == "link-no-fallback"]
+        command = "salt-call --local corosync.apply" if console else command
+        assert site.type(command, console)["result"] == "reached"
+        assert "knet_pong_count" not in site.sim.daemons["pve1"].options[0]
+        assert site.type(command, console)["retcode"] == 2
+
+
 def test_a_node_that_is_off_is_not_needed(site):
     add_typo(site)
     site.world.power_off("pve1")
