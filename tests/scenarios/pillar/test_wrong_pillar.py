@@ -8,6 +8,7 @@ from pve_corosync.plan.plan import Step
 
 from tests.support.incidents.rules import list_quorate
 from tests.support.simulator import simulation
+from tests.support.simulator.network_designs import Design, build_site
 
 pytestmark = pytest.mark.slow
 
@@ -119,6 +120,22 @@ def test_a_fault_of_the_mistyped_network_still_counts(watched, fault):
         world.sim.gone.add(("lan", "pve3"))
     check_twice(world)
     assert "lan" not in {world.sim.nets[address] for address in world.nodes.published().values()}
+
+
+@pytest.mark.parametrize("network", ["ring1", "cable"], ids=["used", "unused"])
+def test_the_watch_fails_back_beside_a_wrong_address_if_the_command_does(network):
+    with build_site(Design(("ring0", "ring1"), "lan", unused=("cable",))) as site:
+        site.pillar["watch"] = {"failover": "auto", "home": "auto", "healthy_for": 60}
+        site.sim.dead = {"lan"}
+        check_twice(site.world)
+        substitute = site.traffic()["names"]
+        mistype(site.world, network)
+        site.sim.dead = set()
+        is_allowed = run(site.world, "failback test=True")["retcode"] == 0
+        check_twice(site.world)
+        check_twice(site.world)
+        assert substitute != "lan" and is_allowed == (network == "cable")
+        assert site.traffic()["names"] == ("lan" if is_allowed else substitute)
 
 
 def test_the_consoles_end_an_outage_on_top_of_a_typo(plain_world):
