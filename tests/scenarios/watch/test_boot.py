@@ -63,6 +63,14 @@ def test_the_pillar_sets_the_grace(grace, due):
         assert due <= line.reports[-1]["times"]["links"] - simulation.NOW - line.start < due + 30
 
 
+def test_the_grace_counts_from_the_first_node_that_has_booted():
+    with open_watched_cluster("guide/3") as line:
+        line.cut_power(private=NEVER, pve2=100, pve3=200)
+        line.watch(420, lambda: line.now > 200 and not line.outsiders)
+        assert not line.outsiders
+        assert 300 <= line.reports[-1]["times"]["links"] - simulation.NOW - line.start < 330
+
+
 def test_one_node_that_has_run_for_long_ends_the_grace():
     with open_watched_cluster("guide/3") as line:
         for name in ("pve2", "pve3"):

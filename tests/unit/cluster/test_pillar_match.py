@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_config
-from pve_corosync.cluster.pillar_match import Kind, find_mismatches
+from pve_corosync.cluster.pillar_match import Kind, Mismatch, find_mismatches
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 
@@ -103,6 +103,12 @@ def test_the_nodes_of_another_cluster_contradict_its_name_and_not_each_address()
         (Kind.CLUSTER, n, "prod") for n in TWO
     ]
     assert all(row.is_foreign for row in mismatches)
+
+
+@pytest.mark.parametrize("kind", Kind)
+def test_only_a_pillar_with_the_right_cluster_and_minions_applies_to_a_node(kind):
+    mismatch = Mismatch(kind, "pve2", "corosync:nodes", "wanted", "actual")
+    assert mismatch.is_foreign == (kind not in (Kind.UNLISTED, Kind.ADDRESS))
 
 
 def test_a_minion_of_another_node_is_named():
