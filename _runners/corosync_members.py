@@ -165,7 +165,9 @@ def remove(
 
     The run is refused if the node still runs Corosync, has guests or is the target of replication jobs,
     or if the cluster has no quorum. In a cluster of two, the remaining node has no quorum. Use
-    ``force=remove-no-quorum`` there, and move the guests afterwards.
+    ``force=remove-no-quorum`` there, and move the guests afterwards. Other nodes may be reinstalled, or
+    offline if the pillar skips them. With ``device: false`` in the pillar, a QDevice is removed in the same
+    step; ``force=remove-qdevice`` keeps it.
 
     The node's folder in ``/etc/pve/nodes`` is kept. The report lists the node's SSH keys that are still
     authorized, and the command that removes them. Afterwards, remove the node from the pillar.
@@ -218,7 +220,8 @@ def device(
 
     The run installs the packages, sends each node its own certificate through Salt, adds the device to
     corosync.conf and starts the service. The cluster keeps its quorum and its links. ``device: false``
-    removes the device. If the device cannot work, the run is refused before it writes anything.
+    removes the device. If the device cannot work, the run is refused before it changes the cluster.
+    Nodes that the pillar skips may be offline if the others are a majority.
 
     Run it again to resume, or to connect a reinstalled node to the device.
 

@@ -16,9 +16,9 @@ SECTION = "quorum.device"
 
 
 def count_expected(cluster: Cluster) -> int:
-    """Return the votes that Corosync expects of the device; none if the layout removes it."""
+    """Return the votes that Corosync expects of the device in the cluster's file."""
     view = cluster.view
-    if not view.qdevice or SECTION in cluster.layout.settings:
+    if not view.qdevice:
         return 0
     votes = parse_integer(view.device.get("votes"))
     return len(view.nodes) - 1 if votes is None else votes

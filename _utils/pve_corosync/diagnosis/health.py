@@ -103,6 +103,8 @@ def conclude(diagnosis: Diagnosis) -> Conclusion:
     nodes = diagnosis.members
     fields = {"layout": diagnosis.wanted, "count": len(nodes), "networks": diagnosis.list_up_networks()}
     key = "healthy" if not diagnosis.skip else "healthy/without" if nodes[1:] else "healthy/alone"
+    if len(diagnosis.layout.nodes) == 1:
+        key = "healthy/single"
     text = diagnosis.format_message(key, **fields, between=nodes, skipped=diagnosis.skip)
     return Conclusion("healthy", text, notes=notes)
 

@@ -164,16 +164,22 @@ def plan_removal(
     if with_device:
         doc.remove(device_votes.SECTION)
         key = "take-out/device"
+    nodes = [name for name in layout.nodes if name in peers]
+    local, publish = plan_local_change(doc, format_message(key, node=removed), nodes, cluster)
+    return [replace(publish, number=1)] if only_publish else [local, publish]
+
+
+def plan_local_change(doc: conf.Document, text: str, nodes: list[str], cluster: Cluster) -> list[Step]:
+    """Return the steps ``local`` and ``publish`` for a file that gives its nodes quorum."""
     step = Step(
         "local",
         doc.version,
         doc.text,
-        format_message(key, node=removed),
-        nodes=[name for name in layout.nodes if name in peers],
+        text,
+        nodes=nodes,
         deadline_s=30,
         links=dict.fromkeys(doc.links(), ""),
         wait=Wait(quorate=True, writable=True),
         starts_from=cluster.digests,
     )
-    publish = replace(step, act="publish", text=format_message("publish-file"))
-    return [publish] if only_publish else [step, replace(publish, number=2)]
+    return [step, replace(step, act="publish", text=format_message("publish-file"), number=2)]

@@ -23,6 +23,7 @@ from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import errors, found
 from pve_corosync.members.arbiter import INSTALL_WAIT, QNETD, Arbiter
+from pve_corosync.members.nodelist_entry import plan_local_change
 from pve_corosync.members.procedure import Procedure, ProcedureRefused, Stopped, procedure
 from pve_corosync.members.qdevice_state import (
     build_settings,
@@ -118,7 +119,7 @@ def _set_up(run: Procedure, wanted: QuorumDevice, cluster: Cluster, test: bool) 
 def _remove(run: Procedure, cluster: Cluster, test: bool) -> Result:
     """Remove the device, and its leftovers on the nodes."""
     nodes = run.request.nodes
-    steps = _plan_steps(run, cluster, {SECTION: None})
+    steps = _plan_section_removal(run, cluster)
     running, with_leftovers = _find_leftovers(run, nodes, cluster)
     actions = {
         "; ".join(step.text for step in steps): steps,
@@ -130,6 +131,16 @@ def _remove(run: Procedure, cluster: Cluster, test: bool) -> Result:
         return _report_dry_run(run, actions, state)
     run.execute_steps(steps, nodes, choose_writer(nodes, cluster))
     return _finish(run, remove_leftovers(run, nodes, cluster), state, any(actions.values()))
+
+
+def _plan_section_removal(run: Procedure, cluster: Cluster) -> list[Step]:
+    """Return the steps that remove the section; from the local files first if only its vote is missing."""
+    if cluster.with_quorum or not cluster.view.qdevice:
+        return _plan_steps(run, cluster, {SECTION: None})
+    file = cluster.document()
+    file.remove(SECTION)
+    file.set_version(cluster.last_used_version + 1)
+    return plan_local_change(file, format_message("step/no-device"), run.request.nodes, cluster)
 
 
 def _find_leftovers(run: Procedure, nodes: list[str], cluster: Cluster) -> tuple[list[str], list[str]]:

@@ -99,13 +99,12 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     else:
         run.run_on_node(member, format_message("take-out", node=node), "pvecm.delnode", {"name": node})
     if steps and not steps[-1].wait.quorate:
-        run.report_state(run.observe_cluster())
-        lacking = found(
-            "remove-no-quorum", "still", severity="warning", nodes=others, words={"absent": absent}
-        )
-        return run.ends("removed", format_message("take-out/local", node=node), lacking)
+        return _name_missing_votes(run, node, others, absent)
     cluster = run.until(SPREAD_S, run.observe_cluster, lambda seen: not still_with_it(others, node, seen))
-    return _name_what_is_left(run, node, others, member, cluster, "removed")
+    result = _name_what_is_left(run, node, others, member, cluster, "removed")
+    if with_device:
+        return run.ends(result, format_message("take-out/done-both", node=node, others=others))
+    return result
 
 
 def _plan_steps(request: Request, node: str, cluster: Cluster, with_device: bool) -> list[Step]:
@@ -135,6 +134,16 @@ def _only_cut_off(run: Procedure, node: str, member: str, addresses: set[str]) -
         if run.ask([member], "network.connect", call, WAIT)[0].get(member, {}).get("result"):
             return [found("remove-alive", "ssh", node=node, address=address)]
     return []
+
+
+def _name_missing_votes(run: Procedure, node: str, others: list[str], absent: list[str]) -> Result:
+    """End a removal after which the absent nodes still have too many votes."""
+    run.report_state(run.observe_cluster())
+    words = {"absent": absent}
+    run.add_findings(found("remove-no-quorum", "still", severity="warning", nodes=others, words=words))
+    if node in run.request.layout.nodes:
+        run.add_findings(found("remove-in-pillar", node=node))
+    return run.ends("removed", format_message("take-out/local", node=node))
 
 
 def _name_what_is_left(

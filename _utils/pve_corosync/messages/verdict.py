@@ -214,6 +214,7 @@ place |  on {layout}{since}
 place/none | , but its links match no layout of the pillar
 healthy | {cluster} is healthy on {layout}: {count} nodes, quorum, {networks:and} up.
 healthy/alone | {cluster} is healthy on {layout}: {between:and} alone has quorum, {skipped:and} {skipped:is|are} skipped.
+healthy/single | {cluster} is healthy on {layout}: {between:and} is its only node, and has quorum.
 healthy/without | {cluster} is healthy on {layout} without {skipped:and}: {count} nodes, quorum, {networks:and} up.
 skipped | {node} is skipped, and is no member now: no guest can start there. The cluster has {votes} {votes:vote|votes}, and needs {needed}.
 skipped/member | {node} is skipped, but votes as a member. It is not checked, and no failover moves its node name.

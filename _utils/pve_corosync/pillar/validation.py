@@ -104,15 +104,17 @@ class Reading:
         case: str = "",
         words: dict[str, Any] | None = None,
         remedy: str = "",
+        severity: str | None = None,
         **data: Any,
     ) -> None:
         """Add one finding; its place is ``corosync:nodes:pve2:nodeid``.
 
-        :param given: what stands there, for the text. :param words, remedy: as for ``findings.found``.
+        :param given: what stands there, for the text. :param words, remedy, severity: see ``findings.found``.
         """
         data = {"place": place, "allowed": allowed} | data
         words = data | {"given": given} | (words or {})
-        item = found(code, case, words=words, remedy=remedy, **{key: _cut(data[key]) for key in data})
+        data = {key: _cut(value) for key, value in data.items()}
+        item = found(code, case, severity=severity, words=words, remedy=remedy, **data)
         item["text"] = _cut(item["text"])
         item["remedy"] = _cut(item["remedy"])
         self.findings.append(item)
@@ -453,9 +455,11 @@ class Reading:
         for name in skip:
             if str(name) not in nodes:
                 allowed = ", ".join(sorted(nodes)) or "none"
-                self.add("skip-unknown", place, name, allowed, "not-in-pillar", value=str(name))
-                if NODE_NAME.fullmatch(str(name)):  # a node that is gone must not stop a failover
-                    self.findings[-1]["severity"] = "warning"
+                # the name of a node that is gone must not stop a failover
+                severity = "warning" if NODE_NAME.fullmatch(str(name)) else "error"
+                self.add(
+                    "skip-unknown", place, name, allowed, "not-in-pillar", severity=severity, value=str(name)
+                )
         return [str(name) for name in skip if str(name) in nodes]
 
     def _fast_ping(self, given: Any, place: str, _key: Key) -> dict[str, int | None]:

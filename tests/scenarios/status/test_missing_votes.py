@@ -4,6 +4,10 @@ import pytest
 from pve_corosync.messages import format_message
 
 from tests.support.incidents.rules import find_routes
+from tests.support.simulator.simulated_qdevice import SECTION
+
+#: as ``pvecm qdevice setup`` writes it for an odd number of nodes.
+LMS = SECTION.replace("ffsplit", "lms").replace("    votes: 1\n", "")
 
 
 def read_screen(world, console=None):
@@ -26,6 +30,59 @@ def test_an_arbiter_that_gives_no_vote_is_named(design_world):
     world.sim.add_qdevice("mute")
     world.power_off("pve2")
     assert "203.0.113.9" in read_screen(world)
+
+
+@pytest.mark.parametrize(
+    ("count", "off", "votes"), [(5, ["pve5"], "4 of 9"), (4, ["pve3", "pve4"], "2 of 5")]
+)
+def test_no_failover_locks_out_the_nodes_that_would_make_up_for_the_arbiter(design_world, count, off, votes):
+    """The arbiter is a guest of the cluster, and cannot start without quorum."""
+    world = design_world(f"guide/{count}/generated")
+    world.pillar["watch"] = {"failover": "auto"}
+    world.sim.add_qdevice("mute", LMS if count % 2 else SECTION)
+    for name in off:
+        world.power_off(name)
+    version = world.sim.daemons["pve1"].version
+
+    verdict = world.ask_status()
+    assert format_message("votes/qdevice", votes=f"{votes} votes") in verdict["text"]
+    assert off[0] in verdict["text"] and not verdict["command"]
+    for _ in range(3):
+        world.type("salt-run corosync.watch_look")
+        world.nodes.sleep(20)
+    assert world.run("corosync.failover", "degraded", skip=",".join(off))["result"] == "refused"
+    assert world.sim.daemons["pve1"].version == version
+
+    world.boot(off[0])
+    assert world.sim.has_quorum("pve1")
+
+
+def test_nothing_reloads_a_cluster_whose_quorum_rests_on_a_vote_set_by_hand(design_world):
+    world = design_world("guide/5/generated")
+    world.pillar["watch"] = {"failover": "auto"}
+    world.sim.add_qdevice("mute", LMS)
+    world.power_off("pve5")
+    for daemon in world.sim.daemons.values():  # corosync-quorumtool -v 2; a reload undoes it
+        daemon.votes = daemon.votes | {"pve4": 2}
+
+    world.type("salt-run corosync.watch_look")
+    for name in world.running:
+        world.highstate(name)
+    world.follow(world.ask_status()["command"])
+    assert world.sim.has_quorum("pve1")
+
+
+@pytest.mark.parametrize("state", ["votes", "mute"])
+def test_a_failover_counts_on_an_arbiter_only_if_the_nodes_reach_it(design_world, state):
+    """It votes for none of two single nodes out of four, but for both together."""
+    world = design_world("guide/4/generated")
+    world.sim.add_qdevice(state)
+    world.power_off("pve3")
+    world.power_off("pve4")
+    world.sim.dead = {"private"}
+    report = world.run("corosync.status")
+    assert ("failover" in report["verdict"]["command"]) == (state == "votes")
+    assert any(item["code"] == "qdevice-mute" for item in report["findings"]) == (state == "mute")
 
 
 def test_a_node_that_is_off_does_not_hide_the_network_to_repair(design_world):
