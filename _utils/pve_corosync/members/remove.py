@@ -13,7 +13,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from pve_corosync import commands
-from pve_corosync.cluster import conf_copies
+from pve_corosync.cluster import conf_copies, device_votes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, errors, found
@@ -111,14 +111,12 @@ def _plan_steps(request: Request, node: str, cluster: Cluster, with_device: bool
     """Return the steps that take the node out of the files; none if ``pvecm delnode`` can do it."""
     layout = request.layout
     others = {name: cluster.node(name) for name in _list_remaining(request, node, cluster)}
-    if find_read_only(others):
+    is_outvoted = _is_outvoted(request, node, cluster)
+    if is_outvoted or find_read_only(others):
         fresh = [name for name in layout.nodes if name != node and _is_reinstalled(name, cluster)]
         steps = plan_removal(layout, node, cluster, fresh=fresh, with_device=with_device)
-        votes = cluster.votes()
-        missing = sum(votes[name] for name in _list_absent(node, cluster))
-        if sum(votes.get(name, 1) for name in others) > missing:
-            return steps
-        return [replace(steps[0], wait=Wait())]  # the next removal restores quorum, and publishes both
+        # without a majority nothing can be published; the next removal does that
+        return [replace(steps[0], wait=Wait())] if is_outvoted else steps
     if with_device:
         return [replace(plan_removal(layout, node, cluster, with_device=True)[0], act="cluster")]
     if has_fixed_votes(cluster) or _is_unpublished(others, node):
@@ -156,12 +154,11 @@ def _name_what_is_left(
     run.report_state(cluster)
     if late := still_with_it(others, node, cluster):
         raise Stopped(format_message("take-out/open", node=node, nodes=late))
-    if run.request.layout.device is False and not any(cluster.node(name).conf.qdevice for name in others):
-        run.report_state(
-            cluster.with_nodes(*qdevice.remove_leftovers(run, others, cluster).answered.values())
-        )
-    elif result == "already" and (users := find_device_users(get_running_peers(cluster, node))):
-        run.add_findings(found("remove-qdevice", "kept", severity="warning", nodes=users))
+    if _drops_device(run.request):
+        if users := [name for name in others if cluster.node(name).conf.qdevice]:  # the node went without it
+            run.add_findings(found("remove-qdevice", "kept", severity="warning", nodes=users))
+        else:
+            qdevice.remove_leftovers(run, others, cluster)
     run.add_findings(*find_old_keys(run, node, member, joined=False))
     if node in run.request.layout.nodes and not _is_reinstalled(node, cluster):
         run.add_findings(found("remove-in-pillar", node=node))
@@ -209,6 +206,10 @@ def check_removal(request: Request, node: str, cluster: Cluster) -> list[Finding
         ids = {layout.nodes[name].nodeid for name in others}
         together = all(ids <= one.members for one in others.values())
         findings.append(found("remove-no-quorum", nodes=lost, forceable=together, words={"node": node}))
+    elif others and _is_outvoted(request, node, cluster):
+        variant = "device" if _drops_device(request) and find_device_users(others) else "reload"
+        words = {"absent": _list_absent(node, cluster)}
+        findings.append(found("remove-no-quorum", variant, nodes=[*others], words=words))
     kinds = ["local"] if _is_unpublished(others, node) else [*conf_copies.FILES]
     findings += check_same_config("remove-not-level", others, node, kinds=kinds)
     if not _drops_device(request) and (have := find_device_users(others)):
@@ -219,6 +220,23 @@ def check_removal(request: Request, node: str, cluster: Cluster) -> list[Finding
 
 def _drops_device(request: Request) -> bool:
     return request.layout.device is False and "remove-qdevice" not in request.force
+
+
+def _is_outvoted(request: Request, node: str, cluster: Cluster) -> bool:
+    """Return whether absent members would keep the running ones from a majority after the removal."""
+    votes = cluster.votes()
+    running = get_running_peers(cluster, node)
+    members = set[int]().union(*(peer.members for peer in running.values()))
+    present = sum(votes.get(name, 0) for name in running)
+    missing = 0
+    for name in _list_absent(node, cluster):
+        if cluster.nodelist[name]["nodeid"] in members:  # only its minion is silent
+            present += votes[name]
+        else:
+            missing += votes[name]
+    if not _drops_device(request):
+        present += device_votes.predict(cluster, running)
+    return missing > 0 and missing >= present
 
 
 def _is_unpublished(others: dict[str, Node], node: str) -> bool:

@@ -65,6 +65,10 @@ remove-alive/ssh | {node} answers on {address}: it is only cut off, and its gues
     -> repair its network; or power it off at its console, if you do not need it any more
 remove-no-quorum | no quorum on {nodes:and}: the vote of {node} is missing
     -> start {node} again; if it is gone for good and stays off, see runbook.md in the manual
+remove-no-quorum/reload | {nodes:and} would lose quorum: the removal ends `pvecm expected`, and {absent:and} {absent:is|are} offline
+    -> start {absent:and}
+remove-no-quorum/device | {nodes:and} would lose quorum with the quorum device, because {absent:and} {absent:is|are} offline
+    -> start {absent:and}; to keep the device until the last dead node is removed: {add:force=remove-qdevice}
 remove-no-quorum/still | {nodes:and} still {nodes:has|have} no quorum without {absent:and}
     -> start {absent[0]}; if it is gone for good: {salt-run:corosync.remove {absent[0]} force=remove-no-quorum}
 

@@ -4,6 +4,7 @@ import pytest
 
 from tests.support.incidents.world import Killed
 from tests.support.simulator.member_site import get_finding, list_errors, read_command
+from tests.support.simulator.simulated_qdevice import LMS_SECTION
 
 DEVICE = "salt-run corosync.device"
 STATUS = "salt-run corosync.status"
@@ -159,6 +160,32 @@ def test_the_last_of_three_nodes_gets_quorum_with_the_second_removal(member_site
     site.succeed(read_command(report, "remove-no-quorum"))
     assert site.members == site.quorate == ["pve1"]
     assert "pve2" not in site.sim.daemons["pve1"].cluster
+
+
+def test_the_last_man_standing_keeps_the_qdevice_until_the_last_removal(member_site):
+    site = member_site(3)
+    site.sim.add_qdevice(section=LMS_SECTION)
+    site.lose("pve2", "pve3")
+    site.pillar.update(device=False, skip=["pve3"])
+    report = site.refuse("salt-run corosync.remove pve2", "remove-no-quorum")
+    assert "force=remove-qdevice" in get_finding(report, "remove-no-quorum")["remedy"]
+
+    site.succeed("salt-run corosync.remove pve2 force=remove-qdevice")
+    site.succeed("salt-run corosync.remove pve3")
+    assert site.members == site.quorate == ["pve1"] and not site.has_section
+
+
+def test_no_removal_ends_the_quorum_of_pvecm_expected(member_site):
+    site = member_site(3)
+    site.lose("pve2", "pve3")
+    site.sim.daemons["pve1"].needs = 1
+    site.pillar["skip"] = ["pve3"]
+    site.refuse("salt-run corosync.remove pve2", "remove-no-quorum")
+
+    site.world.boot("pve3")
+    site.pillar["skip"] = []
+    site.succeed("salt-run corosync.remove pve2")
+    assert site.quorate == ["pve1", "pve3"]
 
 
 def test_the_third_node_returns_between_the_two_removals(member_site):

@@ -4,10 +4,7 @@ import pytest
 from pve_corosync.messages import format_message
 
 from tests.support.incidents.rules import find_routes
-from tests.support.simulator.simulated_qdevice import SECTION
-
-#: as ``pvecm qdevice setup`` writes it for an odd number of nodes.
-LMS = SECTION.replace("ffsplit", "lms").replace("    votes: 1\n", "")
+from tests.support.simulator.simulated_qdevice import LMS_SECTION, SECTION
 
 
 def read_screen(world, console=None):
@@ -39,7 +36,7 @@ def test_no_failover_locks_out_the_nodes_that_would_make_up_for_the_arbiter(desi
     """The arbiter is a guest of the cluster, and cannot start without quorum."""
     world = design_world(f"guide/{count}/generated")
     world.pillar["watch"] = {"failover": "auto"}
-    world.sim.add_qdevice("mute", LMS if count % 2 else SECTION)
+    world.sim.add_qdevice("mute", LMS_SECTION if count % 2 else SECTION)
     for name in off:
         world.power_off(name)
     version = world.sim.daemons["pve1"].version
@@ -60,7 +57,7 @@ def test_no_failover_locks_out_the_nodes_that_would_make_up_for_the_arbiter(desi
 def test_nothing_reloads_a_cluster_whose_quorum_rests_on_a_vote_set_by_hand(design_world):
     world = design_world("guide/5/generated")
     world.pillar["watch"] = {"failover": "auto"}
-    world.sim.add_qdevice("mute", LMS)
+    world.sim.add_qdevice("mute", LMS_SECTION)
     world.power_off("pve5")
     for daemon in world.sim.daemons.values():  # corosync-quorumtool -v 2; a reload undoes it
         daemon.votes = daemon.votes | {"pve4": 2}

@@ -26,6 +26,8 @@ SECTION = """  device {
     votes: 1
   }
 """
+#: as ``pvecm qdevice setup`` writes it for an odd number of nodes.
+LMS_SECTION = SECTION.replace("ffsplit", "lms").replace("    votes: 1\n", "")
 
 
 @dataclasses.dataclass
