@@ -80,7 +80,7 @@ def observe() -> dict:
 
 
 @public
-def status(pillar: Document | None = None) -> Report:
+def status(pillar: Document | None = None, skip: SomeNames | None = None) -> Report:
     """
     Show the cluster as this node sees it: quorum, versions, links, the active layout and any problems.
 
@@ -90,6 +90,9 @@ def status(pillar: Document | None = None) -> Report:
         Data to use instead of this minion's pillar key ``corosync``. salt-ssh passes the master's pillar
         this way.
 
+    skip
+        Nodes to skip, separated by commas.
+
     Exit code: 0 if nothing is wrong, otherwise 1.
 
     CLI Example:
@@ -98,7 +101,7 @@ def status(pillar: Document | None = None) -> Report:
 
         salt-call --local corosync.status
     """
-    return _set_exit_code(build_status(_get_minion(), pillar))
+    return _set_exit_code(build_status(_get_minion(), pillar, skip or ()))
 
 
 @public

@@ -32,9 +32,12 @@ def __virtual__() -> str:
     return __virtualname__
 
 
-def status() -> dict:
+def status(skip: Any = None) -> dict:
     """
     Show the status of a node and its view of the other nodes, using the master's pillar.
+
+    skip
+        Nodes to skip, separated by commas.
 
     CLI Example:
 
@@ -42,7 +45,7 @@ def status() -> dict:
 
         salt-ssh 'pve*' corosync.status
     """
-    return _asked("status")
+    return _asked("status", skip=skip)
 
 
 def plan(layout: Any = None, degraded: Any = False, skip: Any = None, force: Any = None) -> dict:

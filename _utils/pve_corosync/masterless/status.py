@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Any
 
 from pve_corosync.adapters import salt_module as shell
@@ -24,19 +25,18 @@ from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.verification.receives import check_receives
 
 
-def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
+def build_status(minion: LocalMinion, pillar: Any = None, skip: Collection[str] = ()) -> Report:
     """Return the status report.
 
     :param pillar: the caller's data, to use instead of the minion's pillar.
     """
     facts = minion.functions["corosync.facts"]()
     report: Report = {"in_force": []}
-    skip: list[str] = []
     observed = Cluster({facts["node"]: Node(facts["node"], facts)})
     findings: list[Finding] = []
     try:
         effective_pillar, warnings = minion.load_pillar(pillar)
-        request = minion.build_request(effective_pillar, facts["node"]).with_findings(warnings)
+        request = minion.build_request(effective_pillar, facts["node"], skip=skip).with_findings(warnings)
         local = backend.LocalBackend(
             request, minion.functions, (shell.CommandExecutionError,), f"status-{facts['time']}"
         )

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 
 from pve_corosync import commands
-from pve_corosync.findings import SEVERITIES, VERDICTS, errors, refusal
+from pve_corosync.findings import SEVERITIES, VERDICTS, Finding, errors, refusal
 from pve_corosync.render.merged_findings import merge_findings
 from pve_corosync.render.progress import format_overrides
 from pve_corosync.render.status_tables import format_matrix_table, format_state_table
@@ -98,6 +98,17 @@ def has_only_verdict(report: Report) -> bool:
     return bool(report.get("back") and report.get("verdict"))
 
 
+def format_remedy(item: Finding, report: Report) -> str:
+    """Return a finding's remedy, with the argument that overrides it if the command takes that."""
+    force = commands.argument("force", item["code"])
+    if report.get("do") in ("status", "confirm"):
+        return item["remedy"].replace(force, f"a run with {force}")
+    can_force = item["severity"] == "error" and item["forceable"] and not item["data"].get("forced")
+    if not can_force or force in item["remedy"]:
+        return item["remedy"]
+    return "; or ".join(filter(None, [item["remedy"], f"go on anyway: {force}"]))
+
+
 def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
     """Render the findings, each with its remedy below it."""
     covered = _find_covered_codes(report)
@@ -112,12 +123,8 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
             lines += wrap_text(f"{kind} {item['code']}: {item['text']}", "    ")
         if has_only_verdict(report):
             continue
-        remedy = item["remedy"]
-        if is_error and item["forceable"] and not forced:
-            force = commands.argument("force", item["code"])
-            if force not in remedy:
-                remedy = "; or ".join(filter(None, [remedy, f"go on anyway: {force}"]))
-        elif item.get("command"):
+        remedy = format_remedy(item, report)
+        if item.get("command") and remedy == item["remedy"]:
             lines += format_command_lines(item["command"], "    -> ")
             continue
         if remedy:
