@@ -36,6 +36,7 @@ from salt.exceptions import CommandExecutionError
 
 from tests.support.incidents import outages
 from tests.support.incidents.sequence import DESIGNS
+from tests.support.screen_rules import ScreenJudge
 from tests.support.simulator import simulated_cluster, simulation
 from tests.support.simulator.network_designs import build_site
 from tests.support.simulator.node_pillars import NodePillars
@@ -278,6 +279,7 @@ class Scenario:
         self.on_change = lambda: None
         self.on_effect = lambda: None
         self.on_report = lambda report: None
+        self.screen_judge = ScreenJudge(self)
 
     @property
     def now(self):
@@ -430,12 +432,13 @@ class Scenario:
         minion_id = next((minion for minion, node in self.node_of.items() if node == name), None)
         return Minion(self.nodes, name, self.pillars.get_own(name), not self.is_connected(name), minion_id)
 
-    def highstate(self, name):
+    def highstate(self, name, *states):
+        """Apply SLS files on a node; by default those of its top file."""
         self._begin_command(on_node=True)
         minion = self._get_minion(name)
         if name in self.pillars.cached and not minion.is_local:  # a state run gets a pillar of its own
             minion.pillar = self.pillars.compile(name)
-        results = minion.highstate()
+        results = minion.highstate(states) if states else minion.highstate()
         self.on_effect()
         return results
 
@@ -444,6 +447,12 @@ class Scenario:
 
         :param consoles: the nodes on which ``salt-call`` is typed, one after the other.
         """
+        self.screen_judge.begin_command(line)
+        reports = self._type(line, consoles)
+        self.screen_judge.end_command()
+        return reports
+
+    def _type(self, line, consoles):
         program, *words = shlex.split(line)
         words = [word for word in words if not word.startswith("-")]
         if program == "salt-run":
@@ -481,12 +490,14 @@ class Scenario:
         """Call a runner, such as ``corosync.status``, and return its report."""
         self._begin_command(on_node=False)
         try:
-            return load_folder("_runners")[1][function](*args, **kwargs)
+            report = load_folder("_runners")[1][function](*args, **kwargs)
         except (Interrupted, Killed):
             return {"result": "interrupted", "retcode": 1, "findings": []}
         finally:
             self.is_killed = False
             self.on_effect()
+        self.screen_judge.judge_screen("_runners", function, report)
+        return report
 
     def _call(self, name, function, *words):
         if function == "state.apply":
@@ -496,6 +507,7 @@ class Scenario:
         args, kwargs = salt.utils.args.parse_input(words, condition=False)
         report = self._get_minion(name).call(function, *args, **kwargs)
         self.on_effect()
+        self.screen_judge.judge_screen("_modules", function, report)
         return report
 
     def _begin_command(self, on_node):
