@@ -372,7 +372,7 @@ FACT_FORMS = {
     "stable": PERIOD,
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
-    "rolls_back disks_in_doubt lacks_qdevice guards_moves manages_firewall": flag,
+    "rolls_back disks_in_doubt lacks_qdevice reaches_arbiter guards_moves manages_firewall": flag,
     "write_refused open_subnet disks_error": text,
     "restrictions": [{"service!": text, "sources!": TEXTS}],
     "has_open_ports": flag,
@@ -383,7 +383,7 @@ FACT_FORMS = {
     "interrupted_jobs partial_volumes": TEXTS,
     "is_starting_guests spares_tasks": flag,
     "hosts_changed": number,
-    "problems portless no_carrier noout stopped_services": TEXTS,
+    "problems portless dummies in_vrf no_carrier noout stopped_services": TEXTS,
     "code": {"core modules": text},
     "reached": plain,  # a later release may have another format; ``LayoutRecord.read`` checks it
     "combines_calls lacks_exchange": flag,

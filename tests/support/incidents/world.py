@@ -46,6 +46,7 @@ from tests.support.simulator.simulated_minion import Minion, load_folder, set_du
 from tests.support.simulator.simulated_qdevice import DeviceFunctions
 from tests.support.simulator.simulated_samples import SimulatedSampler
 from tests.support.simulator.simulated_steps import HangingSteps
+from tests.support.simulator.simulated_task import SimulatedTask
 
 #: the functions of nodes by which a run changes the cluster.
 CHANGING = {"corosync.step", "pve_node.names", "pve_node.restart_pve_cluster", "pve_node.data_network"}
@@ -74,6 +75,7 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         self.cut = set()  # (network, node, peer) of the paths that are down
         self.failures = collections.Counter()  # how often each was
         self.faulty_since = {}  # of read_beacon
+        self.pongs = {}  # of count_pongs
         self.first_release = set()  # the nodes that run it
         self.pillars = None  # the world's ``NodePillars``
 
@@ -198,7 +200,6 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
             }
             for key in ("dead_for", "disturbed_for")
         }
-        pongs = {True: int(self.clock), False: 0}
         return noted | {
             "state": "running",
             "age": self.clock - self.sim.daemons[name].booted,
@@ -207,8 +208,18 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
             "local": facts["local"]["version"],
             "links": links,
             "downs": {peer: dict.fromkeys(rows, self.sim.ring) for peer, rows in links.items()},
-            "pongs": {peer: {key: pongs[up] for key, up in rows.items()} for peer, rows in links.items()},
+            "pongs": {peer: self.count_pongs(name, peer, rows) for peer, rows in links.items()},
         }
+
+    def count_pongs(self, name, peer, links):
+        """A link that is down keeps its count, until Corosync starts again or the link is replaced."""
+        daemon, counts = self.sim.daemons[name], {}
+        for number, is_up in links.items():
+            key = name, daemon.starts, peer, daemon.links[int(number)].get(peer)
+            if is_up:
+                self.pongs[key] = 1 + int(self.clock)
+            counts[number] = self.pongs.get(key, 0)
+        return counts
 
     def corosync_watch_facts(self, name, timeout=None):
         facts = self.report_facts(name)
@@ -236,6 +247,9 @@ class Master(master.Master):
             command=command,
         )
         vars(self).update(world.master_fields)
+
+    def start_task(self, work):
+        return SimulatedTask(self.world.nodes, work)
 
     def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, **_more):  # noqa: PLR0913
         world = self.world
