@@ -50,6 +50,8 @@ class Request:
     chooses_layout: bool = False
     #: the command is no failover: if its layout is derived and active, it takes over the pillar's edits.
     applies_edits: bool = False
+    #: the layout's links run already, and keep their options: corosync.conf stays as a skipped node has it.
+    keeps_links: bool = False
     backup: BackupPolicy = BackupPolicy.REMOVE_LAST
     #: the relapses that the watch has counted; with them in the record, all wait equally long to fail back.
     relapses: int = 0
@@ -111,6 +113,8 @@ class Request:
         config = self.with_base(observed).config
         configured = config.get_layout(self.layout.name)
         layout = effective_layout.adapt_layout(observed.toward(configured, self.skip), configured)
+        if self.keeps_links:
+            layout = effective_layout.keep_running_options(observed.without(self.skip), layout)
         unknown = [name for name, member in layout.nodes.items() if member.unknown]
         nodes = list_participants(layout, self.skip, self.console)
         return replace(self, config=config, layout=layout, excluded=[*self.skip, *unknown], nodes=nodes)

@@ -237,7 +237,12 @@ class WatchAction:
         skip = [*dict.fromkeys([*self.seen.facts.skipped, *self.request.skip, *advised])]
         way = search_failover({layout: self.layouts[layout]}, self.seen.observed, layout, skip=skip)
         skipped = way.skip if way.skip_reasons else skip
-        return build_request(self.request.config, layout, skip=skipped, **given)
+        request = build_request(self.request.config, layout, skip=skipped, **given)
+        # while the others write, a skipped node's corosync.conf stays valid
+        may_wait = self.seen.facts.skipped and layout != self.home and not self.seen.facts.view.is_outage
+        if may_wait and auto_layout.can_keep_links(request, self.seen.observed):
+            return dataclasses.replace(request, keeps_links=True)
+        return request
 
     def _ha_refuses(self, request: Request, observed: Cluster, state: State) -> list[Finding]:
         """Return why HA does not allow it, as findings."""
@@ -269,7 +274,7 @@ class WatchAction:
                     known = (self.seen.observed, self.seen.findings)
                 nobody = ProgressScreen(lambda text: None, managed.elapsed)
                 about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
-                if self.may_choose and request.layout.name != self.home:
+                if self.may_choose and request.layout.name != self.home and not request.keeps_links:
                     about["may_switch"] = may_switch
                 command = format_master_command(request)
                 return run_failover(request, managed, nobody, command, observation=known, **about)

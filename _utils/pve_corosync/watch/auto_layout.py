@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.node import Presence
+from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.advice import advise_failover
-from pve_corosync.diagnosis.diagnosis import diagnose_request
+from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
 from pve_corosync.diagnosis.failover_search import Failover
+from pve_corosync.findings import errors
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.keys import ANY_LAYOUT
 from pve_corosync.plan.request import Request, build_request
@@ -34,11 +36,41 @@ def format_advised_command(request: Request, observed: Cluster) -> str:
     return diagnose_request(request, observed).layout_command(failover.layout, failover.skip).line
 
 
-def list_dispensable_nodes(failover: Failover, request: Request, observed: Cluster) -> list[str]:
-    """Return the offline nodes that a failover skips, if it changes no link: they can then rejoin unaided."""
-    skipped = [name for name in failover.skip if name not in request.skip]
-    are_offline = all(observed.presence(name) is Presence.OFF for name in skipped)
-    if not (failover.layout and skipped and are_offline):
-        return []
-    plan = plan_request(build_request(request.config, failover.layout, skip=failover.skip), observed)
-    return [] if plan.steps else skipped
+def choose_move_without_offline(
+    request: Request, observed: Cluster, policy: WatchPolicy, advised: Failover
+) -> Failover:
+    """Return the failover of names and migration without the nodes that are off, if one is needed.
+
+    It leaves corosync.conf alone, so those nodes can still boot. Its links follow once they are back.
+
+    :param advised: the result of :func:`choose_failover`, if the watch may choose.
+    """
+    if not policy.failover or {*observed.silent} <= {*request.skip}:
+        return Failover()
+    diagnosis = diagnose_request(request, observed)
+    view = diagnosis.networks
+    if not diagnosis.offline or view.is_outage or not failover_choice.has_traffic_on(diagnosis, view.failed):
+        return Failover()
+    if not can_choose_layout(policy, request.config.layouts):
+        has_names = any(view.usage[name].names and view.usage[name].links for name in view.failed)
+        failovers = [failover_choice.try_layout(diagnosis, policy.failover)] if has_names else []
+    elif _spares_offline_nodes(advised, request, diagnosis):
+        return advised
+    else:  # a layout of the pillar may have other links, but a derived one keeps those that run
+        layouts = failover_choice.list_candidates(diagnosis, advised.layout)
+        failovers = [failover_choice.try_layout(diagnosis, row.name) for row in layouts if row.avoids]
+    return next((row for row in failovers if _spares_offline_nodes(row, request, diagnosis)), Failover())
+
+
+def _spares_offline_nodes(failover: Failover, request: Request, diagnosis: Diagnosis) -> bool:
+    """Return whether a failover skips just the nodes that are off, and can do without a change of links."""
+    if not failover.layout or {*failover.skip} - {*request.skip} != {*diagnosis.offline}:
+        return False
+    move = build_request(request.config, failover.layout, skip=failover.skip)
+    return can_keep_links(move, diagnosis.observed)
+
+
+def can_keep_links(request: Request, observed: Cluster) -> bool:
+    """Return whether what runs differs from a request's links at most in priorities, timers and settings."""
+    plan = plan_request(replace(request, keeps_links=True).with_effective_layout(observed), observed)
+    return not plan.steps and not errors(plan.findings)

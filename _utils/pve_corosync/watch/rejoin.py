@@ -17,7 +17,7 @@ from pve_corosync.diagnosis.manual_work import find_manual_work
 from pve_corosync.diagnosis.rejoin import choose_start_file
 from pve_corosync.findings import found
 from pve_corosync.pillar.config import WatchPolicy
-from pve_corosync.plan import phases
+from pve_corosync.plan import phases, planner
 from pve_corosync.watch.decisions import Decided, Decision, compute_back_off
 from pve_corosync.watch.state import Goal, RejoinState, State
 from pve_corosync.watch.watched_cluster import WatchedCluster
@@ -34,7 +34,7 @@ def note_skipped(state: State, nodes: Collection[str]) -> State:
 def note_returns(state: State, seen: WatchedCluster, now: float) -> State:
     """Return the state without the skipped nodes that are members again, or have been removed.
 
-    If such a member has yet to move its name, the watch's failover goes on.
+    If such a member has yet to move its name, or the links have waited for it, the watch's failover goes on.
     """
     cluster, skipped = seen.diagnosis.observed, state.rejoin.skipped
     absent = [name for name in skipped if name in cluster.nodelist and name not in cluster.with_quorum]
@@ -44,12 +44,12 @@ def note_returns(state: State, seen: WatchedCluster, now: float) -> State:
     pin, layouts = seen.pin, seen.diagnosis.layouts
     if not pin or pin.by != WATCH or state.goal or not layouts.has(pin.layout):
         return state
-    lagging = phases.movers(cluster.toward(layouts[pin.layout], absent))
-    if {*skipped} & {*lagging} & {*cluster.with_quorum}:
-        return replace(
-            state, goal=Goal(pin.layout, "failover", now, skip=absent, links=True, version=pin.version)
-        )
-    return state
+    toward_pin = cluster.toward(layouts[pin.layout], absent)
+    is_lagging = {*skipped} & {*phases.movers(toward_pin)} & {*cluster.with_quorum}
+    if not is_lagging and (absent or not planner.plan(toward_pin).steps):
+        return state
+    goal = Goal(pin.layout, "failover", now, skip=absent, links=True, version=pin.version)
+    return replace(state, goal=goal)
 
 
 def decide_rejoin(

@@ -212,4 +212,7 @@ def test_no_link_changes_without_a_node_that_is_off_while_the_others_have_quorum
     world.power_off("pve3")
     world.sim.dead = {"cable"}
     assert "skip=pve3" in world.run("corosync.status")["verdict"]["command"]
-    assert (look(world)["result"], world.watch_runs) == ("watch-silent", [])
+    before = world.sim.daemons["pve3"].local
+    assert look(world)["retcode"] == 0
+    assert {daemon.local for daemon in world.sim.daemons.values()} == {before}
+    Judge(world).check_traffic()

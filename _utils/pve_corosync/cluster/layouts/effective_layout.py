@@ -173,6 +173,13 @@ def _lacks_file(node: Node, text: str) -> bool:
     return not node.fresh and node.copies["local"].raw != text
 
 
+def keep_running_options(cluster: Cluster, layout: Layout) -> Layout:
+    """Return an adapted layout with the priorities, timers and settings that run, in place of its own."""
+    running = cluster.view.interfaces
+    links = {n: replace(link, options=running.get(n, {}), kept=True) for n, link in layout.links.items()}
+    return replace(layout, links=links, totem={}, leaves_lossy_links=False)
+
+
 def _relax_new_backups(cluster: Cluster, layout: Layout) -> Layout:
     """Return the layout with a link made optional if it is on an abandoned network, and no daemon runs it.
 
@@ -195,6 +202,8 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
 
     Without a majority there is no need to keep them: a plan then only adds links, until more nodes connect.
     """
+    if all(link.kept for link in layout.links.values()):
+        return layout
     running = [cluster.nodes[name] for name in layout.nodes if name in cluster.nodes]
     running = [node for node in running if node.runs]
     votes = {name: cluster.votes().get(name, 1) for name in layout.nodes}

@@ -1,0 +1,108 @@
+"""While a node is off, the watch moves names and migration, and leaves the links until that node is back."""
+
+import pytest
+
+from tests.support.incidents.rules import Judge
+from tests.support.simulator.simulated_daemon import read_return_s
+from tests.support.simulator.timeline import NEVER, open_watched_cluster
+
+pytestmark = pytest.mark.slow
+
+
+def list_files(line):
+    return {text for daemon in line.sim.daemons.values() for text in (daemon.local, daemon.cluster)}
+
+
+def fail_while_off(line, network, *nodes):
+    """Cut a network while some nodes are off, and see the traffic leave it with no change of a file."""
+    before = list_files(line)
+    for node in nodes:
+        line.world.power_off(node)
+    line.cut_network(network)
+    line.watch(150)
+    assert [report["retcode"] for report in line.reports if report.get("steps")] == [0]
+    assert list_files(line) == before and not line.outsiders
+    Judge(line.world).check_traffic()
+
+
+def check_complete(line):
+    """The last link has lost its timers, and a run to the failover's layout has nothing left to do."""
+    Judge(line.world).check_traffic()
+    assert len(list_files(line)) == 1 and not line.outsiders
+    assert not any(map(read_return_s, line.sim.daemons["pve1"].options.values()))
+    assert not line.world.run("corosync.plan", line.world.watch_runs[0][0])["steps"]
+
+
+@pytest.mark.parametrize(
+    ("design", "network", "failover"),
+    [
+        ("guide", "private", "auto"),
+        ("guide", "private", "degraded"),
+        ("home lab", "cable", "auto"),
+        ("home lab", "lan", "auto"),
+    ],
+)
+def test_the_node_boots_unaided_the_failover_is_completed_and_the_failback_restores_all(
+    design, network, failover
+):
+    with open_watched_cluster(f"{design}/3", True, failover=failover, home="auto", healthy_for=60) as line:
+        fail_while_off(line, network, "pve3")
+        line.bring_up("pve3")
+        line.watch(line.now + 120)
+        check_complete(line)
+        assert "corosync.apply" not in line.world.called
+        assert line.world.run("corosync.watch")["watch"]["failovers"] == 1
+        line.bring_up(network)
+        line.watch(line.now + 300)
+        assert line.reports[-1]["result"] == "watch-healthy" and line.world.ask_status()["kind"] == "healthy"
+        assert read_return_s(line.sim.daemons["pve1"].options[0])
+
+
+@pytest.mark.parametrize(("design", "network"), [("guide", "private"), ("home lab", "cable")])
+def test_traffic_leaves_a_dead_network_after_a_power_cut_although_a_node_stays_off(design, network):
+    with open_watched_cluster(f"{design}/3", protect=True) as line:
+        before = list_files(line)
+        line.cut_power(**{network: NEVER}, pve3=NEVER)
+        line.watch(480, lambda: bool(line.world.watch_runs))
+        Judge(line.world).check_traffic()
+        assert list_files(line) == before and not line.outsiders
+
+
+def test_highstate_meanwhile_does_not_lock_the_node_out():
+    with open_watched_cluster("guide/3", protect=True) as line:
+        fail_while_off(line, "private", "pve3")
+        before = list_files(line)
+        line.world.highstate("pve1")
+        assert list_files(line) == before
+        Judge(line.world).check_traffic()
+
+
+def test_the_links_wait_for_the_last_of_two_nodes():
+    with open_watched_cluster("guide/5", protect=True) as line:
+        fail_while_off(line, "private", "pve4", "pve5")
+        before = list_files(line)
+        line.bring_up("pve4")
+        line.watch(line.now + 120)
+        Judge(line.world).check_traffic()
+        assert list_files(line) == before
+        line.bring_up("pve5")
+        line.watch(line.now + 120)
+        check_complete(line)
+
+
+def test_a_derived_layout_stands_in_for_one_of_the_pillar_that_has_other_links():
+    with open_watched_cluster("recommended/3") as line:
+        links = {0: {"network": "ring0"}, 1: {"network": "bulk"}}
+        line.world.pillar["layouts"]["nominal"]["links"][1] = {"network": "lan"}
+        line.world.pillar["layouts"]["degraded"] = {"links": links, "primary": "bulk"}
+        assert line.world.run("corosync.apply")["retcode"] == 0
+        fail_while_off(line, "lan", "pve3")
+        assert line.world.watch_runs[0][0].startswith("avoid-lan")
+
+
+def test_an_outage_after_the_move_still_changes_the_links():
+    with open_watched_cluster("recommended/3", protect=True) as line:
+        fail_while_off(line, "lan", "pve3")
+        line.cut_network("ring0", "ring1")
+        line.watch(40, lambda: not line.outsiders)
+        assert not line.outsiders
