@@ -52,6 +52,7 @@ class Request:
     applies_edits: bool = False
     #: the layout's links run already, and keep their options: corosync.conf stays as a skipped node has it.
     keeps_links: bool = False
+    is_rollback: bool = False  #: it undoes a run
     backup: BackupPolicy = BackupPolicy.REMOVE_LAST
     #: the relapses that the watch has counted; with them in the record, all wait equally long to fail back.
     relapses: int = 0
