@@ -239,9 +239,18 @@ class Diagnosis:
             if cut := sorted({*pairs}.difference(unstable.get(network, ()))):
                 by_pairs.setdefault(tuple(cut), []).append(network)
         return [
-            *(self._describe_down_pairs(networks, pairs) for pairs, networks in by_pairs.items()),
+            *(self._describe_cut(networks, pairs) for pairs, networks in by_pairs.items()),
             *(describe_instability(self.networks, network) for network in down if network in unstable),
         ]
+
+    def _describe_cut(self, networks: list[str], pairs: tuple[Pair, ...]) -> str:
+        """Describe networks that are down between the same nodes, and name the cards without a carrier."""
+        down = self._describe_down_pairs(networks, pairs)
+        cards = []
+        for network in networks:
+            if nodes := self.networks.list_unplugged(network):
+                cards.append(format_message("down/cards", network=network, nodes=nodes))
+        return format_message("down/carrier", down=down, cards="; ".join(cards)) if cards else down
 
     def _describe_down_pairs(self, networks: list[str], pairs: tuple[Pair, ...]) -> str:
         nodes = sorted(set[str]().union(*pairs))

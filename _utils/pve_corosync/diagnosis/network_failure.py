@@ -116,9 +116,9 @@ def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a network that only a repair brings back: one that is in use, or that the failback needs."""
     view = diagnosis.networks
     awaited = {name: pairs for name, pairs in view.down.items() if name in view.left}
-    # names or data traffic stay on an unstable network if no other is better
-    endured = {name: pairs for name, pairs in view.harmful.items() if view.usage[name].has_movable_users}
-    endured |= view.bypassed
+    # storage stays on an unstable network, and so do names and data traffic if no other is better
+    used = {name for name, usage in view.usage.items() if usage.has_movable_users or usage.storages}
+    endured = {name: pairs for name, pairs in view.harmful.items() if name in used} | view.bypassed
     down = awaited | endured | diagnosis.failed_networks
     if not down or (not (endured or diagnosis.failed_networks) and _has_other_obstacle(diagnosis)):
         return None

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.layout_record import WATCH
+from pve_corosync.cluster.layouts.pinned_layout import find_pin
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.findings import Finding, found
 from pve_corosync.history import journal
@@ -82,6 +85,8 @@ class Procedure(Run):
         """Return the observed cluster, and switch the request to the active layout and the joined nodes."""
         cluster = self.observe_cluster()
         request = select_active_layout(self.request, cluster)
+        pin = find_pin(request.config, cluster)  # the watch sets the links' options once all nodes are back
+        request = replace(request, keeps_links=bool(pin and pin.by == WATCH))
         self.request = request.with_effective_layout(cluster)
         return cluster
 

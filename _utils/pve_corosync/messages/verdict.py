@@ -9,6 +9,8 @@ since |  since {time}
 down | {networks:and} {networks:is|are} down between {nodes:and}
 down/node | {networks:and} {networks:is|are} down on {node}
 down/from | {networks:and} {networks:is|are} down between {node} and the other nodes
+down/cards | {network} has no carrier on {nodes:and}
+down/carrier | {down} ({cards})
 down/pairs | {networks:and} {networks:is|are} down between {pairs}
 unstable/loss | {network} loses about {percent} % of its packets{place}
 unstable/size | {network} drops packets above {size:,} bytes{place}

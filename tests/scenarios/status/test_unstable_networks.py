@@ -91,6 +91,34 @@ def test_a_backup_link_or_a_spare_network_is_only_a_warning(fault, design, netwo
     assert report["verdict"]["kind"] == "healthy"
 
 
+@pytest.mark.parametrize("network", ["ring1", "bulk"], ids=["with a link", "without one"])
+@pytest.mark.parametrize(("percent", "kind"), [(20, "dead-link"), (5, "healthy")])
+def test_a_storage_suffers_from_a_port_that_loses_packets(network, percent, kind):
+    with open_site("recommended") as world:
+        portal = simulation.address(network, 50)
+        world.sim.storage_cfg = f"iscsi: san\n\tportal {portal}\n\ttarget iqn.2005-10.example:a\n"
+        world.nodes.datacenter_cfg = ""
+        world.sim.lose(network, percent, "pve2")
+        report = run(world, STATUS)
+    (finding,) = list_unstable(report)
+    verdict = report["verdict"]
+    assert (verdict["kind"], report["retcode"]) == (kind, int(kind != "healthy"))
+    assert not verdict["command"] and (finding["text"] in verdict["text"]) == (kind != "healthy")
+
+
+@pytest.mark.parametrize("network", ["ring1", "bulk", "lan"])
+def test_the_nodes_without_a_carrier_are_named_for_a_network_that_is_down(network):
+    with open_site("recommended") as world:
+        read_facts = world.nodes.read_kept_facts
+        world.nodes.read_kept_facts = lambda name: (
+            read_facts(name) | {"no_carrier": [network] * (name != "pve2")}
+        )
+        world.sim.dead.add(network)
+        world.settle()
+        text = run(world, STATUS)["verdict"]["text"]
+    assert messages.format_message("down/cards", network=network, nodes=["pve1", "pve3"]) in text
+
+
 def test_the_preferred_of_two_links_is_left():
     with open_site("recommended") as world:
         world.sim.lose("ring0", 30)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.incidents.reinstallation import add_reactor, reinstall
 from tests.support.incidents.rules import Judge
 from tests.support.simulator.simulated_daemon import read_return_s
 from tests.support.simulator.timeline import NEVER, open_watched_cluster
@@ -106,3 +107,24 @@ def test_an_outage_after_the_move_still_changes_the_links():
         line.cut_network("ring0", "ring1")
         line.watch(40, lambda: not line.outsiders)
         assert not line.outsiders
+
+
+def test_a_node_that_is_reinstalled_meanwhile_joins_by_its_highstate():
+    with open_watched_cluster("home lab/3", protect=True) as line:
+        add_reactor(line.world)
+        fail_while_off(line, "cable", "pve3")
+        reinstall(line.world, "pve3")
+        assert all(row["result"] for row in line.world.highstate("pve3").values())
+        line.watch(line.now + 60)
+        check_complete(line)
+
+
+def test_a_typed_failback_needs_no_completed_failover():
+    with open_watched_cluster("home lab/3", protect=True) as line:
+        fail_while_off(line, "cable", "pve3")
+        line.world.run("corosync.watch", pause=3600)
+        line.bring_up("cable")
+        line.bring_up("pve3")
+        line.watch(line.now + 60)
+        assert line.world.follow(line.world.ask_status()["command"])["retcode"] == 0
+        assert line.world.ask_status()["kind"] == "healthy"

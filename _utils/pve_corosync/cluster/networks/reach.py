@@ -99,6 +99,14 @@ class NetworkView:
         """Return whether a node is known to reach no other node on a network."""
         return {state for pair, state in self.pairs[network].items() if node in pair} == {NetworkState.DOWN}
 
+    def list_unplugged(self, network: str) -> list[str]:
+        """Return the nodes whose cards on a network have no carrier."""
+        addresses = self.usage[network].addresses if network in self.usage else {}
+        members = self.cluster.members
+        return sorted(
+            name for name, node in members.items() if paths.is_unplugged(node, addresses.get(name, ""))
+        )
+
     def is_unstable_at(self, network: str, node: str) -> bool:
         """Return whether a node loses packets on a network, and not merely to a peer with a bad cable."""
         pairs = self.unstable.get(network, [])
@@ -156,8 +164,8 @@ class NetworkView:
 
     @cached_property
     def harmful(self) -> dict[str, list[Pair]]:
-        """The part of :attr:`unstable` from which Corosync, names, migration, replication or Ceph suffer."""
-        used = {name for name, usage in self.usage.items() if usage.has_movable_users or usage.ceph}
+        """The part of :attr:`unstable` from which Corosync, names, data traffic or storage suffer."""
+        used = {name for name, row in self.usage.items() if row.has_movable_users or row.ceph or row.storages}
         harmful = used - self.tolerated | self.disturbing.keys()
         return {name: pairs for name, pairs in self.unstable.items() if name in harmful}
 
