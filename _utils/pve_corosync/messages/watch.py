@@ -93,6 +93,8 @@ watch-ha/late | the change may cost {loss:g} s of quorum, and the HA watchdog on
 watch-healthy | layout {layout} is healthy; no action needed
 watch-backup-dead/slight | {cause}; that is too little for a failover
     -> {salt-run:corosync.status}
+watch-backup-dead/congested | {cause}; only single packets are lost, and writes work
+    -> {salt-run:corosync.status}
 watch-backup-dead/used | {cause}; this stops {users:and}
     -> {salt-run:corosync.status}
 watch-backup-dead | {cause}; the cluster does not need it

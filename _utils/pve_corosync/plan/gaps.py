@@ -83,8 +83,11 @@ def list_writers(request: Request, observed: Cluster, purpose: Purpose) -> list[
 def _needs_write(request: Request, observed: Cluster, purpose: Purpose) -> bool:
     if purpose in (Purpose.VERDICT, Purpose.REBOOT):
         return True
-    if quality.list_disturbing_paths(observed) or any(node.guard for node in observed.answered.values()):
-        return False  # the fault is known, or the guards of a run are timing writes
+    if any(node.guard for node in observed.answered.values()):
+        return False  # the guards of a run are timing writes
+    if paths := quality.list_disturbing_paths(observed):  # the fault is known, unless it may be none
+        measured = [quality.measure_path(observed, ends) for ends in paths]
+        return purpose is Purpose.CHOICE and all(row and row.may_be_congested for row in measured)
     if purpose is Purpose.CHOICE or any(node.filtered for node in observed.answered.values()):
         return True
     is_failover = purpose is Purpose.CHANGE and request.layout.name != request.config.default_layout

@@ -28,7 +28,7 @@ from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.rules.networks import describe_instability
 from pve_corosync.texts import lasting, on_purpose
-from pve_corosync.watch import auto_layout, suspicion
+from pve_corosync.watch import auto_layout, congestion, suspicion
 from pve_corosync.watch.state import DAY_S, Goal, State
 from pve_corosync.watch.watched_cluster import Fault, WatchedCluster
 
@@ -358,6 +358,10 @@ class Situation:
         """Decide where the cluster needs another layout: fail over if that helps, after a second check."""
         seen, kind, networks = self.seen, str(fault.kind), set(fault.networks)
         cause = (seen.describe_outage if kind == "quorum" else seen.describe)(fault.networks)
+        if kind == "quorum" and congestion.is_only_congested(seen):
+            why = found("watch-backup-dead", "congested", words={"cause": seen.describe(fault.networks)})
+            state = replace(self.state, suspect=None, lost=None)
+            return Decision("wait", why, again_in=congestion.CHECK_S), state
         if fixed := [user for usage in seen.list_usages(networks) for user in list_fixed_users(usage)]:
             cause = format_message("cause/fixed-users", cause=cause, users=dict.fromkeys(fixed))
         failover = self.failover_layout

@@ -60,6 +60,8 @@ def judge_fault(
         since = asked - min(hold, disturbed_s)
         # a pause of one node has messages resent and writes hang, too
         recorded_s = 0 if any(view.quality(name).stalls for name in unstable) else disturbed_s
+        if all(view.quality(name).is_slight for name in unstable):
+            recorded_s = 0  # beside a backup, one burst may read twice the true loss
     else:  # an answer needs both directions and both ends, so the end that knows longer counts
         known = [[seconds or 0 for seconds in ends] for ends in downtimes if not is_measured] or [[0]]
         since = now - min(hold, *map(max, known))

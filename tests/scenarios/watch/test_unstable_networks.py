@@ -218,6 +218,37 @@ def test_the_names_leave_a_flapping_backup_link_only_for_real_outages(watched, l
     assert look(world) == result
 
 
+@pytest.mark.parametrize(
+    ("lost", "percent", "result"),
+    [
+        pytest.param(4, 0, "watch-backup-dead", id="single pings"),
+        pytest.param(7, 1, "watch-backup-dead", id="single pings and test packets"),
+        pytest.param(9, 0, "watch-failover", id="short cuts"),
+        pytest.param(7, 5, "watch-failover", id="real loss"),
+    ],
+)
+def test_the_only_link_is_not_left_for_the_single_packets_that_a_backup_costs(watched, lost, percent, result):
+    world = watched("guide/2/generated")
+    world.sim.lose("private", percent)
+    counts = {"0": {"failures": 3, "sent": 120, "lost": lost}}
+    report_flapping(world, {"pve1": {"pve2": counts}, "pve2": {"pve1": counts}})
+    assert look(world) == result
+    if result != "watch-failover":
+        assert not world.watch_runs
+        world.sim.dead.add("private")
+        world.settle()
+        assert look(world) == "watch-failover"
+
+
+def test_a_link_that_loses_single_packets_is_left_once_a_write_hangs(watched):
+    world = watched("guide/2/generated")
+    counts = {"0": {"failures": 3, "sent": 120, "lost": 4}}
+    report_flapping(world, {"pve1": {"pve2": counts}, "pve2": {"pve1": counts}})
+    time_write = world.nodes.corosync_time_write
+    world.nodes.corosync_time_write = lambda name: time_write(name) | {"write_hangs": name == "pve1"}
+    assert look(world) == "watch-failover"
+
+
 def test_each_relapse_doubles_the_wait_for_the_failback(watched):
     world = watched("guide/2/generated")
     waits = []

@@ -54,6 +54,11 @@ class Quality:
         return self.loss < SLIGHT_LOSS and not (self.limit or self.has_outages or self.stalls)
 
     @property
+    def may_be_congested(self) -> bool:
+        """Whether a full queue could explain it: there, single lost pings take a link down."""
+        return self.is_slight and self.loss < UNSTABLE_LOSS
+
+    @property
     def severity(self) -> float:
         """0 for a stable path, up to 1 for one on which every write hangs."""
         if self.loss >= UNSTABLE_LOSS and not self.limit:
