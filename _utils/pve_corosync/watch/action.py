@@ -15,6 +15,7 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.ha import SAFE_LOSS
 from pve_corosync.cluster.layouts import effective_layout
+from pve_corosync.cluster.task_wait import TASKS_RUNNING
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import summarize_findings
 from pve_corosync.diagnosis.failover_search import search_failover
@@ -33,6 +34,7 @@ from pve_corosync.watch import (
     auto_layout,
     decisions,
     followup,
+    mails,
     rejoin,
     suspicion,
     timers,
@@ -123,6 +125,7 @@ class WatchAction:
             layout = moved["layout"]
             decision = dataclasses.replace(decision, layout=layout)
             state = dataclasses.replace(state, goal=dataclasses.replace(state.goal, layout=layout))
+        goal = state.goal
         ok = moved.get("retcode") == exit_codes.OK
         links = next(iter(moved.get("phases") or ()), None)
         links_ok = links is not None and links["retcode"] == exit_codes.OK
@@ -131,7 +134,9 @@ class WatchAction:
         if links_ok:
             times["way"] = ended
         times = _round_times(times)
-        state = dataclasses.replace(followup.after(state, decision, ok, links_ok, ended), times=times)
+        has_waited = {item["code"] for item in errors(moved.get("findings", []))} == {TASKS_RUNNING}
+        state = followup.after(state, decision, ok, links_ok, ended, has_waited)
+        state = dataclasses.replace(state, times=times)
         if has_outage := _has_met_outage(moved):
             state = dataclasses.replace(state, suspect=suspicion.adopt_outage(self.policy.hold, ended))
         self.keep(state, state.goal.next if state.goal and not has_outage else ended, self.seen)
@@ -140,6 +145,9 @@ class WatchAction:
             words = {"layout": layout, "why": moved.get("summary") or "see the journal"}
             words["command"] = commands.to_layout(layout, self.home)
             findings = [*refused, found("watch-refused", "" if state.goal else "by-hand", words=words)]
+        findings = findings + mails.report_certificates(moved)
+        if goal:
+            mails.queue_move(self.kept, goal, state, decision.why["text"], findings)
         return layout, {
             "summary": f"{decision.do} to {layout}: {'done' if ok else 'not done'}",
             "findings": findings,
@@ -237,7 +245,12 @@ class WatchAction:
         skip = [*dict.fromkeys([*self.seen.facts.skipped, *self.request.skip, *advised])]
         way = search_failover({layout: self.layouts[layout]}, self.seen.observed, layout, skip=skip)
         skipped = way.skip if way.skip_reasons else skip
-        return build_request(self.request.config, layout, skip=skipped, **given)
+        request = build_request(self.request.config, layout, skip=skipped, **given)
+        # while the others write, a skipped node's corosync.conf stays valid
+        may_wait = self.seen.facts.skipped and layout != self.home and not self.seen.facts.view.is_outage
+        if may_wait and auto_layout.can_keep_links(request, self.seen.observed):
+            return dataclasses.replace(request, keeps_links=True)
+        return request
 
     def _ha_refuses(self, request: Request, observed: Cluster, state: State) -> list[Finding]:
         """Return why HA does not allow it, as findings."""
@@ -269,7 +282,7 @@ class WatchAction:
                     known = (self.seen.observed, self.seen.findings)
                 nobody = ProgressScreen(lambda text: None, managed.elapsed)
                 about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
-                if self.may_choose and request.layout.name != self.home:
+                if self.may_choose and request.layout.name != self.home and not request.keeps_links:
                     about["may_switch"] = may_switch
                 command = format_master_command(request)
                 return run_failover(request, managed, nobody, command, observation=known, **about)
