@@ -116,7 +116,8 @@ def decide(
         causes = seen.diagnosis.describe_down_networks(fault.networks)
         causes += [describe_instability(seen.view, name, pairs) for name, pairs in stalling.items()]
         return case.rule_out_failover(format_message("cause/may-stall", cause="; ".join(causes)), "skipped")
-    if case.planned and not case.plan_is_over and not is_outage and not case.half_way():
+    is_planned = case.planned and not case.plan_is_over and not case.half_way()
+    if is_planned and not is_outage and not (fault.kind == "primary" and case.can_keep_work(known)):
         return case.stay()
     # if writes hang on a second network that loses no packet, the cause is in the nodes, as with slow disks
     blamed = case.state.blamed
@@ -277,6 +278,13 @@ class Situation:
             return goal.kind == "repeat"
         last = self.state.last or {}
         return last.get("layout") != self.layout or (last["ok"] and self.now - last["time"] > BACK_OFF_S[1])
+
+    def can_keep_work(self, layouts: Layouts) -> bool:
+        """Return whether the layout that fits now also leaves all that a planned failover has left."""
+        chosen = self.seen.chosen_layout
+        if not self.layout or not chosen or chosen == self.layout:
+            return False
+        return {*layouts[self.layout].abandoned_addresses} <= {*layouts[chosen].abandoned_addresses}
 
     def stay(self) -> Decided:
         """Decide while a planned failover lasts."""

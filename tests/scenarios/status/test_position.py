@@ -92,6 +92,27 @@ def test_a_rejoin_counts_no_fallback_on_a_network_that_was_left(left_network):
         assert list_stalled(world) == [] and world.sim.has_quorum("pve3")
 
 
+@pytest.mark.parametrize(
+    ("setup", "work", "failed", "traffic"),
+    [
+        ("recommended/2", "avoid-ring0", "bulk", {"lan"}),
+        ("guide/2", "degraded", "public", {"public"}),
+    ],
+)
+def test_during_announced_work_the_watch_leaves_a_second_network_but_never_returns(
+    setup, work, failed, traffic
+):
+    with open_cluster(setup) as world:
+        succeed(world, f"failover {work} until=2h why=work")
+        planned = run(world, "status")["planned"]
+        cut(world, failed)
+        let_watch_act(world)
+        assert set(find_routes(world.sim, world.running).values()) == traffic
+        cut(world)
+        let_watch_act(world)
+        assert run(world, "status")["planned"]["until"] == planned["until"]
+
+
 def test_a_generated_degraded_moves_migration_off_link_0_although_link_1_is_preferred():
     with open_cluster("home lab, cable as link 0/3", protect=False) as world:
         world.pillar["layouts"]["nominal"]["links"][1]["priority"] = 5
