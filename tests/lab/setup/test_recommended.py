@@ -43,7 +43,7 @@ def fail_back_too_early(lab):
     before = lab.read("pve1", CONF)
     code, report = run(lab, "corosync.failback")
     assert (code != 0, report["result"]) == (True, "refused"), report
-    assert "goal-cannot-carry" in codes(report)
+    assert "primary-dead" in codes(report)
     assert lab.read("pve1", CONF) == before
 
 
