@@ -33,6 +33,9 @@ MENDED = {
     "the protected pillar wants degraded, and the network fails first": """guide/2/generated:
         the pillar is protected; operator; the pillar wants degraded; private fails; the watch checks;
         expect working""",
+    "replication's network fails during announced work, and a node is off": """recommended/3/bare:
+        the pillar is protected; operator; work on lan is announced; pve1 goes off; bulk fails on pve3;
+        the watch checks; expect working""",
     "the protected pillar has a new ring, and degraded has the links that run": """guide/2/generated:
         the pillar is protected; operator; prepare_ring new unapplied""",
     "a console's substitute fails, and filters hide the fault of the other network": """rented/2/old:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from pve_corosync.cluster.layouts.effective_layout import adapt_layout
-from pve_corosync.cluster.layouts.pinned_layout import find_pin
 from pve_corosync.cluster.networks.reach import view_networks
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failback_wait import FailbackWait, judge_failback
@@ -14,7 +13,7 @@ from pve_corosync.messages import format_message
 def find_failback_wait(diagnosis: Diagnosis) -> FailbackWait | None:
     """Return what the end of the failover waits for; None without a failover, or without the pillar."""
     config, observed = diagnosis.config, diagnosis.observed
-    if not config or not (pin := find_pin(config, observed)):
+    if not config or not (pin := diagnosis.position.pin):
         return None
     home = adapt_layout(observed.toward(config.get_layout(), diagnosis.skip), config.get_layout())
     view = view_networks(observed.toward(home, diagnosis.skip))

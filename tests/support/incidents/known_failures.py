@@ -67,6 +67,13 @@ KNOWN_FAILURES = {
         "The name has a new meaning, and the checklist expects other links than the run leaves.",
         seeds=(243,),
     ),
+    "both links flap, and the only sound network is in an edit of the pillar": KnownFailure(
+        """guide/2/generated: the pillar is protected; operator; public flaps; private flaps;
+        renumber private; private fails""",
+        "stability: Corosync sends on public, which flaps, though private2 is sound",
+        "If all links to a node keep failing, that node is blamed, and no network is left for it.",
+        seeds=(4_000_027,),
+    ),
     "one of two nodes is skipped, and a firewall hides the loss between them": KnownFailure(
         "minimum/2/bare: echoes are filtered; the pillar skips pve1; ring0 loses 10 %",
         "stability: writes stall on pve2, though lan is sound",

@@ -73,7 +73,8 @@ def _derive_recorded(record: LayoutRecord, layouts: Layouts) -> Layout | None:
 def list_regained_networks(cluster: Cluster) -> list[str]:
     """Return the networks that the recorded layout left, and that this layout relies on again.
 
-    After a layout that the pillar defines, the planner alone judges the primary network and optional links.
+    After a layout that the pillar defines, these exclude optional links, and the primary network: a rescue
+    may need it, so ``rules.entered_networks`` judges it by its role.
     """
     layout = cluster.layout
     record = cluster.find_newest_note(layout.cluster_name)
