@@ -36,6 +36,8 @@ MENDED = {
     "replication's network fails during announced work, and a node is off": """recommended/3/bare:
         the pillar is protected; operator; work on lan is announced; pve1 goes off; bulk fails on pve3;
         the watch checks; expect working""",
+    "a node returns after the watch has moved only the names": """guide/3/generated:
+        the pillar is protected; operator; pve3 goes off; private fails; the watch checks; pve3 boots""",
     "the protected pillar has a new ring, and degraded has the links that run": """guide/2/generated:
         the pillar is protected; operator; prepare_ring new unapplied""",
     "a console's substitute fails, and filters hide the fault of the other network": """rented/2/old:

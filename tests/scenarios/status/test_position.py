@@ -71,6 +71,16 @@ def test_status_and_highstate_agree_on_a_failover_that_moved_only_the_names(has_
         assert (get_version(world), list_name_networks(world)) == (before, {"public"})
 
 
+def test_a_failover_that_has_kept_the_links_outlasts_a_new_version():
+    with open_cluster("guide/3") as world:
+        world.power_off("pve3")
+        cut(world, "private")
+        let_watch_act(world)
+        assert find_preferred(world.sim, "pve1") == "private"
+        raise_version(world)
+        assert run(world, "status")["in_force"] == ["degraded"]
+
+
 @pytest.mark.parametrize("left_network", ["works", "is down"])
 def test_a_rejoin_counts_no_fallback_on_a_network_that_was_left(left_network):
     rejoin = "salt-call --local corosync.apply rejoin=True"

@@ -60,13 +60,20 @@ def check_active_layouts(world, active):
     linked = [sim.rank_networks(daemon.name, daemon.links) for daemon in daemons]
     # a failover without some node keeps links that the layout lacks, and ranks them its own way
     is_whole = len(daemons) == len(sim.daemons) and all(networks == linked[0] for networks in linked)
+    # while a node is off, the watch moves the names at once, and the links only when that node is back
+    waiting = [layout for layout, skipped in world.watch_runs[-1:] if skipped]
     for name in active:
         networks = layouts.get(name)
         if not networks or None in networks:
             continue
         if not any(set(networks) <= set(running) for running in linked):
             yield f"{name} is called active, and no daemon has its links"
-        elif is_whole and set(networks) == set(linked[0]) and networks[0] != linked[0][0]:
+        elif (
+            is_whole
+            and name not in waiting
+            and set(networks) == set(linked[0])
+            and networks[0] != linked[0][0]
+        ):
             yield f"{name} is called active, and the daemons prefer {linked[0][0]}"
 
 

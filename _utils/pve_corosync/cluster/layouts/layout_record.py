@@ -48,7 +48,7 @@ FORM = {
         "leaves_lossy_links": response_schemas.flag,
     },
     "causes": _TEXTS,
-    "announced finishing": response_schemas.flag,
+    "announced finishing keeps_links": response_schemas.flag,
     "relapses": response_schemas.COUNT,
     "console": response_schemas.text,
     "lowest": [response_schemas.LINK],
@@ -122,6 +122,8 @@ class LayoutRecord:
     relapses: int | None = None
     #: the links to which the pillar gives the priority that marks a backup link. None before 0.8.0.
     lowest: list[int] | None = None
+    #: the run has left the daemons' preferred link as it was, so that link is no evidence against the layout.
+    keeps_links: bool | None = None
 
     def list_left(self, networks: Networks) -> list[str]:
         """Return the present names of the networks that the layout left."""

@@ -57,7 +57,7 @@ class Position:
 class Evidence(NamedTuple):
     """What speaks for a layout whose links run, the weightiest first."""
 
-    is_just_recorded: bool  #: by a record of the version that runs
+    is_just_recorded: bool  #: by a record of the version that runs, or of a run that changed no link
     is_exact: bool  #: no link is kept or added; a recorded layout may have such links
     is_preferred: bool  #: the daemons prefer the same link
     is_recorded: bool
@@ -106,17 +106,19 @@ def _weigh(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> Evi
         return None
     is_recorded = is_latest = False
     if record:
-        is_recorded = record.can_describe(layout) if layout.avoids else record.layout == layout.name
+        is_recorded = record.layout == layout.name or (bool(layout.avoids) and record.can_describe(layout))
         is_latest = all(node.version == record.version for node in cluster.answered.values() if node.runs)
     evidence = Evidence(
-        is_just_recorded=is_recorded and is_latest,
+        is_just_recorded=is_recorded and (is_latest or bool(record and record.keeps_links)),
         is_exact=is_recorded or runs_exactly(cluster, layout),
         is_preferred=not prefers_other_link(cluster, matched),
         is_recorded=is_recorded,
     )
+    if evidence.is_just_recorded:
+        return evidence
     if is_latest:
         # without some node, a failover keeps the links that it can, and may move only the names or migration
-        may_run = is_recorded or (evidence.is_preferred and not _has_left(record, layout))
+        may_run = evidence.is_preferred and not _has_left(record, layout)
     else:
         may_run = evidence.is_preferred or _may_be_edited(cluster, matched, record)
     return evidence if may_run else None
