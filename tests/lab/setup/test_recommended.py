@@ -28,8 +28,9 @@ def assert_position(lab, layout, addresses):
         assert lab.healthy(node) and members(lab, node) == addresses
         priority = lab.exec(node, ["corosync-cmapctl", "totem.interface.1.knet_link_priority"]).stdout
         assert priority.strip().endswith("= 2") == (layout == "degraded")
-    status = run(lab, "corosync.status")[1]
-    assert (status["in_force"], status["watch"]["armed"]) == ([layout], True)
+    assert run(lab, "corosync.status")[1]["in_force"] == [layout]
+    mode = watch(lab)
+    assert mode["armed"], mode["text"]
 
 
 def fail_over(lab):
@@ -42,8 +43,8 @@ def fail_over(lab):
 def fail_back_too_early(lab):
     before = lab.read("pve1", CONF)
     code, report = run(lab, "corosync.failback")
-    assert (code != 0, report["result"]) == (True, "refused"), report
-    assert "goal-cannot-carry" in codes(report)
+    assert (code, report["result"]) == (1, "refused"), report
+    assert "primary-dead" in codes(report)
     assert lab.read("pve1", CONF) == before
 
 
