@@ -260,8 +260,9 @@ class Diagnosis:
         return [format_message("besides", what=text) for text in self.describe_down_networks()]
 
     def describe_votes(self) -> str:
-        votes = [node.quorum for node in self.nodes.values()]
-        return ", ".join(sorted({f"{row.get('total')} of {row.get('expected')} votes" for row in votes}))
+        votes = [node.quorum for node in self.nodes.values() if node.quorum.get("total") is not None]
+        counts = {f"{row['total']} of {row.get('expected')} votes" for row in votes}
+        return ", ".join(sorted(counts)) or format_message("votes/unknown")
 
     def list_up_networks(self) -> list[str]:
         """Return the networks that are up between all nodes that have a link on them."""

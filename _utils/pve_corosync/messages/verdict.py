@@ -28,6 +28,7 @@ slow-writes/pressure |  (waiting for disks: {shares})
 other-version | {nodes:and} {nodes:runs|run} version {version} of corosync.conf, the others version {theirs}
 installed | {nodes:and} {nodes:is|are} freshly installed
 votes | {votes}, and no link is reported down
+votes/unknown | an unknown number of votes
 votes/qdevice | the QDevice gives no vote, which leaves {votes}
 unheard | {nodes:and} {nodes:does|do} not answer
 unheard/ssh | {nodes:and} {nodes:does|do} not answer over ssh
@@ -197,7 +198,7 @@ edit/remove | removes link {link} on {old}
 edit/move | moves link {link} from {old} to {new}
 changed/timers | {cluster} has quorum, but leave_lossy_links is not in effect: it is new, or a link was down. To set its timers now:
 changed/what | Not as in the pillar: {what}
-open | {cluster} has quorum, but its checklist fails: {why}. Run the same command again to finish:
+open | {cluster} has quorum, but its checklist fails: {why}. To finish, run:
 away | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between all nodes{time}. Fail back to {layout}:
 away/unproven | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up again, but not proven yet. Fail back to {layout} after {time} more without a fault ({rule}):
 away/some | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between {between:and}{time}. Fail back to {layout}:

@@ -1,7 +1,10 @@
 """Without quorum, status names whatever would bring the missing votes."""
 
 import pytest
+from pve_corosync.diagnosis.diagnosis import diagnose_request
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 
 from tests.support.incidents.rules import find_routes
 
@@ -26,6 +29,16 @@ def test_an_arbiter_that_gives_no_vote_is_named(design_world):
     world.sim.add_qdevice("mute")
     world.power_off("pve2")
     assert "203.0.113.9" in read_screen(world)
+
+
+def test_a_node_without_corosync_adds_no_count_of_votes(design_world):
+    world = design_world("guide/2/generated")
+    world.sim.add_qdevice("mute")
+    world.nodes.service_stop("pve2", "corosync")
+    world.settle()
+    observed = world.nodes.gather()[0]
+    request = build_request(load_config(world.pillar))
+    assert diagnose_request(request, observed).describe_votes() == "1 of 3 votes"
 
 
 def test_a_node_that_is_off_does_not_hide_the_network_to_repair(design_world):
