@@ -5,9 +5,10 @@ import json
 import time
 
 import pytest
+from pve_corosync.node.foreign_addresses import RECORD
 
 from lab.cluster import MASTER, Lab, wait_for
-from lab.network import CARD, VRACK, address
+from lab.network import CARD, PUBLIC, VRACK, address
 from lab.seed import MORE_PILLAR
 from lab.stability import StabilityMonitor
 from tests.lab.support.highstates import all_unmet, changes, highstate
@@ -70,7 +71,7 @@ def remove_rules(lab):
 def test_a_mistyped_ring_address_costs_neither_quorum_nor_ssh(lab):
     try:
         check_harmless(lab, TYPO, NOTICE_S)
-        assert "10.66.0.22" in read_rules(lab)
+        assert "10.66.0.2" in read_rules(lab) and "10.66.0.22" not in read_rules(lab)
     finally:
         remove_rules(lab)
 
@@ -87,6 +88,20 @@ def site(request, lab_prefix):
                 lab.exec(node, ["lab-reset", "minion"], check=True)
             lab.wait_minions()
         yield lab
+
+
+@pytest.mark.nightly
+def test_a_mistyped_public_address_is_not_admitted_by_the_first_node_that_applies_it(site):
+    edit_pillar(site, {"nodes": {"pve2": {"addresses": {PUBLIC: "198.18.7.7"}}}})
+    try:
+        assert all_unmet(highstate(site, "pve1*", "corosync.firewall")) == {}
+        assert address("pve2", PUBLIC) in read_rules(site) and "198.18.7.7" not in read_rules(site)
+        assert all_unmet(highstate(site, "pve*", "corosync.firewall")) == {}
+        assert not any(map(changes, highstate(site, "pve*", "corosync.firewall").values()))
+    finally:
+        edit_pillar(site, {})
+    assert all_unmet(highstate(site, "pve*", "corosync.firewall")) == {}
+    assert site.exec("pve2", ["test", "-e", f"/etc/pve/{RECORD}"]).returncode == 1
 
 
 @pytest.mark.nightly

@@ -1,5 +1,7 @@
 """What the tests of the firewall rules do to a ``Scenario`` of three nodes."""
 
+import itertools
+
 from pve_corosync.plan.plan import Step
 from pve_corosync.tools import firewall_table
 
@@ -14,6 +16,14 @@ def apply_state(world, names=THREE):
     results = [world._get_minion(name).apply_state("pve_firewall.managed") for name in names]
     assert ruleset.list_errors(world.nodes.cluster_fw or "") == []
     return results
+
+
+def is_settled(world):
+    return not any(row["changes"] for row in apply_state(world))
+
+
+def has_ssh(world, network="vrack"):
+    return all(world.nodes.passes_ssh(network, *pair) for pair in itertools.permutations(THREE, 2))
 
 
 def edit_by_hand(world, links):
