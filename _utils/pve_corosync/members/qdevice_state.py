@@ -79,7 +79,10 @@ def check_members(view: Topology, active_layouts: list[str]) -> list[Finding]:
             reasons.insert(0, format_message("device-away", nodes=silent))
         return [found("device-not-whole", nodes=[*silent, *lost], words={"why": reasons})]
     if view.members and 2 * sum(view.votes[name] for name in view.members) <= sum(view.votes.values()):
-        return [found("device-not-whole", "needed", nodes=view.absent, words={"others": [*view.members]})]
+        returned = [name for name in view.unseen_members if name not in silent]
+        variant = "skipped" if returned else "needed"
+        words = {"others": [*view.members], "returned": returned}
+        return [found("device-not-whole", variant, nodes=view.absent, words=words)]
     if silent:
         return [found("device-not-whole", "silent", nodes=silent)]
     if not active_layouts:
@@ -93,8 +96,8 @@ def check_device(view: Topology, layout: Layout, wanted: QuorumDevice) -> list[F
     name = view.layout.cluster_name
     if len(view.votes) % 2:
         variant = "unjoined" if len(layout.unjoined) % 2 else ""
-        words: dict[str, object] = {"cluster": name, "new": layout.unjoined}
-        findings.append(found("device-odd", variant, nodes=len(view.votes), words=words))
+        details = {"cluster": name, "new": layout.unjoined}
+        findings.append(found("device-odd", variant, nodes=len(view.votes), words=details))
     uneven = [f"{node} {votes}" for node, votes in view.votes.items() if votes != 1]
     if uneven:
         findings.append(found("device-refused", "votes", words={"uneven": uneven}))

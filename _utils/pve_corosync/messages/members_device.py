@@ -8,7 +8,9 @@ device-not-whole | this needs quorum on all nodes: {why:;}
 device-not-whole/silent | {nodes:and} {nodes:does|do} not answer
     -> start {nodes:and}; or add {nodes:and} to the list corosync:skip in the pillar
 device-not-whole/needed | {others:and} {others:has|have} no majority without {nodes:and}, and a change of the quorum device interrupts its vote
-    -> start {nodes:and}, and do not skip {nodes:it|them}; if it is gone for good: {salt-run:corosync.remove {nodes[0]}}
+    -> start {nodes:and}; if it is gone for good: {salt-run:corosync.remove {nodes[0]}}
+device-not-whole/skipped | {others:and} {others:has|have} no majority without {nodes:and}, and {returned[0]} is skipped although it runs
+    -> remove {returned[0]} from skip
 device-not-whole/no-layout | no layout of the pillar is active on all nodes, and this command moves no links
     -> first: {salt-run:corosync.plan}
 node-skipped/device | {node} is skipped: it keeps its old corosync.conf, and its old state of the quorum device

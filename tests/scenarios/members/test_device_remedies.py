@@ -71,6 +71,15 @@ def test_an_offline_node_is_started(member_site):
     arrive(site)
 
 
+def test_a_node_whose_vote_is_needed_is_no_longer_skipped(site):
+    site.pillar["skip"] = ["pve2"]
+    assert (
+        "pve2 from skip" in get_finding(site.refuse(DEVICE, "device-not-whole"), "device-not-whole")["remedy"]
+    )
+    site.pillar["skip"] = []
+    arrive(site)
+
+
 @pytest.mark.parametrize("change", ["add", "move", "remove"])
 def test_an_offline_node_is_skipped_and_catches_up(member_site, change):
     site = member_site(4, device=change != "add")

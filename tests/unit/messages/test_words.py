@@ -132,6 +132,9 @@ def test_findings_on_a_qdevice_match_the_golden_file(written):
     backend.sim.add_qdevice()
     backend.sim.harm("pve2", "it is off")
     found["its vote is needed"] = devices.carry_out(backend, False)["findings"]
+    backend = devices.cluster()
+    backend.request = build_request(load_config(backend.request.config.raw_pillar | {"skip": ["pve2"]}))
+    found["a skipped node runs"] = devices.carry_out(backend)["findings"]
     shared = devices.DEVICE | {"host": simulation.address("vrack", 99)}
     for name, wanted in {"none": None, "no minion": {"host": devices.HOST}, "shared": shared}.items():
         found[name] = devices.carry_out(devices.cluster(wanted))["findings"]
