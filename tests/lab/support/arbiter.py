@@ -62,16 +62,15 @@ def install(lab, machine, name):
     lab.exec(machine, ["sh", "-c", "dpkg -i /root/debs/*.deb && rm -r /root/debs"], timeout=120, check=True)
 
 
-def wanted(lab, device):
-    """Have the pillar name a quorum device, None for no word of it."""
+def wanted(lab, device, nodes=None):
+    """Have the pillar name a quorum device, None for no word of it; refresh it on some nodes, or on all."""
     more = {} if device is None else {"corosync": {"device": device}}
     lab.write(MASTER, MORE_PILLAR, json.dumps(more))
-    lab.salt("-L", ",".join(lab.nodes), "saltutil.refresh_pillar", "wait=True")
+    lab.salt("-L", ",".join(nodes or lab.nodes), "saltutil.refresh_pillar", "wait=True")
 
 
-@contextlib.contextmanager
-def there(lab):
-    """The lab with an arbiter, and with the device in its pillar; the cluster is without one afterwards."""
+def start(lab):
+    """Install the packages, and start corosync-qnetd and the arbiter's minion."""
     lab.wait_minions()
     install(lab, MASTER, "corosync-qnetd")
     for node in lab.nodes:
@@ -88,8 +87,14 @@ def there(lab):
         "/etc/salt/arbiter",
     ]
     lab.exec(MASTER, unit, check=True)
+    wait_for(lambda: "True" in lab.salt(MINION, "test.ping").stdout, 60, what="the arbiter's minion")
+
+
+@contextlib.contextmanager
+def there(lab):
+    """The lab with an arbiter, and with the device in its pillar; the cluster is without one afterwards."""
     try:
-        wait_for(lambda: "True" in lab.salt(MINION, "test.ping").stdout, 60, what="the arbiter's minion")
+        start(lab)
         wanted(lab, DEVICE)
         yield lab
         _without(lab)
