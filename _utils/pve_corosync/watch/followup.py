@@ -8,7 +8,7 @@ from pve_corosync.cluster import ha
 from pve_corosync.findings import Finding, found
 from pve_corosync.watch import suspicion
 from pve_corosync.watch.decisions import BLIND, LATER_S, Decision, compute_back_off
-from pve_corosync.watch.state import DAY_S, State
+from pve_corosync.watch.state import ROUTINE_S, State
 from pve_corosync.watch.watched_cluster import WatchedCluster
 
 #: so often the part after the links (names, certificates, replication) is tried again.
@@ -25,7 +25,7 @@ def due(decision: Decision, state: State, now: float) -> float:
     """
     code = decision.why["code"]
     if code == "watch-paused":
-        return min(state.paused_until, now + DAY_S)
+        return state.paused_until
     if state.suspect:  # it lives from check to check, also where nothing comes of it
         return now + (suspicion.SUSPECT_GAP_S / 2 if decision.do == "nothing" else 0)
     if decision.again_in is not None:
@@ -34,8 +34,8 @@ def due(decision: Decision, state: State, now: float) -> float:
         return now + min(LATER_S, now - (state.said or {"time": now})["time"])
     if state.goal:
         return now + LATER_S if decision.do == "nothing" else state.goal.next
-    # once a day in any case: a pillar that is broken since is reported before the night on which it matters
-    return now + (LATER_S if state.away and not state.told else DAY_S)
+    # in any case, so that a pillar that is broken since is reported before the outage in which it matters
+    return now + (LATER_S if state.away and not state.told else ROUTINE_S)
 
 
 def ha_refuses(expected_loss_s: float, seen: WatchedCluster, state: State, now: float) -> Finding | None:
@@ -56,11 +56,14 @@ def ha_refuses(expected_loss_s: float, seen: WatchedCluster, state: State, now: 
     return found("watch-ha", "late" if state.lost else "", words=words)
 
 
-def after(state: State, decision: Decision, ok: bool, links_ok: bool, now: float) -> State:
+def after(
+    state: State, decision: Decision, ok: bool, links_ok: bool, now: float, has_waited: bool = False
+) -> State:
     """Return the state after an act.
 
     :param decision: what was carried out. :param ok: whether everything was reached.
     :param links_ok: whether its layout is active.
+    :param has_waited: it has stopped only for the nodes' work, which uses up no try.
     """
     goal = state.goal
     last = {"do": decision.do, "layout": decision.layout, "ok": ok, "time": now}
@@ -68,8 +71,10 @@ def after(state: State, decision: Decision, ok: bool, links_ok: bool, now: float
     if not goal:
         return state
     if not ok:  # what follows the links has tries of its own
-        tries = 1 + (goal.tries if goal.links or not links_ok else 0)
-        wait = compute_back_off(tries)
+        tries = goal.tries if goal.links or not links_ok else 0
+        if not has_waited:
+            tries += 1
+        wait = compute_back_off(max(tries, 1))
         if not links_ok or tries < REST_TRIES:
             state = replace(state, goal=replace(goal, tries=tries, next=now + wait, links=links_ok))
     if links_ok and goal.kind == "failover":
