@@ -40,7 +40,7 @@ backup-link/failed | the names have moved, but the backup link was not removed
 no-node | no node reports a running Corosync and a valid corosync.conf
     -> salt '*' corosync.facts
 no-node/stopped |
-    -> strategy=restart copies one file to all nodes and starts Corosync
+    -> a run with strategy=restart copies one file to all nodes and starts Corosync
 plan-document | the new corosync.conf, version {version}, would not be valid: {error}
     -> correct this in the corosync.conf with the highest version
 goal-cannot-carry | layout {layout} would disconnect {between}: it uses only {networks:and}, down between these nodes
@@ -53,7 +53,7 @@ primary-dead/preferred | layout {layout} would make Corosync prefer {network}, w
     -> repair {network}, then check: {salt-run:corosync.status}
 primary-dead/later | {network}, the primary network of layout {layout}, is down between {between}; the plan ends when the nodes are connected
 no-live-path | no sequence of reloads keeps all nodes connected
-    -> strategy=restart: {outage}
+    -> a run with strategy=restart: {outage}
 no-live-path/full | no sequence of reloads keeps all nodes connected; all link numbers are in use ({used})
 absent-cut | {nodes:and} {nodes:is|are} skipped, but still connected; this change would disconnect {nodes:it|them}
     -> make {nodes:and} answer, or mount /etc/pve where it is missing; to disconnect {nodes:it|them}: {add:force=absent-cut}
@@ -78,11 +78,11 @@ cluster-file-behind/unmounted | /etc/pve is mounted on no node, so its corosync.
 
 # a plan with a price
 restart-outage/kept | Corosync restarts node by node: each node has no quorum for about {loss_s} s, the cluster keeps it
-    -> without strategy=restart the layout is reached without an outage, if that is possible
+    -> a run with strategy=live reaches the layout without an outage, if that is possible
 restart-outage/rolling | Corosync restarts node by node; after each restart, quorum is back in about {quorum_s} s and /etc/pve in about {pve_s} s
-    -> without strategy=restart the layout is reached without an outage, if that is possible
+    -> a run with strategy=live reaches the layout without an outage, if that is possible
 restart-outage/together | Corosync restarts on all nodes at once; quorum is back after about {quorum_s} s, /etc/pve after about {pve_s} s
-    -> without strategy=restart the layout is reached without an outage, if that is possible
+    -> a run with strategy=live reaches the layout without an outage, if that is possible
 link-block | if Corosync takes no reload over {networks:and}, the nodes drop its packets there until step {number} is done, for at most {seconds} s; this can cost a node its quorum for about {loss_s:.0f} s
 link-block/spare | if Corosync takes no reload over {networks:and}, the nodes drop its packets there until step {number} is done, for at most {seconds} s; the other links keep the quorum
 backup-link-closed | the links were changed without a backup link, because UDP port {ports} did not pass the test
