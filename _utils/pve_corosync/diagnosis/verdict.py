@@ -322,6 +322,8 @@ def hangs(case: Diagnosis) -> Conclusion | None:
 def identity(case: Diagnosis) -> Conclusion | None:
     """A node is another one than the pillar says: what is said of it would be of another node."""
     items = [item for item in errors(case.findings) if item["code"] in IDENTITY]
+    if case.failed_networks:  # a node that has left, or has yet to join, hinders no failover
+        items = [item for item in items if item["code"] != "node-not-in-cluster"]
     other = min(items, key=lambda item: IDENTITY.index(item["code"]), default=None)
     if not (other and case.quorate) or set(case.list_inquorate()) - {other["data"].get("node")}:
         return None  # the quorum comes first
