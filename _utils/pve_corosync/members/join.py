@@ -6,8 +6,9 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from pve_corosync import addresses as ip
+from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.node import Node, Presence
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members.nodelist_entry import (
     check_same_config,
@@ -101,7 +102,9 @@ def check_join(
     findings = []
     answered = cluster.answered
     if not isinstance(joinable, dict):
-        command = format_sync([nodes[node].minion])
+        minion = nodes[node].minion
+        is_silent = cluster.presence(node) in (Presence.NO_ANSWER, Presence.OFF)
+        command = commands.salt([minion], "test.ping") if is_silent else format_sync([minion])
         params = {"error": joinable}
         variant = "error" if joinable else ""
         findings.append(found("rebuild-silent", variant, command=command, node=node, words=params))

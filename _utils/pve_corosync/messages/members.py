@@ -12,7 +12,7 @@ rebuild-not-empty | {node}: {reasons:;}
     -> only a freshly installed node joins; if nothing on it is needed, on {node}: {clean}
 rebuild-not-level | the configurations of {nodes:and} differ
 rebuild-not-level/stopped | {node}: corosync does not run
-    -> on {node}: systemctl status corosync
+    -> {salt-run:corosync.status}
 rebuild-nodeid | corosync:nodes:{joining}:nodeid is {value}, which {node} has
     -> correct the ids of {joining} and {node} in the pillar
 rebuild-link | link {link} ({addresses}) is on no network on which the pillar gives {node} an address
@@ -52,8 +52,9 @@ remove-qdevice/kept | the quorum device stays, and weakens an odd number of node
 remove-alive | {node} runs Corosync: power it off before you remove it
     -> move its guests, then: salt {minion} system.poweroff
 remove-alive/member | {node} is still a member: power it off before you remove it
+    -> move its guests, then: salt {minion} system.poweroff; if its minion does not answer, use its console
 remove-answers | {node} answers: it must never start Corosync with its old files again
-    -> power it off, or disable it there: salt {minion} service.disable corosync
+    -> power it off: salt {minion} system.poweroff
 remove-guests | /etc/pve/nodes still has guests of {node}: {paths}. Do not delete their replication jobs
     -> if another node has a copy of their disks, there: salt-call --local pvesr.end_receives {vmid} && mv /etc/pve/nodes/{paths[0]} /etc/pve/nodes/$(hostname)/{guest}; to keep them: {add:force=remove-guests}
 remove-replication | replication jobs go to {node}: {jobs}
