@@ -1,0 +1,73 @@
+"""The ring fails in the middle of a task: a failover must work wherever a network would help.
+
+The cut happens in a forked process, so that the task goes on in a world that has not seen it.
+"""
+
+import itertools
+import os
+import shutil
+import tempfile
+import traceback
+
+from pve_corosync.findings import errors
+
+from tests.support.incidents.rules import BrokenRule
+
+#: the commands that the operator types after the cut, each as status names it.
+COMMANDS = 3
+
+
+def try_cut(premises):
+    """Return what goes wrong if the network that Corosync sends on fails now; "" if nothing does."""
+    cache = premises.world.cache
+    with tempfile.TemporaryDirectory() as saved:
+        shutil.copytree(cache, saved, dirs_exist_ok=True)
+        reader, writer = os.pipe()
+        pid = os.fork()
+        if not pid:
+            _report_cut(premises, writer)
+        os.close(writer)
+        with open(reader, encoding="utf-8") as pipe:
+            problem = pipe.read()
+        status = os.waitpid(pid, 0)[1]
+        shutil.rmtree(cache)
+        shutil.copytree(saved, cache)
+    return problem or f"the process has ended with {status}" * bool(status)
+
+
+def _report_cut(premises, writer):
+    try:
+        os.write(writer, _cut_ring(premises).encode())
+    except BrokenRule as error:
+        os.write(writer, str(error).encode())
+    except BaseException:
+        os.write(writer, traceback.format_exc().encode())
+    finally:
+        os._exit(0)
+
+
+def _cut_ring(premises):
+    world, sim = premises.world, premises.sim
+    nodes = [name for name in premises.list_quorate() if name in world.present]
+    if len(nodes) < 2 or sim.dead:  # the guide's cluster has two networks
+        return ""
+    ring = sim.rank_connected(*nodes[:2])[0]
+    premises.set_dead(ring)
+    for _ in range(COMMANDS):
+        if _is_rescued(sim, nodes):
+            return ""
+        world.nodes.sleep(10)
+        verdict = world.ask_status()
+        report = world.follow(verdict["command"]) or {"findings": []}
+    if _is_rescued(sim, nodes):
+        return ""
+    codes = [item["code"] for item in errors(report["findings"])]
+    return f"no failover ends a cut of {ring}: {verdict['text']} {verdict['command']} {' '.join(codes)}"
+
+
+def _is_rescued(sim, nodes):
+    """Return whether the nodes have quorum, and reach each other by their names."""
+    for one, two in itertools.permutations(nodes, 2):
+        if not sim.has_quorum(one) or not sim.alive(sim.nets[sim.daemons[two].published], one, two):
+            return False
+    return True
