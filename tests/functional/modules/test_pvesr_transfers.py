@@ -9,12 +9,20 @@ import subprocess
 from unittest import mock
 
 import pytest
-from pve_corosync.node import files, partial_volumes, processes, replication_state, stalled_transfers
+from pve_corosync.node import (
+    files,
+    last_pillar,
+    partial_volumes,
+    processes,
+    replication_state,
+    stalled_transfers,
+)
 from pve_corosync.node.import_scan import ImportScan
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.fakes._pve_world import World, until
 from tests.support.fakes.fake_proc import add_process
+from tests.support.simulator import simulated_cluster
 
 pytestmark = pytest.mark.slow
 
@@ -319,6 +327,43 @@ def test_an_import_from_an_unlisted_address_is_ended_only_if_a_member_has_that(n
     assert bool(node.end_orphans()) == is_member
 
 
+def start_import_beside_pillar(node, listed):
+    """Start an import from 10.99.0.2, which the pillar gives to the node ``listed``. pve3 is idle."""
+    pillar = simulated_cluster.pillar(["pve1", "pve2", "pve3"])
+    pillar["nodes"][listed]["addresses"]["bulk"] = "10.99.0.2"
+    node.file(last_pillar.PATH.lstrip("/"), json.dumps({"format": 1, "since": 1, "pillar": pillar}))
+    nodes = {f"pve{number}": {"id": number, "online": 1, "ip": f"10.66.0.{number}"} for number in (1, 2, 3)}
+    node.file("etc/pve/.members", json.dumps({"nodename": "pve1", "version": 1, "nodelist": nodes}))
+    login = LOGIN | {"SSH_CONNECTION": "10.99.0.2 40000 10.99.0.1 22"}
+    receiver = node.start_import(MIGRATION, silent_s=12, login=login)[0]
+    node.file("own", format_row(22, 40000, 12).replace(OLD, "10.99.0.2"))
+    node.file("of-peer", format_row(40000, 22, 12))
+    node.file("idle", f"      1 {HOST}  900000 /sbin/init\n")
+    for name, address in (("addresses", "10.99.0.2"), ("other", "10.99.0.3")):
+        own = [{"local": address, "prefixlen": 24}]
+        node.file(name, json.dumps([{"ifname": "eth2", "flags": ["UP"], "addr_info": own}]))
+    answers = '*Alias=pve3*" ps "*) cat idle ;; *Alias=pve3*" ip "*) cat other ;; '
+    answers += '*" ps "*) cat processes ;; *" ip "*) cat addresses ;; *) cat of-peer ;;'
+    node.tool("ssh", f'cd "$WORLD/root"; case "$*" in {answers} esac')
+    return receiver
+
+
+def test_the_source_of_an_import_is_the_node_that_has_the_address_whatever_the_pillar_says(node):
+    receiver = start_import_beside_pillar(node, "pve3")
+    node.run_on_peer(describe_task())
+    assert node.end_orphans() == [] and receiver.poll() is None
+    node.run_on_peer()
+    assert node.end_orphans()
+
+
+def test_the_pillar_names_a_source_that_is_offline(node):
+    start_import_beside_pillar(node, "pve2")
+    node.tool("ssh", UNREACHABLE)
+    assert node.end_orphans() == []
+    node.place_guest("pve1")
+    assert node.end_orphans()
+
+
 @pytest.mark.parametrize("start", [TransferNode.receive, lambda node: node.start_import(MIGRATION)])
 def test_a_source_that_cannot_be_asked_proves_nothing_while_it_has_the_guest(node, start):
     start(node)
@@ -408,7 +453,7 @@ def test_an_idle_migration_is_judged_by_its_other_end(node):
     ]:
         node.file("of-peer", of_peer)
         assert node.list_causes() == causes, of_peer
-        assert node.list_awaited("migration") == [("migration", "100")] * (not causes)
+        assert node.list_awaited("migration", "task") == [("migration", "100")] * (not causes)
 
 
 @pytest.mark.parametrize(
@@ -447,6 +492,13 @@ def test_a_migration_to_this_node_is_awaited_only_while_its_task_lives_and_is_no
         node.run_on_peer(*of_source)
         node.file("of-peer", format_row(40000, 22, retries=retries))
         assert node.list_awaited("migration", "startall") == awaited
+
+
+def test_a_backup_is_awaited_unless_its_server_does_not_answer(node):
+    node.send("vzdump", silent_s=0)
+    assert node.list_awaited("task") == [("task", "100")]
+    node.file("own", format_row(40000, 8007, retries=6))
+    assert node.list_awaited("task") == []
 
 
 def test_a_restart_of_pve_cluster_spares_only_the_tasks_that_it_is_asked_to(node):
