@@ -13,6 +13,7 @@ REPLICA_AGE_S = 300
 class Guests:
     def __init__(self, world):
         self.world = world
+        self.synced = int(world.now) - REPLICA_AGE_S
         self.homes = {}  # {VMID: node}
         self.copies = {}  # {VMID: the nodes that have its disk}
         self.jobs = {}  # {job: its options in replication.cfg}
@@ -77,6 +78,6 @@ class Guests:
         return guest_inventory.build_inventory(configs, texts)
 
     def pve_guests_volumes(self, name, pools):
-        row = {"synced": int(self.world.now) - REPLICA_AGE_S, "is_written": False}
+        row = {"synced": self.synced, "is_written": False}
         volumes = {disk(vmid): row for vmid, nodes in self.copies.items() if name in nodes}
         return dict.fromkeys(pools, volumes)

@@ -9,10 +9,12 @@ import re
 
 from tests.support.remedies.readings import STATUS, list_ways, read_acts
 from tests.support.remedies.terminal import Terminal
+from tests.support.screen_rules import list_parameters, parse_command
 
 #: the remedies with an effect that he follows for one step of a page.
 PATIENCE = 8
 REMOVAL = re.compile(r"corosync\.remove (pve\d)")
+JOIN = re.compile(r"corosync\.rebuild (pve\d)")
 
 
 class Stuck(Exception):
@@ -131,6 +133,8 @@ class Operator:
             raise Stuck("loop")
         if (removal := REMOVAL.search(line)) and self.premises.can_be_member(removal[1]):
             return
+        if (join := JOIN.search(line)) and join[1] in self.premises.gone:
+            return
         if line.startswith(STATUS):
             self._ask_status(line)
         elif "corosync.reboot" in line and "corosync.reboot" in self._pending[-1]:  # for all his nodes
@@ -150,8 +154,11 @@ class Operator:
             raise Stuck("loop", "[healthy]")
 
     def add_argument(self, key, value):
+        """Add it to the last command that waits, other than status, if that takes it."""
         commands = [number for number, line in enumerate(self._pending) if not line.startswith(STATUS)]
-        if not commands or not self._pending[commands[-1]].startswith("salt-run"):
+        if not commands or key not in (
+            list_parameters(*parse_command(self._pending[commands[-1]])[:2]) or ()
+        ):
             return
         words = self._pending[commands[-1]].split()
         given = next((word for word in words if word.startswith(f"{key}=")), "")

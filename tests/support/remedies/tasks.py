@@ -109,7 +109,21 @@ def rebuild_by_highstate(operator):
 
 
 @task(takes_last=True)
+def replace_dead(operator):
+    """nodes.md, "To replace a dead node"."""
+    premises, device = operator.premises, operator.pillar.get("device")
+    if device:
+        operator.unset_device()
+    is_removed = remove_dead(operator)
+    is_added = add_node_at_once(operator)
+    if device:
+        change_device(operator, device)
+    return lambda: is_removed() and is_added() and premises.has_device_vote() == bool(device)
+
+
+@task(takes_last=True)
 def replace_by_new_name(operator):
+    """He skips the dead node, and removes it only after the new one has joined."""
     premises, old = operator.premises, get_last_node(operator)
     premises.lose(old)
     if not premises.list_quorate():

@@ -1,0 +1,130 @@
+"""The remedy of each check before a reboot leads on. ``test_reboot_guest_remedies.py`` has those of HA."""
+
+import contextlib
+
+import pytest
+
+pytest.importorskip("salt")
+
+from tests.support.remedies.following import follow_remedy
+from tests.support.remedies.premises import open_premises
+
+pytestmark = pytest.mark.slow
+
+REBOOT = "salt-run corosync.reboot pve1"
+CEPH = {"configured": True, "osds": [], "noout": [], "up": [], "steady_s": 600}
+CEPH |= {"refusals": [], "unanswered": [], "lagging": []}
+
+
+@pytest.fixture
+def open_cluster():
+    with contextlib.ExitStack() as stack:
+        yield lambda cluster="3", **how: stack.enter_context(
+            open_premises(cluster, "plain", **{"has_ha": False} | how)
+        )
+
+
+def override_facts(premises, **facts):
+    """Have pve1 report other facts for a reboot, for as long as they are in the dict that is returned."""
+    nodes = premises.world.nodes
+    report = nodes.corosync_ready_facts
+    nodes.corosync_ready_facts = lambda name, brief=False: report(name, brief) | ({} if brief else facts)
+    return facts
+
+
+def test_a_node_that_is_off_is_booted(open_cluster):
+    premises = open_cluster()
+    premises.world.power_off("pve1")
+    follow_remedy(premises, REBOOT, "reboot-silent", lambda item: premises.world.boot("pve1"))
+
+
+def test_a_member_whose_minion_is_silent_is_made_to_answer(open_cluster):
+    premises = open_cluster()
+    premises.world.stopped_minions.add("pve2")
+    follow_remedy(
+        premises, REBOOT, "reboot-unread/member", lambda item: premises.world.stopped_minions.clear()
+    )
+
+
+def test_two_nodes_get_a_qdevice(open_cluster):
+    follow_remedy(open_cluster("2"), REBOOT, "reboot-quorum/two")
+
+
+def test_the_qdevice_of_the_pillar_is_set_up(open_cluster):
+    premises = open_cluster("2")
+    premises.pillar["device"] = premises.device
+    follow_remedy(premises, REBOOT, "reboot-quorum/device")
+
+
+def test_a_node_that_is_away_is_brought_back(open_cluster):
+    follow_remedy(open_cluster(state="off"), REBOOT, "reboot-quorum/away")
+
+
+@pytest.mark.parametrize("fault", ["its service is stopped", "its arbiter is reinstalled"])
+def test_a_qdevice_gets_its_vote_back(open_cluster, fault):
+    premises = open_cluster("2Q")
+    if fault == "its arbiter is reinstalled":
+        premises.arbiter.reinstall()
+    else:
+        for name in premises.sim.daemons:
+            premises.sim.stop_qdevice(name)
+    follow_remedy(premises, REBOOT, "reboot-quorum/mute")
+
+
+def test_quorum_is_restored_first(open_cluster):
+    premises = open_cluster()
+    premises.set_dead("private")
+    follow_remedy(premises, REBOOT, "reboot-quorum/none")
+
+
+def test_ha_is_taken_out_of_service_on_two_nodes(open_cluster):
+    follow_remedy(open_cluster("2", has_ha=True), REBOOT, "reboot-fence")
+
+
+def test_an_unmounted_etc_pve_is_mounted(open_cluster):
+    premises = open_cluster()
+    premises.sim.harm("pve2", "/etc/pve is not mounted")
+    follow_remedy(premises, REBOOT, "reboot-writes/unwritable")
+
+
+def test_a_lossy_network_is_left(open_cluster):
+    premises = open_cluster()
+    premises.sim.lose("private", 30)
+    follow_remedy(premises, REBOOT, "reboot-writes")
+
+
+def test_an_old_file_is_replaced(open_cluster):
+    premises = open_cluster()
+    daemon = premises.sim.daemons["pve1"]
+    daemon.local = daemon.local.replace(f"config_version: {daemon.version}", "config_version: 1")
+    premises.sim.settle = lambda: None  # pmxcfs copies the file only after a change
+    follow_remedy(premises, REBOOT, "reboot-start")
+
+
+@pytest.mark.parametrize(
+    ("key", "job"), [("reboot-replication", {"failed": True}), ("reboot-replication/old", {"due": 2})]
+)
+def test_a_replication_job_is_run(open_cluster, key, job):
+    premises = open_cluster()
+    jobs = {"100-0": {"target": "pve2", "failed": False, "age_s": 7200, "due": 0} | job}
+    override_facts(premises, jobs=jobs)
+    premises.world.nodes.pvesr_run = lambda name, job: jobs[job].update(failed=False, age_s=1, due=0) or {}
+    follow_remedy(premises, "salt-run corosync.ready pve1", key)
+
+
+@pytest.mark.parametrize(
+    ("key", "facts"),
+    [
+        ("reboot-unread", {"jobs": None, "problems": {"jobs": "pvesr has failed"}}),
+        ("reboot-unread/ceph", {"ceph": None}),
+        ("reboot-ceph", {"ceph": CEPH | {"refusals": ["unsafe to stop osd.0"]}}),
+        ("reboot-ceph/settling", {"ceph": CEPH | {"steady_s": 1}}),
+        ("reboot-busy/tasks", {"tasks": ["UPID:pve1:00000001:00000001:00000001:vzdump:100:root@pam:"]}),
+        ("reboot-busy/packages", {"packages": ["apt"]}),
+        ("reboot-busy/incoming", {"incoming": True}),
+    ],
+)
+def test_the_commands_after_a_wait_or_a_repair_pass(open_cluster, key, facts):
+    premises = open_cluster()
+    facts = override_facts(premises, **facts)
+    follow_remedy(premises, "salt-run corosync.ready pve1", key, lambda item: facts.clear())
