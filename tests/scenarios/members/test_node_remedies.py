@@ -98,6 +98,18 @@ def test_a_nodeid_that_is_taken_is_corrected(open_cluster):
     follow_remedy(premises, "salt-run corosync.rebuild pve6", "rebuild-nodeid", correct)
 
 
+def test_the_network_of_a_link_is_added_to_the_pillar(fresh):
+    fresh.pillar["layouts"] = {"nominal": {"links": {0: {"network": "public"}}, "primary": "public"}}
+    nodes = fresh.pillar["nodes"]
+    addresses = {name: row["addresses"].pop("private") for name, row in nodes.items()}
+
+    def add(item):
+        for name, address in addresses.items():
+            nodes[name]["addresses"]["private"] = address
+
+    follow_remedy(fresh, f"{REBUILD} test=True", "rebuild-link", add)
+
+
 def test_a_missing_address_is_added(fresh):
     fresh.sim.gone.add(("private", "pve3"))
     follow_remedy(fresh, REBUILD, "rebuild-address", lambda item: fresh.sim.gone.clear())
@@ -191,6 +203,23 @@ def test_the_qdevice_goes_with_a_dead_node(open_cluster):
     follow_remedy(premises, "salt-run corosync.remove pve2", "remove-qdevice")
 
 
+def test_a_qdevice_that_was_kept_by_force_is_removed(open_cluster):
+    premises = open_cluster("2Q")
+    premises.lose("pve2")
+    line = "salt-run corosync.remove pve2 force=remove-qdevice"
+    follow_remedy(premises, line, "remove-qdevice/kept")
+    assert premises.list_quorate() == ["pve1"] and not premises.has_device_vote()
+
+
+def test_the_second_of_two_dead_nodes_is_removed_for_quorum(open_cluster):
+    premises = open_cluster()
+    premises.lose("pve2")
+    premises.lose("pve3")
+    premises.pillar["skip"] = ["pve2"]
+    follow_remedy(premises, f"{REMOVE} force=remove-no-quorum", "remove-no-quorum/still")
+    assert premises.list_members() == ["pve1"]
+
+
 def test_the_guests_of_a_dead_node_are_moved(open_cluster):
     premises = open_cluster()
     premises.guests.add("100", "pve3", replica="pve2")
@@ -226,6 +255,15 @@ def test_the_guest_of_a_removed_node_is_moved_to_its_replica(open_cluster):
     assert premises.world.run("corosync.remove", "pve3", force="remove-guests")["result"] == "removed"
     premises.forget("pve3")
     follow_remedy(premises, RECOVER, "recover-refused/gone")
+
+
+def test_the_minion_of_a_guests_node_is_made_to_answer(open_cluster):
+    premises = open_cluster()
+    premises.guests.add("100", "pve3", replica="pve2")
+    stopped = premises.world.stopped_minions
+    stopped.add("pve3")
+    follow_remedy(premises, RECOVER, "recover-refused/silent", lambda item: stopped.clear())
+    assert premises.guests.homes == {"100": "pve3"}
 
 
 def test_a_recovery_waits_for_quorum(open_cluster):

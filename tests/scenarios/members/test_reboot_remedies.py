@@ -6,8 +6,9 @@ import pytest
 
 pytest.importorskip("salt")
 
-from tests.support.remedies.following import follow_remedy
+from tests.support.remedies.following import find_finding, follow_remedy
 from tests.support.remedies.premises import open_premises
+from tests.support.screen_rules import ARGUMENT
 
 pytestmark = pytest.mark.slow
 
@@ -69,6 +70,20 @@ def test_a_qdevice_gets_its_vote_back(open_cluster, fault):
         for name in premises.sim.daemons:
             premises.sim.stop_qdevice(name)
     follow_remedy(premises, REBOOT, "reboot-quorum/mute")
+
+
+def test_a_stopped_corosync_is_started_for_its_vote(open_cluster):
+    premises = open_cluster()
+    premises.sim.harm("pve2", "corosync is stopped")
+    follow_remedy(premises, REBOOT, "reboot-quorum")
+
+
+def test_a_storage_that_the_node_serves_is_given_up_by_force(open_cluster):
+    premises = open_cluster()
+    premises.sim.storage_cfg = "nfs: nas\n\tserver 10.66.0.1\n\texport /srv\n\tcontent images\n"
+    item = find_finding(lambda: premises.world.run("corosync.ready", "pve1"), "reboot-storage")
+    (argument,) = [match[0] for match in ARGUMENT.finditer(item["remedy"])]
+    assert premises.world.type(f"salt-run corosync.ready pve1 {argument}")[0]["result"] == "ready"
 
 
 def test_quorum_is_restored_first(open_cluster):

@@ -93,6 +93,14 @@ def test_a_run_shows_what_a_check_can_only_doubt(key, field):
     assert type_reboot(site, item["remedy"])["result"] == "done"
 
 
+def test_the_node_of_the_master_gets_a_check_that_passes():
+    site = RebootingCluster(policy="migrate")
+    site.boot = site.sim.daemons["pve1"].boot
+    item = find_finding(lambda: site.reboot("pve1"), "reboot-master")
+    assert "salt-run corosync.ready pve1" in item["remedy"]
+    assert check(site)["result"] == "ready"
+
+
 def test_a_move_by_ha_ends_by_itself():
     site = RebootingCluster(policy="migrate")
     site.kept_free.add("pve1")

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.simulator.guest_cluster import GuestCluster, disk
+from tests.support.simulator.guest_commands import type_all
 from tests.support.simulator.joining_cluster import Cut
 
 
@@ -178,6 +179,23 @@ def test_the_node_on_which_the_guest_ran_last_wins_over_a_replica_of_the_same_sn
     cluster = lose_guest(replicas={"pve1": 60, "pve5": 60}, ha="error")
     cluster.pools["pve5"][disk(200)]["is_written"] = True
     assert cluster.type("recover", "200")["node"] == "pve5"
+
+
+def test_a_disarmed_ha_is_armed_for_a_recovery():
+    cluster = lose_guest(ha="error")
+    cluster.texts["ha/manager_status"] = '{"disarm": {"mode": "freeze"}}'
+    (item,) = cluster.type("recover", "200")["findings"]
+    assert item["remedy"].endswith("ha_manager.arm")
+    del cluster.texts["ha/manager_status"]
+    assert cluster.type("recover", "200")["result"] == "done"
+
+
+def test_a_guest_is_moved_without_its_lost_disk_by_the_printed_command():
+    cluster = lose_guest(disks=2)
+    drop_second_disk(cluster)
+    (item,) = [row for row in cluster.type("rebuild")["findings"] if row["code"] == "guest-disks-missing"]
+    type_all(cluster, item["remedy"])
+    assert cluster.configs["200"][0] == "pve1"
 
 
 def lose_owner(replicas):
