@@ -32,8 +32,8 @@ def check_place(managed: ManagedCluster, observed: Cluster) -> list[Finding]:
     nodes = sorted(observed.answered)
     path = os.path.join(managed.folder, PLACE)
     kept = stored_records.read(path, _PLACE_SCHEMA) if os.access(path, os.R_OK) else None
-    is_same = kept and (kept["boot"], kept["nodes"]) == (managed.boot, nodes)
-    if is_same and 0 <= time.time() - kept["time"] < PLACE_KEPT_S:
+    is_recent = kept and 0 <= time.time() - kept["time"] < PLACE_KEPT_S
+    if kept and is_recent and (kept["boot"], kept["nodes"]) == (managed.boot, nodes):
         return check_master_host(kept["place"])
     failures: dict[str, str] = {}
 

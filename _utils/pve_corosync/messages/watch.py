@@ -121,6 +121,7 @@ watch-certificates/restored | the earlier certificate is back on {nodes:and}
     -> give the earlier fingerprint to clients that pin it, such as Datacenter Manager: pvenode cert info
 watch-no-sendmail | {nodes:and} {nodes:has|have} no sendmail, and can only log the mails of the watch
     -> for the mails of the watch, install postfix on {nodes:and}, or set corosync:watch:mail to false
+watch-no-timer | {nodes:and} would send no mail if the watch stopped
 watch-timer/installed | {unit} runs
 watch-timer/removed | {unit} is not installed
 watch-timer/test | {unit} would be {change}

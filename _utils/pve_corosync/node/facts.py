@@ -108,6 +108,8 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     pong_sample.mark_counting(node, read_at)
     if (silence := watch_timer.measure_silence()) is not None:
         report["unchecked_s"] = round(silence)
+    if not files.changed(files.path(watch_timer.TIMER_FILE)):
+        report["lacks_watch_timer"] = True
     if not mail.has_sendmail():
         report["lacks_sendmail"] = True
     report["guards_moves"] = True

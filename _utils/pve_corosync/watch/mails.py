@@ -47,18 +47,12 @@ def queue_move(store: WatchStore, goal: Goal, state: State, cause: str, findings
     :param goal: as it was during the try. :param state: after the try.
     :param cause: the text of the decision. :param findings: those of the event on its end.
     """
-    is_done = bool(state.last and state.last["ok"])
     notes = state.move_notes if goal.links is not None else []  # there was an earlier try
     notes = (notes or [cause]) + [_format(item) for item in findings if item["code"] == "watch-certificates"]
     notes = [*dict.fromkeys(notes)]
     if state.goal or state.move_notes:
         store.save(replace(state, move_notes=notes if state.goal else []))
-    if is_done:
-        outcome = goal.kind if goal.kind != "repeat" else ""
-    elif not state.goal:
-        outcome = "given-up"
-    else:
-        outcome = "failing" if goal.tries < state.goal.tries == REST_TRIES else ""
+    outcome = _classify_try(goal, state)
     if not outcome or not state.senders:
         return
     problems = [_format(item) for item in findings if item["code"] != "watch-certificates"]
@@ -66,6 +60,17 @@ def queue_move(store: WatchStore, goal: Goal, state: State, cause: str, findings
     body = "\n\n".join([*notes, *problems, format_message("mail/next")])
     key = f"{outcome} {goal.layout} {goal.version}"
     store.queue_mail(Mail(subject=subject, body=body, key=key, seconds=SAME_MOVE_S))
+
+
+def _classify_try(goal: Goal, state: State) -> str | None:
+    """Return the kind of mail that a try calls for. A repeat only completes a move that has had its mail."""
+    if state.last and state.last["ok"]:
+        return None if goal.kind == "repeat" else goal.kind
+    if not state.goal:
+        return "given-up"
+    if goal.tries < state.goal.tries == REST_TRIES:  # it never gives up the links
+        return "failing"
+    return None
 
 
 def queue_block(store: WatchStore, state: State, now: float) -> State:

@@ -38,13 +38,13 @@ ABSENT, REFUSED, FORECAST, NO_NETWORK, LIMIT, FAILED = (
 PLANNED = (REFUSED, FORECAST, NO_NETWORK)
 
 
-def is_at_rest(decision: Decision) -> bool:
+def _is_at_rest(decision: Decision) -> bool:
     return decision.why["code"] in AT_REST
 
 
 def is_conclusive(decision: Decision) -> bool:
     """Return whether a check says anything on blockers. One that is about to act has no time for that."""
-    is_waiting = decision.do == "wait" and not is_at_rest(decision)
+    is_waiting = decision.do == "wait" and not _is_at_rest(decision)
     return not (decision.acts or is_waiting or decision.why["code"] in UNDECIDED)
 
 
@@ -60,7 +60,7 @@ def find_blocker(
         return None
     if why["code"] == "watch-too-many":
         return Blocker(LIMIT, "", why["text"], why["remedy"])
-    if is_at_rest(decision):
+    if _is_at_rest(decision):
         return _plan_next_outage(request, seen, findings)
     return check_absent_nodes(config, seen.diagnosis.observed)
 
@@ -71,7 +71,7 @@ def note_blocker(state: State, decision: Decision, blocker: Blocker | None, now:
         return extend_block(state, blocker, now)
     if not state.blocked or not is_conclusive(decision):
         return state
-    if state.blocked.blocker.kind in PLANNED and not is_at_rest(decision):
+    if state.blocked.blocker.kind in PLANNED and not _is_at_rest(decision):
         return state
     return replace(state, blocked=None)
 

@@ -154,7 +154,8 @@ class WatchStore:
         pattern = os.path.join(glob.escape(self._path(MAILS)), "*.json")
         queue = {}
         with contextlib.ExitStack() as stack:
-            if glob.glob(pattern) and stack.enter_context(self.lock(MAIL_LOCK)):
+            has_mails = bool(glob.glob(pattern))
+            if has_mails and stack.enter_context(self.lock(MAIL_LOCK)):
                 for path in sorted(glob.glob(pattern)):
                     mail = stored_records.read(path, _MAIL_SHAPE)
                     if mail and time.time() - mail.pop("time") < DAY_S:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from dataclasses import asdict, replace
 from typing import Any
 
-from pve_corosync import timespec
+from pve_corosync import commands, timespec
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.messages import format_message
@@ -61,10 +61,18 @@ def add_watch_status(
         report["watch"]["last_check"] = format_message("watch/last-waits", ago=ago)
     if silence and report["verdict"]["ok"]:
         report["findings"] = ordered([*report["findings"], silence])
-    lacking = [name for name, node in cluster.answered.items() if node.lacks_sendmail]
-    if lacking and policy and policy.mail and report["verdict"]["ok"]:
-        report["findings"] = ordered([*report["findings"], found("watch-no-sendmail", nodes=lacking)])
+    if policy and policy.mail and report["verdict"]["ok"]:
+        report["findings"] = ordered([*report["findings"], *_check_mail_setup(cluster, stored["minions"])])
     return add_protection(report, config, cluster) if config else report
+
+
+def _check_mail_setup(cluster: Cluster, minions: dict[str, str]) -> Iterator[Finding]:
+    """Yield a tip for nodes that cannot mail, and for those without the timer, as after an upgrade."""
+    if nodes := [name for name, node in cluster.answered.items() if node.lacks_sendmail]:
+        yield found("watch-no-sendmail", nodes=nodes)
+    if nodes := [name for name, node in cluster.answered.items() if node.lacks_watch_timer]:
+        command = commands.salt([minions[name] for name in nodes], "state.apply corosync.watch")
+        yield found("watch-no-timer", command=command, nodes=nodes)
 
 
 def _describe_blocker(blocker: Blocker) -> str:

@@ -10,7 +10,7 @@ import pytest
 import yaml
 from pve_corosync import render
 from pve_corosync.adapters import cluster_store
-from pve_corosync.node import files, subprocesses
+from pve_corosync.node import files, hardware, subprocesses
 from pve_corosync.pillar import lossy_links
 from pve_corosync.setup import master_change
 
@@ -76,6 +76,18 @@ def test_the_configuration_gains_only_our_entries_and_loses_them_again(master, n
     assert master.type("remove")["done"] == preview["done"]
     assert master.read_files() == own_files
     assert master.type("remove")["result"] == "already"
+
+
+def test_a_master_that_is_a_guest_of_the_cluster_gets_a_warning_and_its_setup(master, monkeypatch):
+    guests = {"100": {"runs": True, "ids": ["bc:24:11:00:00:01"]}}
+    answer = master._answer
+    monkeypatch.setattr(hardware, "list_machine_ids", lambda: ["bc:24:11:00:00:01"])
+    monkeypatch.setattr(
+        master, "_answer", lambda *call: guests if "pve_guests.list" in call else answer(*call)
+    )
+    report = master.type()
+    assert report["retcode"] == 0 and report["done"]
+    assert list_codes(report).count("master-inside") == 1
 
 
 def draw_configuration(draw):

@@ -278,5 +278,7 @@ def test_the_timer_comes_and_goes_with_the_watch_and_its_mails(watch, stays):
         world = line.world
         assert apply_state()["changes"] and not apply_state()["changes"]
         assert world.nodes.watch_timers == {"pve1"}
+        (tip,) = [row for row in world.run("corosync.status")["findings"] if row["code"] == "watch-no-timer"]
+        assert tip["command"] == "salt pve2.site.example state.apply corosync.watch"
         world.pillar["watch"] = watch
         assert apply_state()["result"] and bool(world.nodes.watch_timers) == stays

@@ -90,6 +90,8 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         current |= {"uptime": self.clock - daemon.booted}
         if name in self.checked_at:
             current["unchecked_s"] = self.clock - max(self.checked_at[name], daemon.booted)
+        if name in self.checked_at and name not in self.watch_timers:
+            current["lacks_watch_timer"] = True
         if name in self.no_sendmail:
             current["lacks_sendmail"] = True
         facts = current | super().report_facts(name) | {"time": Clock(self).time()}
