@@ -9,6 +9,8 @@ since |  since {time}
 down | {networks:and} {networks:is|are} down between {nodes:and}
 down/node | {networks:and} {networks:is|are} down on {node}
 down/from | {networks:and} {networks:is|are} down between {node} and the other nodes
+down/cards | {network} has no carrier on {nodes:and}
+down/carrier | {down} ({cards})
 down/pairs | {networks:and} {networks:is|are} down between {pairs}
 unstable/loss | {network} loses about {percent} % of its packets{place}
 unstable/size | {network} drops packets above {size:,} bytes{place}
@@ -214,6 +216,7 @@ place |  on {layout}{since}
 place/none | , but its links match no layout of the pillar
 healthy | {cluster} is healthy on {layout}: {count} nodes, quorum, {networks:and} up.
 healthy/alone | {cluster} is healthy on {layout}: {between:and} alone has quorum, {skipped:and} {skipped:is|are} skipped.
+healthy/single | {cluster} is healthy on {layout}: {between:and} is its only node, and has quorum.
 healthy/without | {cluster} is healthy on {layout} without {skipped:and}: {count} nodes, quorum, {networks:and} up.
 skipped | {node} is skipped, and is no member now: no guest can start there. The cluster has {votes} {votes:vote|votes}, and needs {needed}.
 skipped/member | {node} is skipped, but votes as a member. It is not checked, and no failover moves its node name.

@@ -35,6 +35,7 @@ watch-fresh/unknown | {cause}; the uptime of Corosync on {node} is unknown
 watch-booting | {cause}; {nodes:and} {nodes:has|have} just booted, so the watch waits {time} more for the rest to come up, unless you fail over
     -> {salt-run:corosync.status}
 watch-second-look | {cause}; checking again before any change
+watch-postponed | the move to {layout} waits for {what:and}, which a restart of pve-cluster could break
 watch-back-off | {cause}; next try in {seconds:.0f} s
 
 # it moves the cluster
@@ -80,6 +81,8 @@ watch-between | no layout of the pillar is active
     -> {salt-run:corosync.plan}
 watch-between/names | the links of layout {layout} run, but some node names are on {networks:and}, which the watch cannot test
     -> {salt-run:corosync.status}
+watch-between/astray | the links of layout {layout} run, but node names are still on {networks:and}
+    -> {salt-run:corosync.status}
 watch-by-hand | layout {layout} was set manually; the watch leaves it
     -> to fail back: {salt-run:corosync.failback}
 watch-unseen | cannot see when {networks:and} {networks:is|are} repaired: layout {layout} has no link there, and a ping shows nothing
@@ -93,6 +96,8 @@ watch-ha/late | the change may cost {loss:g} s of quorum, and the HA watchdog on
 # nothing to do
 watch-healthy | layout {layout} is healthy; no action needed
 watch-backup-dead/slight | {cause}; that is too little for a failover
+    -> {salt-run:corosync.status}
+watch-backup-dead/congested | {cause}; only single packets are lost, and writes work
     -> {salt-run:corosync.status}
 watch-backup-dead/used | {cause}; this stops {users:and}
     -> {salt-run:corosync.status}

@@ -10,8 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
-from pve_corosync.cluster.layouts.pinned_layout import find_newest_record
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks import reach
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -19,7 +18,9 @@ from pve_corosync.pillar import lossy_links
 from pve_corosync.pillar.digest import list_differences
 from pve_corosync.pillar.keys import TOTEM_KEYS
 from pve_corosync.pillar.last_good import INVALID, restore_validation_errors
+from pve_corosync.plan.phases import movers
 from pve_corosync.plan.request import Request
+from pve_corosync.rules.pillar_match import list_links_without_fallback
 
 CODE = "pillar-render"
 #: how many differing keys a message names.
@@ -89,9 +90,19 @@ def _can_undo(request: Request, copy: dict, key: str) -> bool:
 
 
 def is_urgent(request: Request, observed: Cluster) -> bool:
-    """Return whether a run is needed in an outage, or finishes a failover."""
-    view = reach.view_networks(observed.toward(request.layout, request.skip))
-    return view.needs_failover or _has_failover_begun(request, observed)
+    """Return whether a run is needed in an outage or for the last link, or finishes a failover."""
+    cluster = observed.toward(request.layout, request.skip)
+    if reach.view_networks(cluster).needs_failover or _lifts_timers(cluster):
+        return True
+    return _has_failover_begun(request, observed)
+
+
+def _lifts_timers(cluster: Cluster) -> bool:
+    """Return whether a run takes the timers from a link that has lost its fallback, and moves no name."""
+    links = set(list_links_without_fallback(cluster))
+    return any(links.intersection(node.slow_links) for node in cluster.members.values()) and not movers(
+        cluster
+    )
 
 
 def _has_failover_begun(request: Request, observed: Cluster) -> bool:
@@ -99,9 +110,10 @@ def _has_failover_begun(request: Request, observed: Cluster) -> bool:
     config = request.config
     if request.layout.name == config.default_layout:
         return False
-    if active := find_active_layouts(observed, config.layouts):
-        return request.layout.name in active
-    record = find_newest_record(config, observed)
+    position = locate(observed, config.layouts)
+    if position.active:
+        return request.layout.name in position.active
+    record = position.record
     return not record or any(
         node.version != record.version for node in observed.answered.values() if node.runs
     )

@@ -10,7 +10,8 @@ from pve_corosync import timespec
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import effective_layout
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_config
+from pve_corosync.cluster.layouts.active_layout import rebase_config
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.commands import FAILOVER, Console
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.pillar.layout import Layout
@@ -50,6 +51,8 @@ class Request:
     chooses_layout: bool = False
     #: the command is no failover: if its layout is derived and active, it takes over the pillar's edits.
     applies_edits: bool = False
+    #: the layout's links run already, and keep their options: corosync.conf stays as a skipped node has it.
+    keeps_links: bool = False
     is_rollback: bool = False  #: it undoes a run
     backup: BackupPolicy = BackupPolicy.REMOVE_LAST
     #: the relapses that the watch has counted; with them in the record, all wait equally long to fail back.
@@ -93,11 +96,7 @@ class Request:
             return self
         name = self.layout.name
         config = rebase_config(self.config, observed, anew)
-        if (
-            self.applies_edits
-            and self.layout.avoids
-            and name in find_active_layouts(observed, config.layouts)
-        ):
+        if self.applies_edits and self.layout.avoids and name in locate(observed, config.layouts).active:
             edited = config.layouts.with_base(config.layouts[config.layouts.base.name])
             config = replace(config, layouts=edited) if edited.has(name) else config
         is_corrected = config.networks != self.config.networks
@@ -112,6 +111,8 @@ class Request:
         config = self.with_base(observed).config
         configured = config.get_layout(self.layout.name)
         layout = effective_layout.adapt_layout(observed.toward(configured, self.skip), configured)
+        if self.keeps_links:
+            layout = effective_layout.keep_running_options(observed.without(self.skip), layout)
         unknown = [name for name, member in layout.nodes.items() if member.unknown]
         nodes = list_participants(layout, self.skip, self.console)
         return replace(self, config=config, layout=layout, excluded=[*self.skip, *unknown], nodes=nodes)
