@@ -292,7 +292,7 @@ def test_a_look_that_could_tell_nothing_is_made_up_for(world, why):
     world.sim.dead.clear()
     world.nodes.sleep(600)
     assert look(world)["result"] == "watch-healing"
-    assert count_down(world) == 600
+    assert count_down(world) == 600 - CALL_S, "the mail on the failover has taken one call"
     world.nodes.sleep(600)
     with contextlib.ExitStack() as stack:
         if why == "watch-silent":
@@ -363,7 +363,7 @@ def test_the_last_try_of_what_follows_names_the_command(world):
     refuse_certificates(world)
     told = []
     for _ in range(5):
-        (item,) = look(world)["findings"]
+        (item,) = [row for row in look(world)["findings"] if row["code"] != "watch-certificates"]
         told.append(item["remedy"])
         world.nodes.sleep(600)
     assert all("tries again by itself" in text for text in told[:-1])
