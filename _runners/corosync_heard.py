@@ -19,6 +19,7 @@ import re
 import shutil
 import subprocess
 import sys
+import threading
 import time
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
@@ -39,6 +40,8 @@ LOAD_S = 10.0
 #: what is wrong still, as the last look has seen, is looked at again after this.
 STILL_S = 60
 START_S = 10
+#: seconds for a post to the webhook. It holds one of the ten threads that also start the checks.
+WEBHOOK_S = 10
 #: looks that work side by side, four for each GiB of memory: one has some 70 MB. Half of
 #: all clusters may lose one network at one moment.
 AT_ONCE = max(8, 4 * os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 2**30)
@@ -149,22 +152,33 @@ def notify(message: Any) -> str:
 
         salt-run corosync_heard.notify '{text: A test}'
     """
-    from salt.utils import http  # the events of the watch do without it
-
     if not (url := __opts__.get("pve_corosync_webhook")):
         return "pve_corosync_webhook is not set"
-    request = {"data": json.dumps(message), "header_dict": {"Content-Type": "application/json"}}
-    try:
-        response = http.query(url, "POST", opts=__opts__, status=True, raise_error=False, **request)
-    except Exception as exc:  # its text may quote the address
-        problem = type(exc).__name__
-    else:
-        status = response.get("status")
-        if status and status < HTTPStatus.MULTIPLE_CHOICES:
-            return "sent"
-        problem = f"HTTP status {status}" if status else "no response"
+    opts = dict(__opts__.items()) | {"http_connect_timeout": WEBHOOK_S, "http_request_timeout": WEBHOOK_S}
+    problems: list[str] = []
+    # Salt applies these limits only to its default backend, which it does not use behind a proxy
+    thread = threading.Thread(target=lambda: problems.append(_post(url, message, opts)), daemon=True)
+    thread.start()
+    thread.join(WEBHOOK_S)
+    problem = problems[0] if problems else "no response"
+    if not problem:
+        return "sent"
     log.warning("corosync: the webhook did not take a notification: %s", problem)
     return f"not sent: {problem}"
+
+
+def _post(url: str, message: Any, opts: dict) -> str:
+    """Post a message as JSON; return "" or what went wrong, without the address."""
+    from salt.utils import http  # the events of the watch do without it
+
+    request = {"data": json.dumps(message), "header_dict": {"Content-Type": "application/json"}}
+    try:
+        status = http.query(url, "POST", opts=opts, status=True, raise_error=False, **request).get("status")
+    except Exception as exc:  # its text may quote the address
+        return type(exc).__name__
+    if not status:
+        return "no response"
+    return "" if status < HTTPStatus.MULTIPLE_CHOICES else f"HTTP status {status}"
 
 
 def _mark_heard(minion: str) -> None:

@@ -344,6 +344,21 @@ def test_a_webhook_that_fails_is_logged_without_its_address(opts, monkeypatch, c
     assert answer != "sent" and logged and "Tr0ub4dor" not in str([answer, logged])
 
 
+@pytest.mark.parametrize("backend", ["tornado", "requests"])
+def test_a_webhook_that_never_answers_gives_the_reactor_its_thread_back(opts, monkeypatch, backend):
+    """Salt would wait for an hour, and with ``requests`` for ever."""
+    assert heard.WEBHOOK_S <= 10
+    monkeypatch.setattr(heard, "WEBHOOK_S", 0.5)
+    monkeypatch.setattr(heard, "__opts__", opts, raising=False)
+    answers = []
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        opts |= {"backend": backend, "pve_corosync_webhook": f"http://127.0.0.1:{server.getsockname()[1]}/"}
+        reactor = threading.Thread(target=lambda: answers.append(heard.notify({"text": "a test"})))
+        reactor.start()
+        reactor.join(patient(10))
+        assert answers and answers != ["sent"]
+
+
 def test_a_webhook_gets_nothing_that_a_minion_made_up(opts):
     """Salt hands the events of a list over as they are: nothing in their data tells who sent them."""
     opts["pve_corosync_webhook"] = "http://127.0.0.1/hook"
