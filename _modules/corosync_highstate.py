@@ -14,7 +14,7 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
-from pve_corosync.adapters import node_journal, salt_job_cache
+from pve_corosync.adapters import node_journal, salt_job_cache, salt_minion
 from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Count, Data, Flag, Name, SomeNames
@@ -115,3 +115,10 @@ def clear_job_cache(test: Flag = False) -> dict[str, str]:
     """
     outcome = salt_job_cache.clear_cache(__opts__, test)
     return {"path": salt_job_cache.locate_cache(__opts__), "outcome": outcome.value}
+
+
+@internal
+@public
+def count_masters() -> int:
+    """Return how many masters this minion is configured with, for the state ``corosync.minion``."""
+    return len(salt_minion.list_masters(__opts__))

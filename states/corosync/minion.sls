@@ -11,6 +11,10 @@
         tcp_keepalive_idle: 15
         tcp_keepalive_intvl: 5
         tcp_keepalive_cnt: 127
+{#- Only the connection to the first master runs the beacons, and otherwise only once that master has answered. #}
+{%- if opts is defined and 'corosync.count_masters' in salt and salt['corosync.count_masters']() > 1 %}
+        beacons_before_connect: true
+{%- endif %}
 
 # The restart would kill this job, so a unit of its own waits for the end of the job's process, the shell's parent.
 # It also waits, for up to ten minutes, while the master is still rebuilding this node.

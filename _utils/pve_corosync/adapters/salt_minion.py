@@ -20,14 +20,14 @@ def resolve_masters(opts: dict[str, Any]) -> tuple[list[str], list[int]]:
     """
     addresses = []
     ports = {int(opts.get("publish_port") or DEFAULT_PUBLISH_PORT)}
-    for master in _list_masters(opts):
+    for master in list_masters(opts):
         host, port = salt.utils.network.parse_host_port(master)
         ports.add(int(port or opts["master_port"]))
         addresses += [str(host)] if ip.parse(str(host)) else primary_network.resolve(host)
     return [ip.canonical(address) for address in addresses if not ip.unusable(address)], sorted(ports)
 
 
-def _list_masters(opts: dict[str, Any]) -> list[str]:
+def list_masters(opts: dict[str, Any]) -> list[str]:
     """With several masters, the options of a job name only one of them (salt/minion.py)."""
     masters = opts.get("master_list") or opts["master"]
     if opts.get("multimaster") and not opts.get("master_list"):
