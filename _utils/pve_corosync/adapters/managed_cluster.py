@@ -259,10 +259,18 @@ def load_with_request(
 def load_for_failover(master: Master, *wanted: Any) -> tuple[ManagedCluster, Request]:
     """Like :func:`load_with_request`; in an outage, the last good pillar also stands in for a slow one."""
     pillars = PillarCompiler(master, terminal.write_line)
-    return pillars.run(
-        lambda: load_with_request(master, *wanted),
-        lambda loaded: None if pillars.is_late and _can_wait(*loaded) else loaded,
-    )
+    load = functools.partial(load_with_request, master, *wanted)
+
+    def accept(loaded: tuple[ManagedCluster, Request]) -> tuple[ManagedCluster, Request] | None:
+        return None if pillars.is_late and _can_wait(*loaded) else loaded
+
+    managed, request = pillars.run(load, accept)
+    if pillars.has_arrived:  # while the nodes were checked for an outage
+        managed, request = pillars.run(load, accept)
+    if pillars.is_late:
+        refresh = commands.salt(sorted(managed.minions.values()), "saltutil.refresh_pillar")
+        terminal.write_line(format_message("using-pillar-copy", refresh=refresh))
+    return managed, request
 
 
 def _can_wait(managed: ManagedCluster, request: Request) -> bool:

@@ -91,7 +91,6 @@ class PillarCompiler:
             loaded = load()
             if self.has_arrived:  # while the nodes were asked for their copies
                 self.is_late = False
-                self._seconds_left = 0
                 loaded = load()
         finally:
             self._is_hurried = False
@@ -105,6 +104,7 @@ class PillarCompiler:
         if minion in self._tasks and (minion != self._latest or self._await_latest()):
             return self._tasks[minion].get_result()
         self.is_late = True
+        self._seconds_left = 0
         return {"_errors": [last_good.LATE]}
 
     def _await_latest(self) -> bool:

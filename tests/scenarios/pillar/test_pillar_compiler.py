@@ -1,6 +1,8 @@
 """A pillar that is slow to compile delays no rescue, and nothing planned is done without it."""
 
+import contextlib
 import copy
+import io
 import math
 import os
 
@@ -125,6 +127,15 @@ def test_an_outage_during_the_wait_is_ended(line, command):
     assert times[0] <= (10 if command == EVENT else 10 + pillar_compiler.LATER_WAIT_S)
 
 
+def test_the_watch_can_be_paused_without_the_pillar(line):
+    slow_down(line.world, math.inf)
+    line.cut_network("private")
+    report = line.world.run("corosync.watch", pause=3600)
+    assert report["retcode"] == 0 and list_codes(report) == ["pillar-render"] and line.now < 10
+    line.world.type(EVENT)
+    assert line.is_unchanged
+
+
 def test_status_names_the_failover_without_the_pillar(line):
     slow_down(line.world, math.inf)
     line.cut_network("private")
@@ -133,8 +144,9 @@ def test_status_names_the_failover_without_the_pillar(line):
     assert line.now < 15
 
 
-def test_a_slow_pillar_is_no_alarm_on_a_healthy_cluster(line):
-    slow_down(line.world, 30)
+@pytest.mark.parametrize("seconds", [3, 30])
+def test_a_slow_pillar_is_no_alarm_on_a_healthy_cluster(line, seconds):
+    slow_down(line.world, seconds)
     sent = len(line.world.events)
     assert line.world.type(EVENT)[0]["result"] == "watch-healthy"
     assert {data["code"] for _tag, data in line.world.events[sent:]} <= {"watch-healthy"}
@@ -142,11 +154,23 @@ def test_a_slow_pillar_is_no_alarm_on_a_healthy_cluster(line):
     assert report["retcode"] == 0 and "pillar-render" not in list_codes(report)
 
 
-def test_a_pillar_that_comes_while_the_nodes_are_asked_is_used(line):
-    slow_down(line.world, pillar_compiler.FIRST_WAIT_S + 0.1)
+@pytest.mark.parametrize(("seconds", "is_used"), [(2.1, True), (2.5, True), (30, False)])
+def test_an_edit_in_the_outage_counts_or_the_screen_says_how_it_will(line, seconds, is_used):
+    world = line.world
+    world.pillars.freeze()
+    del world.pillar["layouts"]["degraded"]["links"][1]
+    slow_down(world, seconds)
     line.cut_network("private")
-    report = line.world.run("corosync.failover")
-    assert report["retcode"] == 0 and "pillar-render" not in list_codes(report)
+    with contextlib.redirect_stderr(io.StringIO()) as screen:
+        report = world.run("corosync.failover", "degraded")
+    assert report["retcode"] == 0 and ("pillar-render" not in list_codes(report)) is is_used
+    assert ("saltutil.refresh_pillar" not in screen.getvalue()) is is_used
+    if not is_used:
+        assert list_links(world) == ["public", "private"]
+        for name in world.running:
+            world.pillars.refresh(name)
+        assert world.run("corosync.failover", "degraded")["retcode"] == 0
+    assert list_links(world) == ["public"]
 
 
 def test_a_planned_failover_waits_for_the_edited_pillar(line):
