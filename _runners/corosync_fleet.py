@@ -15,7 +15,7 @@ from pve_corosync.node.upgrade import renew
 renew(globals())
 
 from pve_corosync import timespec
-from pve_corosync.adapters import salt_caller, salt_master, terminal
+from pve_corosync.adapters import base, salt_caller, salt_master, terminal
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.api.arguments import Count, Data, Flag, Names, one_of
 from pve_corosync.api.errors import refuse_unknown
@@ -119,7 +119,7 @@ def many(
         for name, pillar in pillars.items()
     }
     folder = os.path.join(here.state_dir(), ".many", here.jid)
-    with at_work(f"orch.{orchestration} of {', '.join(commands_of)}"):
+    with at_work(f"orch.{orchestration} of {', '.join(commands_of)}"), base.ignore_hangup():
         say = terminal.write_line if progress else lambda text: None
         ended = orchestrations.side_by_side(commands_of, at_once, folder, say)
     after = {row["cluster"]: row for row in overview.build_overview(here)["clusters"]} if ended else {}

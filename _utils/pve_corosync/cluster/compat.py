@@ -42,6 +42,8 @@ JOURNAL_KEYS = {"event", "time", "at", "jid", "cluster"}
 #: the error of a node during an upgrade (``node.upgrade``). Salt passes on only the text of an exception, so
 #: the text is the code, in every release.
 UPGRADE_ERROR = "an upgrade is under way here, try again in some seconds"
+#: likewise, the beginning of the error of a node that another run holds.
+BUSY_ERROR = "this node is being changed by run"
 
 
 def is_upgrade_error(text: str) -> bool:

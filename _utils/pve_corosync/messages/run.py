@@ -254,6 +254,8 @@ step-done-late | step {number} is done after all
 going-back | {cause}: rolling back to {target}
 going-back/plan | rollback to {layout}: {plan}
 to-confirm | rolling back to {target} in {seconds:duration}, unless you type: {command}
+timers-stay | a node that loses quorum by this change rolls back to {target} by itself
+timers-stay/confirm | the nodes roll back to {target} in about a minute, unless you type: {command}
 ports-opened | open the firewall for the links on {networks:and}
 refreshing-pillar | refreshing the pillar of {nodes:and}
 asking-state | checking the nodes

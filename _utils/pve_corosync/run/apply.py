@@ -31,7 +31,7 @@ from pve_corosync.run.link_ports import open_link_ports
 from pve_corosync.run.outage_monitor import OutageMonitor, find_outage
 from pve_corosync.run.pillar_refresh import check_before_change, refresh_pillars
 from pve_corosync.run.rollback import Rollback, build_rollback_request
-from pve_corosync.run.run import Outage, texts_by_node
+from pve_corosync.run.run import Interrupted, Outage, texts_by_node
 from pve_corosync.run.split_brain import Merge
 from pve_corosync.run.steady_links import await_steady_links
 from pve_corosync.run.step_monitor import StepMonitor
@@ -58,7 +58,7 @@ def apply(
 ) -> Report:
     """Take a cluster to a layout, and return the report.
 
-    The nodes' locks are given back and the journal is closed whatever happens.
+    The journal is closed whatever happens. The nodes' locks stay only for the rollback of an interrupted run.
 
     :param back: roll back where the run ends with less quorum than it began with, or its writes stall.
     :param confirm: seconds in which the run is to be confirmed after its last step, or the nodes roll back.
@@ -222,16 +222,19 @@ def _carry_out(
     run.touched = True
     ha = HaGuard(run)
     ha.inherit(run.observed)
-    done = False
+    done = is_interrupted = False
     try:
         failed = _change_nodes(run, plan, rollback, merge, ha)
         done = not failed
+    except (Interrupted, KeyboardInterrupt, SystemExit):
+        is_interrupted = True
+        raise
     finally:
         try:
             if not ha.is_inherited:
                 run.still_disarmed += ha.after()
         finally:
-            without_rollback = _finish(run, rollback, done)
+            without_rollback = _finish(run, rollback, done, is_interrupted)
     if ha.is_inherited:  # this may wait for a reboot, during which no node must roll back
         run.still_disarmed += ha.after()
     return failed, without_rollback
@@ -249,7 +252,10 @@ def _change_nodes(run: LayoutRun, plan: Plan, rollback: Rollback, merge: Merge, 
     monitor = StepMonitor(run.request, cast(MasterBackend, run.backend), run.txn, plan, run.observed)
     # a rollback has no other layout to go to, so only a node gives up its steps
     run.check_step = monitor.check_step if rollback.wanted else lambda _step: None
-    return _release_ha(run, plan, ha) or run.execute_steps(plan)
+    if failed := _release_ha(run, plan, ha):
+        return failed
+    rollback.has_steps_to_undo = True
+    return run.execute_steps(plan)
 
 
 def _release_ha(run: LayoutRun, plan: Plan, ha: HaGuard) -> list[Finding]:
@@ -264,11 +270,13 @@ def _release_ha(run: LayoutRun, plan: Plan, ha: HaGuard) -> list[Finding]:
         raise
 
 
-def _finish(run: LayoutRun, rollback: Rollback, done: bool) -> list[Finding]:
+def _finish(run: LayoutRun, rollback: Rollback, done: bool, is_interrupted: bool) -> list[Finding]:
     """Give the nodes' locks back, and have the nodes note what was reached, also half-way: highstate goes on
     with it.
 
     :param done: whether all steps were carried out; else no rollback is kept ready any more.
+    :param is_interrupted: nobody has judged the last step. The nodes then keep their rollback, as after a
+        kill, and the lock by which its timer knows the run.
     :returns: findings on nodes that do not roll back if nobody confirms.
     """
     call: dict[str, Any] = {}
@@ -276,6 +284,11 @@ def _finish(run: LayoutRun, rollback: Rollback, done: bool) -> list[Finding]:
     if good:
         call["reached"] = run.build_record(good[-1].version)
     run.report.pop("confirm", None)
+    if is_interrupted and rollback.has_steps_to_undo and rollback.target:
+        rollback.announce_timers(rollback.target)
+        if call:  # under another name, a node only stores the record
+            run.give_back(run.request.nodes, **call, txn=f"{run.txn}-note")
+        return []
     if done and rollback.confirm and rollback.target:
         rollback.ask_for_confirmation(rollback.target)
         return rollback.find_unready_nodes(run.give_back(run.request.nodes, **call, confirm=rollback.confirm))

@@ -47,6 +47,7 @@ class Rollback:
         self.run = run
         self.wanted = wanted
         self.confirm = confirm
+        self.has_steps_to_undo = False  #: whether the first step has begun
 
     @cached_property
     def is_needed(self) -> bool:
@@ -163,6 +164,12 @@ class Rollback:
         }
         run.report["confirm"] = confirmation
         run.backend.report_progress(format_message("to-confirm", **confirmation))
+
+    def announce_timers(self, target: RollbackTarget) -> None:
+        """Tell the operator of an interrupted run what the nodes will do by themselves."""
+        key = "timers-stay/confirm" if self.confirm else "timers-stay"
+        command = commands.command("confirm", skip=self.run.request.skip)
+        self.run.backend.warn(format_message(key, target=describe_target(target), command=command))
 
     def find_unready_nodes(self, answers: dict) -> list[Finding]:
         """Return findings for nodes that would not roll back without confirmation.

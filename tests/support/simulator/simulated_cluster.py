@@ -125,6 +125,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         # what nodes keep
         self.txn, self.kept = None, {}  # the outcomes of a run's steps
         self.locks, self.goals = set(), {}  # node -> the last file of the run that holds it
+        self.staged_by = {}  # node -> the last run that has locked it
         self.guards = {}
         self.rolling_back = None  # the node whose own rollback is under way
         self.blocks, self.blocked_until = [], 0  # (node, links) of each block so far; the last one's end
@@ -416,7 +417,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
 
     def corosync_stage(self, name, txn, steps, by, takes_over=(), back=None, rehearsal=None, **_how):
         if self.busy.get(name) not in (None, txn, *takes_over):
-            return f"run {self.busy[name]} is under way"
+            return f"{compat.BUSY_ERROR} {self.busy[name]}"
         if takes_over:
             self.taken_over.append((name, list(takes_over)))
             self.in_flight.pop(name, lambda: None)()
@@ -436,6 +437,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             self.txn, self.kept = txn, {}
         if not said:
             self.locks.add(name)
+            self.staged_by[name] = txn
             self.goals[name] = steps and steps[-1]["conf"]
             self.ready[name] = back
         result = {"ok": not said, "checks": [{"ok": not said, "text": said}]}
@@ -602,13 +604,14 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     def corosync_finish(self, name, txn, confirm=0, reached=None, rehearsed=None, facts=None):
         if rehearsed:
             self.rehearsed[name] = rehearsed
-        self.locks.discard(name)
         if reached:
             self.run_on_node(name, runs.keep_reached, reached)
-        if confirm and self.ready.get(name):
-            self.ready[name]["due"] = confirm
-        else:
-            self.ready[name] = None
+        if self.staged_by.get(name, txn) == txn:  # a node keeps the lock and the rollback of another run
+            self.locks.discard(name)
+            if confirm and self.ready.get(name):
+                self.ready[name]["due"] = confirm
+            else:
+                self.ready[name] = None
         return True if facts is None else {"held": True, "facts": self.call(name, "corosync.facts", facts)}
 
     def corosync_disarm_back(self, name):
