@@ -19,6 +19,7 @@ watch-paused | paused for {seconds:duration} more
     -> {salt-run:corosync.watch resume=True}
 watch-run-under-way | a run is under way on {nodes:and}
 watch-run-under-way/master | a run is under way on this master
+watch-run-under-way/other-master | the watch of another master has changed the links, and may still be at work
 watch-silent/skipped | there is no quorum without {nodes:and}, which {nodes:is|are} skipped
     -> {salt-run:corosync.status}
 watch-silent/upgrade | an upgrade of this project is under way on {nodes:and}: the watch checks again

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from pve_corosync import commands, conf
-from pve_corosync.cluster.compat import TIMED_OUT
+from pve_corosync.cluster.compat import BUSY_ERROR, TIMED_OUT
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import STAGED, checked
 from pve_corosync.cluster.responses import extract_error, shorten_error
@@ -150,6 +150,17 @@ def check_staging(answers: dict, nodes: Iterable[str]) -> tuple[dict[str, dict],
         if error:
             findings.append(found(code, words={"why": shorten_error(error)}, node=name, error=error))
     return rows, findings
+
+
+def has_won_tie(answers: dict, nodes: Iterable[str]) -> bool:
+    """Return whether another run has locked some of the nodes first, and will give them up.
+
+    Two masters get the same event, and each may lock some nodes. The one with the first node by name keeps
+    its locks. The arguments are those of :func:`check_staging`.
+    """
+    rows, failed = check_staging(answers, nodes)
+    held = [item["data"]["node"] for item in failed if BUSY_ERROR in item["data"].get("error", "")]
+    return bool(rows and held) and len(held) == len(failed) and min(rows) < min(held)
 
 
 def derive_outcome(name: str, step: Step, facts: dict, phase: str = "") -> StepOutcome:

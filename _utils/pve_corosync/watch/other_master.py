@@ -1,0 +1,43 @@
+"""Leaves the phases after the links to the master whose watch has changed them. Pure.
+
+The nodes are locked only while their links change. Two masters that both went on would restart pve-cluster
+and reload services at the same time. A master that has died holds nothing: the wait ends by itself, and an
+outage never waits.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from pve_corosync.cluster.layouts.layout_record import WATCH
+from pve_corosync.findings import found
+from pve_corosync.watch.decisions import Decided, Decision
+from pve_corosync.watch.state import State
+from pve_corosync.watch.watched_cluster import WatchedCluster
+
+#: seconds that the other master gets, from its last step.
+HEAD_START_S = 90
+
+
+def yield_to_other_master(
+    decided: Decided, seen: WatchedCluster, before: State, now: float, is_own_run: Callable[[str], bool]
+) -> Decided:
+    """Return a decision, or a wait if it would continue the run of another master's watch.
+
+    :param before: the state that the decision was made from. A master that has lost it, has lost its
+        journals too, and cannot tell its own runs.
+    """
+    decision, state = decided
+    if not decision.layout or decision.layout != seen.layout or decision.timers or not before.checked:
+        return decided
+    cluster = seen.diagnosis.observed
+    record = cluster.find_newest_note(seen.diagnosis.layout.cluster_name)
+    if not record or (record.by, record.layout) != (WATCH, decision.layout):
+        return decided
+    left = HEAD_START_S - abs(now - record.time)
+    if left <= 0 or seen.view.is_outage or not cluster.with_quorum or is_own_run(record.run):
+        return decided
+    why = found("watch-run-under-way", "other-master")
+    # a try of this master has lost to that run, so nothing of it is left to finish
+    return Decision("wait", why, again_in=round(left, 2)), replace(state, goal=None, last=None)

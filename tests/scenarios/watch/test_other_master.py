@@ -1,0 +1,179 @@
+"""Two masters watch one cluster: one of them carries out a failover, and in time."""
+
+import itertools
+import threading
+
+import pytest
+from pve_corosync.cluster.compat import BUSY_ERROR
+from pve_corosync.node import runs
+from pve_corosync.run import followup_phases
+from pve_corosync.watch import other_master
+
+from tests.support.incidents.world import CHANGING
+from tests.support.simulator.simulated_minion import load_folder
+from tests.support.simulator.timeline import open_watched_cluster
+
+pytestmark = pytest.mark.slow
+
+#: seconds that the simulator leaves out of the phases after the links.
+DURATIONS = {"pve_node.restart_pve_cluster": 3, "pve_certs.update": 1, "corosync.refresh_services": 3}
+OTHER_RUN = "20261218999"
+
+
+@pytest.fixture
+def line():
+    with open_watched_cluster("guide/3") as line:
+        yield line
+
+
+class Masters:
+    """Masters that get the same events. Each is a thread, and they take turns at each call and each sleep."""
+
+    def __init__(self, line):
+        self.line, self.world = line, line.world
+        self.sleep, self.publish = self.world.nodes.sleep, self.world.publish
+        self.turn = threading.Condition()
+        self.waiting = {}  # thread -> (when it goes on, its place in the queue)
+        self.places = itertools.count()
+        self.is_on_nodes = False
+        self.changers = set()  # the masters that have changed something
+        self.errors = []
+
+    def watch(self, caches, seconds):
+        threads = [threading.Thread(target=self._watch, args=(path, seconds), name=path) for path in caches]
+        self.waiting = {thread: (0, next(self.places)) for thread in threads}
+        self.world.nodes.sleep, self.world.publish = self._sleep, self._publish
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+        assert not self.errors
+
+    def _watch(self, cache, seconds):
+        with self.turn:
+            try:
+                self._await_turn()
+                while self.line.now < seconds:
+                    self.world.cache = cache
+                    if not load_folder("_runners")[1]["corosync.watch_look"]().get("steps"):
+                        self._sleep(5)
+            except Exception as exc:
+                self.errors.append(exc)
+            finally:
+                del self.waiting[threading.current_thread()]
+                self.turn.notify_all()
+
+    def _await_turn(self):
+        own = threading.current_thread()
+        self.turn.notify_all()
+        self.turn.wait_for(lambda: min(self.waiting, key=self.waiting.get) is own)
+        self.sleep(max(0, self.waiting[own][0] - self.line.now))
+
+    def _sleep(self, seconds):
+        if self.is_on_nodes:
+            self.sleep(seconds)
+            return
+        self.waiting[threading.current_thread()] = (self.line.now + seconds, next(self.places))
+        self._await_turn()
+
+    def _publish(self, minions, function, *args):
+        self._sleep(DURATIONS.get(function, 0))
+        if function in CHANGING | DURATIONS.keys():
+            self.changers.add(threading.current_thread().name)
+        self.is_on_nodes = True
+        try:
+            return self.publish(minions, function, *args)
+        finally:
+            self.is_on_nodes = False
+
+
+def list_name_networks(line):
+    return {line.sim.nets[daemon.published] for daemon in line.sim.daemons.values()}
+
+
+def test_only_one_master_carries_out_a_failover(line, tmp_path):
+    masters = Masters(line)
+    line.cut_network("private")
+    masters.watch([str(tmp_path / name) for name in "AB"], 60)
+    assert not line.outsiders and list_name_networks(line) == {"public"}
+    assert len(masters.changers) == 1
+
+
+def lose_master_after_the_links(line, monkeypatch, tmp_path):
+    """Let another master restore quorum, and die before it moves the names."""
+
+    def die(*_args, **_kwargs):
+        raise SystemExit(1)
+
+    own, line.world.cache = line.world.cache, str(tmp_path)
+    line.cut_network("private")
+    with monkeypatch.context() as patch, pytest.raises(SystemExit):
+        patch.setattr(followup_phases, "move_primary", die)
+        line.world.run("corosync.watch_look")
+    line.world.cache = own
+    assert not line.outsiders and list_name_networks(line) == {"private"}
+
+
+def test_the_failover_of_a_master_that_has_died_is_finished(line, monkeypatch, tmp_path):
+    lose_master_after_the_links(line, monkeypatch, tmp_path)
+    line.begin()
+    line.watch(300, lambda: list_name_networks(line) == {"public"})
+    assert list_name_networks(line) == {"public"} and line.now < other_master.HEAD_START_S + 60
+
+
+def test_a_master_that_has_died_delays_no_rescue(monkeypatch, tmp_path):
+    with open_watched_cluster("recommended/3") as line:
+        first, *others = sorted({*line.sim.nets.values()} - {"public"})
+        own, line.world.cache = line.world.cache, str(tmp_path)
+        line.cut_network(first, *others)
+        line.world.run("corosync.watch_look")
+        line.world.cache = own
+        line.sim.dead.clear()
+        line.settle()
+        line.world.nodes.sleep(20)
+        line.cut_network("public")
+        line.watch(60, lambda: not line.outsiders)
+        assert not line.outsiders
+
+
+def contest(world, node, times):
+    """Have another master hold a node during the next calls of ``corosync.stage``; return all those calls."""
+    publish, calls = world.publish, []
+
+    def publish_in_tie(minions, function, *args):
+        if function == "corosync.stage":
+            calls.append(minions)
+            if len(calls) <= times:
+                world.nodes.busy[node], world.nodes.locked_at[node] = OTHER_RUN, world.nodes.clock
+        try:
+            return publish(minions, function, *args)
+        finally:
+            if world.nodes.busy.get(node) == OTHER_RUN:
+                del world.nodes.busy[node]
+
+    world.publish = publish_in_tie
+    return calls
+
+
+@pytest.mark.parametrize("ties", [1, 2, 5])
+def test_the_master_that_has_locked_the_first_node_wins_a_tie(line, ties):
+    contest(line.world, "pve2", ties)
+    times = []
+    line.world.on_change = lambda: line.outsiders or times.append(line.now)
+    line.cut_network("private")
+    line.watch(200, lambda: times)
+    assert times[0] <= 20 and len(line.world.watch_runs) == 1
+
+
+@pytest.mark.parametrize(("node", "most_calls"), [("pve1", 1), ("pve3", 12)])
+def test_a_master_that_does_not_get_all_nodes_gives_its_locks_back(line, node, most_calls):
+    calls = contest(line.world, node, 100)
+    line.cut_network("private")
+    assert line.world.run("corosync.failover")["retcode"] == 1
+    assert len(calls) <= most_calls and not line.world.nodes.busy and line.is_unchanged
+
+
+def test_a_node_that_is_held_says_so_in_the_words_that_masters_compare(monkeypatch):
+    monkeypatch.setattr(runs, "holder", lambda: {"txn": OTHER_RUN, "by": "", "since": 0})
+    with pytest.raises(runs.Busy, match=BUSY_ERROR):
+        runs.refuse_other("own")
