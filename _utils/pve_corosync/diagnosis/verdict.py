@@ -14,7 +14,6 @@ from pve_corosync import commands
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_record
 from pve_corosync.cluster.layouts.layout_record import WATCH
 from pve_corosync.cluster.node import Presence
 from pve_corosync.commands import Console
@@ -406,9 +405,11 @@ def qdevice(case: Diagnosis) -> Conclusion | None:
     host = case.topology.cluster.view.device.get("net.host")
     text = case.format_message("arbiter", votes=case.describe_votes(), host=f" {host}" if host else "")
     minion = case.layout.device.minion if case.layout.device else None
-    if case.on_node or not minion:
-        return Conclusion("qdevice", text, case.node_command(poor[:1], "cmd.run 'corosync-qdevice-tool -s'"))
-    return Conclusion("qdevice", text, Command(commands.salt([minion], "service.status corosync-qnetd")))
+    check = case.node_command(poor[:1], "cmd.run 'corosync-qdevice-tool -s'")
+    if minion and not case.on_node:
+        check = Command(commands.salt([minion], "service.status corosync-qnetd"))
+    repair = Command(commands.command("device")).format_note("arbiter/repair")
+    return Conclusion("qdevice", text, check, repair)
 
 
 def ha_released(case: Diagnosis) -> Conclusion | None:
@@ -444,10 +445,20 @@ def wrong(case: Diagnosis) -> Conclusion | None:
     if bad := alarms(case.findings):
         bad = case.expand_parse_errors(bad)
         command = pick_command(bad)
+        if command.line == commands.command("status") and case.layout.primary in case.networks.down:
+            return _advise_primary_repair(case, summarize_findings(bad))
         if command.line == commands.command("move_primary", case.layout.name) and not _can_move_names(case):
             command = case.layout_command(case.layout.name)
         return case.conclude("wrong", "wrong", command, why=summarize_findings(bad))
     return None
+
+
+def _advise_primary_repair(case: Diagnosis, why: str) -> Conclusion:
+    """Return the advice on names that belong on a network which is down, and which nothing uses."""
+    layout = case.layout
+    text = case.format_message("wrong/primary-down", why=why, network=layout.primary)
+    notes = [format_message("wrong/primary-edit", layout=layout.name)]
+    return Conclusion("wrong", text, case.layout_command(layout.name), notes, after_repair=[layout.primary])
 
 
 def _can_move_names(case: Diagnosis) -> bool:
@@ -489,7 +500,7 @@ def unchecked(case: Diagnosis) -> Conclusion | None:
 
 def away(case: Diagnosis) -> Conclusion | None:
     """Not on the wanted layout, and the way back."""
-    record = find_record(case.observed, case.layouts)
+    record = case.position.record
     has_left = case.active_layout or case.networks.left or (record and record.layout != case.wanted)
     if case.wanted in case.active_layouts or not has_left:
         return None

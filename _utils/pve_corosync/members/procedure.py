@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.layout_record import WATCH
+from pve_corosync.cluster.layouts.pinned_layout import find_pin
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.findings import Finding, found
 from pve_corosync.history import journal
@@ -82,6 +85,8 @@ class Procedure(Run):
         """Return the observed cluster, and switch the request to the active layout and the joined nodes."""
         cluster = self.observe_cluster()
         request = select_active_layout(self.request, cluster)
+        pin = find_pin(request.config, cluster)  # the watch sets the links' options once all nodes are back
+        request = replace(request, keeps_links=bool(pin and pin.by == WATCH))
         self.request = request.with_effective_layout(cluster)
         return cluster
 
@@ -195,6 +200,7 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Resu
             journal_fields = {run.does: run.node} if nodes else {"phase": journal.DEVICE_PHASE}
             with run.recorded(**journal_fields, test=bool(options.get("test"))):
                 broken = list_pillar_errors(backend.findings)
+                run.add_findings(*list_claims(backend))
                 try:
                     run.result = "refused" if run.refused(broken) else function(run, *nodes, **options)
                 except ProcedureRefused:
@@ -206,6 +212,11 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Resu
         return run_procedure
 
     return decorate
+
+
+def list_claims(backend: MasterBackend) -> list[Finding]:
+    """Return the warning that two clusters have this name, so that the operator may mean the other one."""
+    return [item for item in backend.findings if item["code"] == "cluster-claimed"]
 
 
 def stop_on_findings(findings: Sequence[Finding]) -> None:

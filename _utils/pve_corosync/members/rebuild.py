@@ -7,7 +7,7 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members import join_harm, qdevice
 from pve_corosync.members.guest_survey import read_inventory
@@ -26,6 +26,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.report import ChecklistItem
 from pve_corosync.results import Result
+from pve_corosync.rules import votes
 from pve_corosync.rules.nodes import busy, not_member
 from pve_corosync.run.guest_disks import add_needs, survey_guests
 from pve_corosync.run.plan_report import describe_request
@@ -59,7 +60,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     if (
         joining.version and joining.quorate and joining.writable
     ):  # an earlier rebuild was interrupted after the join
-        if not find_active_layouts(cluster, request.config.layouts):  # its names and checks need one
+        if not locate(cluster, request.config.layouts).active:  # its names and checks need one
             allowed = sorted(request.config.layouts)
             if run.refused([found("layout-not-in-force", "member", allowed=allowed, words={"node": node})]):
                 return "refused"
@@ -76,7 +77,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     others = [name for name in request.nodes if name != node]
     join = plan_join(request.layout, node, others, fresh, cluster)
     layouts = request.with_base(cluster).config.layouts
-    derived = [name for name in find_active_layouts(cluster, layouts) if name not in layouts]
+    derived = [name for name in locate(cluster, layouts).active if name not in layouts]
     active_layouts = [name for name in derived or layouts if join.matches_layout(layouts[name])]
     request = run.request = select_active_layout(request, cluster, active_layouts)
     join = replace(join, host=_choose_host(run, join))
@@ -299,7 +300,11 @@ def _check_disks(run: Procedure, node: str) -> None:
 def _use_quorum_device(run: Procedure, node: str) -> None:
     """Set up the quorum device, if any, on the node. An unreachable arbiter does not undo the join."""
     wanted = run.request.config.device
-    if not (wanted and wanted.minion and find_device_users(run.observe_cluster().answered)):
+    if not (wanted and wanted.minion):
+        return
+    cluster = run.observe_cluster()
+    if not find_device_users(cluster.answered):
+        run.add_findings(*votes.wanted(run.request.view(cluster)))
         return
     try:
         qdevice.set_up_on_node(run, node, wanted)

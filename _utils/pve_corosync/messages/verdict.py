@@ -9,6 +9,8 @@ since |  since {time}
 down | {networks:and} {networks:is|are} down between {nodes:and}
 down/node | {networks:and} {networks:is|are} down on {node}
 down/from | {networks:and} {networks:is|are} down between {node} and the other nodes
+down/cards | {network} has no carrier on {nodes:and}
+down/carrier | {down} ({cards})
 down/pairs | {networks:and} {networks:is|are} down between {pairs}
 unstable/loss | {network} loses about {percent} % of its packets{place}
 unstable/size | {network} drops packets above {size:,} bytes{place}
@@ -28,6 +30,7 @@ slow-writes/pressure |  (waiting for disks: {shares})
 other-version | {nodes:and} {nodes:runs|run} version {version} of corosync.conf, the others version {theirs}
 installed | {nodes:and} {nodes:is|are} freshly installed
 votes | {votes}, and no link is reported down
+votes/qdevice | the QDevice gives no vote, which leaves {votes}
 unheard | {nodes:and} {nodes:does|do} not answer
 unheard/ssh | {nodes:and} {nodes:does|do} not answer over ssh
 unheard/off | {nodes:and} {nodes:does|do} not answer, and no link reaches {nodes:it|them}
@@ -158,6 +161,7 @@ dead-link/ask | {cluster} has quorum{place}, but {cause}, which stops {users:and
 dead-link/repair | Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
 besides | Besides, {what}.
 arbiter | {cluster} has quorum ({votes}), but the arbiter{host} gives no vote. Check it:
+arbiter/repair | If it was reinstalled, or once corosync:device names another one, set it up from the master:
 arbiter/idle | {cluster} has quorum ({votes}), but corosync-qdevice does not run on {nodes:and}. Start it:
 arbiter/unset | {cluster} has quorum ({votes}), but the QDevice is not set up on {nodes:and}.
 ha | {cluster} has quorum, but HA is DISARMED: no service is restarted if a node fails. Arm it:
@@ -181,6 +185,8 @@ next | {cluster} works until the next start of Corosync: on {nodes:and} {why}.
 next/reboot | {cluster} works until the next reboot of {nodes:and}: {why}.
 services | {cluster} has quorum, but {why}. Start what is stopped:
 wrong | {cluster} has quorum, but {why}.
+wrong/primary-down | {cluster} has quorum, but {why}. {network} is down. Repair it, then move the names:
+wrong/primary-edit | To leave the names where they are, set corosync:layouts:{layout}:primary to their network.
 changed | {cluster} has quorum, but the pillar has changed:
 edit | {cluster} has quorum, and the pillar {changes}. Apply it:
 edit/down | {cluster} has quorum, and the pillar {changes}, but {down:and}. Repair {networks:and} before you apply it.
@@ -210,6 +216,7 @@ place |  on {layout}{since}
 place/none | , but its links match no layout of the pillar
 healthy | {cluster} is healthy on {layout}: {count} nodes, quorum, {networks:and} up.
 healthy/alone | {cluster} is healthy on {layout}: {between:and} alone has quorum, {skipped:and} {skipped:is|are} skipped.
+healthy/single | {cluster} is healthy on {layout}: {between:and} is its only node, and has quorum.
 healthy/without | {cluster} is healthy on {layout} without {skipped:and}: {count} nodes, quorum, {networks:and} up.
 skipped | {node} is skipped, and is no member now: no guest can start there. The cluster has {votes} {votes:vote|votes}, and needs {needed}.
 skipped/member | {node} is skipped, but votes as a member. It is not checked, and no failover moves its node name.

@@ -14,6 +14,7 @@ from typing import Any, cast
 from pve_corosync import commands
 from pve_corosync.api.settings import build_facts_call, compute_facts_timeout
 from pve_corosync.cluster.layouts import pinned_layout
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.findings import Finding, errors
@@ -36,6 +37,7 @@ from pve_corosync.run.split_brain import Merge
 from pve_corosync.run.steady_links import await_steady_links
 from pve_corosync.run.step_monitor import StepMonitor
 from pve_corosync.run.survey import Purpose, complete_facts
+from pve_corosync.run.task_wait import await_start
 from pve_corosync.verification import step_effects
 
 #: what the names of a run's second attempt, of its rollback and of its changes to further layouts end in.
@@ -70,7 +72,11 @@ def apply(
     run.has_later_phases = bool(about.get("has_later_phases"))
     rollback = Rollback(run, back, confirm)
     with run.recorded(**about):
-        result = attempt(run, rollback, run.refresh_facts(seen))
+        findings = run.refresh_facts(seen)
+        overdue: list[Finding] = []
+        if run.has_later_phases and run.jid == backend.jid:  # neither a rollback nor a further layout
+            findings, overdue = await_start(run, findings, run.refresh_facts)
+        result = attempt(run, rollback, [*findings, *overdue])
         if (
             result == "failed" and run.rounds and not rollback.has_stalled
         ):  # the decisions below need the loss
@@ -320,7 +326,7 @@ def _note_active(run: LayoutRun, version: int) -> None:
     changed = bool(request.purpose) and any(known.get(key) != record[key] for key in pinned_layout.WORK)
     changed = changed or (request.applies_edits and known.get("base") != record["base"])
     changed = changed or pinned_layout.is_record_outdated(request.config, run.observed)
-    if changed or pinned_layout.get_enforced_layout(request.config, run.observed) != request.layout.name:
+    if changed or locate(run.observed, request.config.layouts).enforced != request.layout.name:
         run.give_back(request.nodes, reached=record)
 
 

@@ -36,18 +36,21 @@ from salt.exceptions import CommandExecutionError
 
 from tests.support.incidents import outages
 from tests.support.incidents.sequence import DESIGNS
+from tests.support.screen_rules import ScreenJudge
 from tests.support.simulator import simulated_cluster, simulation
 from tests.support.simulator.network_designs import build_site
 from tests.support.simulator.node_pillars import NodePillars
 from tests.support.simulator.simulated_cluster import SimulatedCluster
 from tests.support.simulator.simulated_machine import Clock, replace_everywhere, replaced
 from tests.support.simulator.simulated_minion import Minion, load_folder, set_dunders
+from tests.support.simulator.simulated_qdevice import DeviceFunctions
 from tests.support.simulator.simulated_samples import SimulatedSampler
 from tests.support.simulator.simulated_steps import HangingSteps
 from tests.support.simulator.simulated_task import SimulatedTask
 
 #: the functions of nodes by which a run changes the cluster.
 CHANGING = {"corosync.step", "pve_node.names", "pve_node.restart_pve_cluster", "pve_node.data_network"}
+CHANGING |= {"corosync.device_start", "corosync.device_stop", "pvecm.add", "pvecm.delnode"}
 #: seconds after which the lock of a dead run expires on a node.
 LOCK_TTL_S = 900
 #: seconds that it takes to start a command, and to get the answers to a call.
@@ -62,7 +65,7 @@ class Killed(BaseException):
     """The process of a run is gone: nothing that it does from here on has an effect."""
 
 
-class Nodes(HangingSteps, SimulatedCluster):
+class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
     """Nodes whose steps fail as real ones do if a network fails during a run, and that hold locks."""
 
     def __init__(self, request, sim):
@@ -72,7 +75,9 @@ class Nodes(HangingSteps, SimulatedCluster):
         self.cut = set()  # (network, node, peer) of the paths that are down
         self.failures = collections.Counter()  # how often each was
         self.faulty_since = {}  # of read_beacon
+        self.pongs = {}  # of count_pongs
         self.first_release = set()  # the nodes that run it
+        self.checked_at = {}  # node -> when the watch asked it last
         self.pillars = None  # the world's ``NodePillars``
 
     def report_facts(self, name):
@@ -84,6 +89,10 @@ class Nodes(HangingSteps, SimulatedCluster):
         current = dict.fromkeys(keys, True) | {"code": {}}  # how a master tells the release of a node
         daemon = self.sim.daemons[name]
         current |= {"uptime": self.clock - daemon.booted}
+        if name in self.checked_at:
+            current["unchecked_s"] = self.clock - max(self.checked_at[name], daemon.booted)
+        if name in self.no_sendmail:
+            current["lacks_sendmail"] = True
         facts = current | super().report_facts(name) | {"time": Clock(self).time()}
         facts |= self.pillars.report_digest(name) if self.pillars else {}
         if daemon.has_quit and name not in self.first_release:
@@ -196,7 +205,6 @@ class Nodes(HangingSteps, SimulatedCluster):
             }
             for key in ("dead_for", "disturbed_for")
         }
-        pongs = {True: int(self.clock), False: 0}
         return noted | {
             "state": "running",
             "age": self.clock - self.sim.daemons[name].booted,
@@ -205,11 +213,22 @@ class Nodes(HangingSteps, SimulatedCluster):
             "local": facts["local"]["version"],
             "links": links,
             "downs": {peer: dict.fromkeys(rows, self.sim.ring) for peer, rows in links.items()},
-            "pongs": {peer: {key: pongs[up] for key, up in rows.items()} for peer, rows in links.items()},
+            "pongs": {peer: self.count_pongs(name, peer, rows) for peer, rows in links.items()},
         }
+
+    def count_pongs(self, name, peer, links):
+        """A link that is down keeps its count, until Corosync starts again or the link is replaced."""
+        daemon, counts = self.sim.daemons[name], {}
+        for number, is_up in links.items():
+            key = name, daemon.starts, peer, daemon.links[int(number)].get(peer)
+            if is_up:
+                self.pongs[key] = 1 + int(self.clock)
+            counts[number] = self.pongs.get(key, 0)
+        return counts
 
     def corosync_watch_facts(self, name, timeout=None):
         facts = self.report_facts(name)
+        self.checked_at[name] = self.clock
         if name not in self.first_release:
             daemon = self.sim.daemons.get(name)  # a node that has not joined has none
             facts = facts | {"watch_blocked": bool(daemon) and runs.BLOCKED in daemon.disk}
@@ -225,7 +244,7 @@ class Master(master.Master):
             {"cachedir": world.cache, "pve_corosync": {}, "conf_file": "/etc/salt/master"},
             client=None,
             bus=None,
-            accepted=lambda target, kind: {id for id in world.node_of if kind != "list" or id in target},
+            accepted=world.list_accepted,
             pillar=lambda minion: {
                 "corosync": copy.deepcopy(world.pillars.compile(world.node_of.get(minion)))
             },
@@ -240,6 +259,9 @@ class Master(master.Master):
 
     def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, **_more):  # noqa: PLR0913
         world = self.world
+        if arbiters := [row for row in world.sim.arbiters.values() if row.minion in ids]:
+            world.nodes.sleep(CALL_S)
+            return {row.minion: row.respond(fun, kwarg) for row in arbiters if row.is_up}
         names = [world.node_of[minion] for minion in ids if world.is_connected(world.node_of[minion])]
         if not world.is_killed:
             world.nodes.await_job(names, fun, kwarg, lambda: self.on_wait(ids))
@@ -277,6 +299,7 @@ class Scenario:
         self.on_change = lambda: None
         self.on_effect = lambda: None
         self.on_report = lambda report: None
+        self.screen_judge = ScreenJudge(self)
 
     @property
     def now(self):
@@ -339,6 +362,9 @@ class Scenario:
         daemon.published = daemon.hosts[name]
         daemon.disk = {path: data for path, data in daemon.disk.items() if not path.startswith(files.RUN_DIR)}
         daemon.start(daemon.local)
+        self.sim.stop_qdevice(name)
+        if daemon.qdevice["enabled"]:
+            self.sim.start_qdevice(name)
         self.sim.silent.discard(name)
         self.nodes.due.discard(name)
         self.nodes.busy.pop(name, None)
@@ -384,6 +410,12 @@ class Scenario:
 
     # ---- Salt
 
+    def list_accepted(self, target, kind):
+        """Return the minions that a target selects; any but a list selects the nodes."""
+        if kind != "list":
+            return {*self.node_of}
+        return {*self.node_of, *(row.minion for row in self.sim.arbiters.values())} & {*target}
+
     def publish(self, minions, function, kwarg, on_response=None):
         """Return ``{minion: return event}`` of the minions that the master reaches."""
         if self.is_killed:
@@ -420,12 +452,13 @@ class Scenario:
         minion_id = next((minion for minion, node in self.node_of.items() if node == name), None)
         return Minion(self.nodes, name, self.pillars.get_own(name), not self.is_connected(name), minion_id)
 
-    def highstate(self, name):
+    def highstate(self, name, *states):
+        """Apply SLS files on a node; by default those of its top file."""
         self._begin_command(on_node=True)
         minion = self._get_minion(name)
         if name in self.pillars.cached and not minion.is_local:  # a state run gets a pillar of its own
             minion.pillar = self.pillars.compile(name)
-        results = minion.highstate()
+        results = minion.highstate(states) if states else minion.highstate()
         self.on_effect()
         return results
 
@@ -434,6 +467,12 @@ class Scenario:
 
         :param consoles: the nodes on which ``salt-call`` is typed, one after the other.
         """
+        self.screen_judge.begin_command(line)
+        reports = self._type(line, consoles)
+        self.screen_judge.end_command()
+        return reports
+
+    def _type(self, line, consoles):
         program, *words = shlex.split(line)
         words = [word for word in words if not word.startswith("-")]
         if program == "salt-run":
@@ -471,12 +510,14 @@ class Scenario:
         """Call a runner, such as ``corosync.status``, and return its report."""
         self._begin_command(on_node=False)
         try:
-            return load_folder("_runners")[1][function](*args, **kwargs)
+            report = load_folder("_runners")[1][function](*args, **kwargs)
         except (Interrupted, Killed):
             return {"result": "interrupted", "retcode": 1, "findings": []}
         finally:
             self.is_killed = False
             self.on_effect()
+        self.screen_judge.judge_screen("_runners", function, report)
+        return report
 
     def _call(self, name, function, *words):
         if function == "state.apply":
@@ -486,6 +527,7 @@ class Scenario:
         args, kwargs = salt.utils.args.parse_input(words, condition=False)
         report = self._get_minion(name).call(function, *args, **kwargs)
         self.on_effect()
+        self.screen_judge.judge_screen("_modules", function, report)
         return report
 
     def _begin_command(self, on_node):

@@ -1,8 +1,9 @@
 """Which values of a valid pillar the nodes contradict, and which they do not."""
 
 import pytest
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_config
-from pve_corosync.cluster.pillar_match import Kind, find_mismatches
+from pve_corosync.cluster.layouts.active_layout import rebase_config
+from pve_corosync.cluster.layouts.position import locate
+from pve_corosync.cluster.pillar_match import Kind, Mismatch, find_mismatches
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 
@@ -105,6 +106,12 @@ def test_the_nodes_of_another_cluster_contradict_its_name_and_not_each_address()
     assert all(row.is_foreign for row in mismatches)
 
 
+@pytest.mark.parametrize("kind", Kind)
+def test_only_a_pillar_with_the_right_cluster_and_minions_applies_to_a_node(kind):
+    mismatch = Mismatch(kind, "pve2", "corosync:nodes", "wanted", "actual")
+    assert mismatch.is_foreign == (kind not in (Kind.UNLISTED, Kind.ADDRESS))
+
+
 def test_a_minion_of_another_node_is_named():
     observed = observe()
     observed["nodes"]["pve2"] = observed["nodes"].pop("pve3")
@@ -133,7 +140,7 @@ def test_the_layouts_get_the_address_that_the_node_has():
     config = rebase_config(load_config(build_pillar(pve2={"vrack": "10.66.0.22"})), observed)
     right = load_config(build_pillar())
     assert (config.layouts, config.networks) == (right.layouts, right.networks)
-    assert find_active_layouts(observed, config.layouts) == ["nominal"]
+    assert locate(observed, config.layouts).active == ["nominal"]
     assert [row.value for row in find_mismatches(observed.toward(config.get_layout()))] == ["10.66.0.22"]
 
 

@@ -99,6 +99,14 @@ class NetworkView:
         """Return whether a node is known to reach no other node on a network."""
         return {state for pair, state in self.pairs[network].items() if node in pair} == {NetworkState.DOWN}
 
+    def list_unplugged(self, network: str) -> list[str]:
+        """Return the nodes whose cards on a network have no carrier."""
+        addresses = self.usage[network].addresses if network in self.usage else {}
+        members = self.cluster.members
+        return sorted(
+            name for name, node in members.items() if paths.is_unplugged(node, addresses.get(name, ""))
+        )
+
     def is_unstable_at(self, network: str, node: str) -> bool:
         """Return whether a node loses packets on a network, and not merely to a peer with a bad cable."""
         pairs = self.unstable.get(network, [])
@@ -156,8 +164,8 @@ class NetworkView:
 
     @cached_property
     def harmful(self) -> dict[str, list[Pair]]:
-        """The part of :attr:`unstable` from which Corosync, names, migration, replication or Ceph suffer."""
-        used = {name for name, usage in self.usage.items() if usage.has_movable_users or usage.ceph}
+        """The part of :attr:`unstable` from which Corosync, names, data traffic or storage suffer."""
+        used = {name for name, row in self.usage.items() if row.has_movable_users or row.ceph or row.storages}
         harmful = used - self.tolerated | self.disturbing.keys()
         return {name: pairs for name, pairs in self.unstable.items() if name in harmful}
 
@@ -394,7 +402,11 @@ def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = Non
     unwatched += [name for name in view.usage if name in doubtful and name not in unwatched]
     if networks is None:
         is_well = view.topology.whole and not view.failed
-        needed = {*view.left, *(link.network for link in cluster.layout.links.values())}
+        needed = {
+            *view.left,
+            cluster.layout.primary,
+            *(link.network for link in cluster.layout.links.values()),
+        }
         is_relevant = any(view.usage[name].is_used or name in needed for name in unwatched)
         unwatched += [name for name in view.unheard if name not in unwatched]
         networks = unwatched if is_relevant or not is_well else ()
