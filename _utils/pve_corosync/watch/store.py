@@ -163,6 +163,11 @@ class WatchStore:
                         files.remove(path)
             yield queue
 
+    def has_mail_since(self, since: float) -> bool:
+        """Return whether a mail is queued that is younger than a time; their names are their times."""
+        with self.open_mail_queue() as queue:
+            return any(os.path.basename(path) >= f"{since:.3f}" for path in queue)
+
     def remove_mail(self, path: str) -> None:
         files.remove(path)
 

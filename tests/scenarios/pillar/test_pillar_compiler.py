@@ -136,6 +136,13 @@ def test_the_watch_can_be_paused_without_the_pillar(line):
     assert line.is_unchanged
 
 
+def test_the_mail_on_a_failover_does_not_wait_for_the_pillar(line):
+    slow_down(line.world, math.inf)
+    line.cut_network("private")
+    line.watch(60, lambda: line.world.nodes.mails)
+    assert len(line.world.nodes.mails) == 1 and line.now < 60
+
+
 def test_status_names_the_failover_without_the_pillar(line):
     slow_down(line.world, math.inf)
     line.cut_network("private")
@@ -196,7 +203,7 @@ def test_a_layout_that_the_copy_lacks_is_waited_for(line):
 def test_the_real_pillar_decides_on_the_failback(line, home, links):
     world = line.world
     line.cut_network("private")
-    world.type(EVENT)
+    line.watch(60)
     line.bring_up("private")
     world.nodes.sleep(20)
     world.pillars.freeze()

@@ -6,7 +6,7 @@ import threading
 import pytest
 from pve_corosync.cluster.compat import BUSY_ERROR
 from pve_corosync.node import runs
-from pve_corosync.run import followup_phases
+from pve_corosync.run import name_phase
 from pve_corosync.watch import other_master
 
 from tests.support.incidents.world import CHANGING
@@ -108,7 +108,7 @@ def lose_master_after_the_links(line, monkeypatch, tmp_path):
     own, line.world.cache = line.world.cache, str(tmp_path)
     line.cut_network("private")
     with monkeypatch.context() as patch, pytest.raises(SystemExit):
-        patch.setattr(followup_phases, "move_primary", die)
+        patch.setattr(name_phase, "move_primary", die)
         line.world.run("corosync.watch_look")
     line.world.cache = own
     assert not line.outsiders and list_name_networks(line) == {"private"}
