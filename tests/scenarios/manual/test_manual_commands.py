@@ -6,6 +6,7 @@ new function with ``@situation``. A command that the simulator cannot run goes i
 """
 
 import contextlib
+import copy
 import json
 import re
 
@@ -415,6 +416,33 @@ def play_reboots(operator):
     assert read_boots() == before
     operator.type("salt-run corosync.reboot pve1,pve2", "done")
     assert [name for name, boot in read_boots().items() if boot != before[name]] == ["pve1", "pve2"]
+
+
+@situation(PLANNED, "Upgrade or restore a node")
+def play_restore(operator):
+    world = operator.start()
+    daemon = world.sim.daemons["pve2"]
+    world.pillar["watch"] = {"failover": "auto"}
+    world.nodes.service_stop("pve2", "corosync")  # as its package does
+    world.settle()
+    operator.run("salt-run corosync.watch_look")
+    world.nodes.service_start("pve2", "corosync")
+    world.settle()
+    operator.run("salt-run corosync.watch_look")
+    assert not world.watch_runs
+    backup = copy.deepcopy({key: getattr(daemon, key) for key in ("local", "cluster", "hosts", "disk")})
+    assert operator.run("salt-run corosync.failover")["retcode"] == 0
+    world.power_off("pve2")
+    vars(daemon).update(backup)
+    del world.nodes.reached["pve2"]
+    world.boot("pve2")
+    world.settle()
+    assert not world.sim.has_quorum("pve2")
+    operator.type("salt pve2 corosync.apply rejoin=True", "reached")
+    verdict = operator.type("salt-run corosync.status", "errors")["verdict"]
+    assert operator.run(verdict["command"])["retcode"] == 0
+    assert len({world.sim.nets[row.published] for row in world.sim.daemons.values()}) == 1
+    assert operator.read_links()
 
 
 @situation(PLANNED, "Announced network work")
