@@ -23,6 +23,8 @@ from pve_corosync.run.write_guards import check_guards
 
 #: seconds between two checks of a node that has to start the Salt of each peer for them. It holds no lock.
 PEERS_POLL_S = 15.0
+#: a fault ends a wait if it lasts so long. An upgrade restarts Corosync, whose links are then down for 2 s.
+CONFIRM_S = 3.0
 
 
 def find_work(request: Request, backend: RunBackend, observed: Cluster) -> Work:
@@ -47,17 +49,16 @@ def await_start(
     """
     begun = run.backend.elapsed()
     text = ""
-    while not _is_resumed(run) and _may_have_to_wait(run.request, run.observed):
-        run.observed = complete_facts(run.request, run.backend, run.observed, Purpose.CHANGE, findings)
-        work = find_work(run.request, run.backend, run.observed)
-        if not work or errors(run.make_plan(findings).findings, run.request.force):
-            break
+    while work := _find_work_before_start(run, findings):
         waited_s = run.backend.elapsed() - begun
         if waited_s >= run.settings["task_timeout"]:
             return findings, [task_wait.report_overdue(work, waited_s, is_planned=True)]
         text = _announce_wait(run, work, text)
         run.backend.sleep(PEERS_POLL_S if run.request.console else task_wait.POLL_S)
         findings = refresh()
+        if not _may_have_to_wait(run.request, run.observed):
+            run.backend.sleep(CONFIRM_S)
+            findings = refresh()
     return findings, []
 
 
@@ -110,7 +111,6 @@ class TaskWait:
                 self.kinds = []
                 break
             text = _announce_wait(run, work, text)
-            run.backend.sleep(task_wait.POLL_S)
             problems = self._check_networks(failed_before)
         self.waited_s += run.backend.elapsed() - begun
         if text:
@@ -128,10 +128,17 @@ class TaskWait:
 
     def _check_networks(self, failed_before: Collection[str]) -> list[Finding]:
         """Gather the facts, and return an error if a network that the move leads to has failed meanwhile."""
-        request = self.run.request
-        self.observed = self.run.backend.gather()[0]
-        if relapses := check_guards(request, self.observed):
-            return relapses
+        request, backend = self.run.request, self.run.backend
+        for pause in (task_wait.POLL_S, CONFIRM_S):
+            backend.sleep(pause)
+            self.observed = backend.gather()[0]
+            relapses = check_guards(request, self.observed)
+            if relapses or not self.is_planned:
+                return relapses
+            cluster = self._measure()
+            if not task_wait.leaves_failed_network(cluster):
+                if {*task_wait.list_failed_targets(cluster)} <= {*failed_before}:
+                    return []
         failed = [name for name in self._examine_networks() if name not in failed_before]
         return [found("network-relapsed", network=name, layout=request.layout.name) for name in failed]
 
@@ -139,11 +146,24 @@ class TaskWait:
         """Wait for less once a network that is left has failed; until then, return the failed targets."""
         if not self.is_planned:
             return []
-        request = self.run.request
-        cluster = request.view(complete_facts(request, self.run.backend, self.observed))
+        cluster = self._measure()
         if task_wait.leaves_failed_network(cluster):
             self.kinds = task_wait.choose_kinds(False, ())
         return task_wait.list_failed_targets(cluster)
+
+    def _measure(self) -> Cluster:
+        self.observed = complete_facts(self.run.request, self.run.backend, self.observed)
+        return self.run.request.view(self.observed)
+
+
+def _find_work_before_start(run: LayoutRun, findings: list[Finding]) -> Work:
+    record = run.observed.find_newest_note(run.request.config.cluster_name)
+    is_resumed = record and record.layout == run.request.layout.name
+    if is_resumed or not _may_have_to_wait(run.request, run.observed):
+        return {}
+    run.observed = complete_facts(run.request, run.backend, run.observed, Purpose.CHANGE, findings)
+    work = find_work(run.request, run.backend, run.observed)
+    return {} if work and errors(run.make_plan(findings).findings, run.request.force) else work
 
 
 def _may_have_to_wait(request: Request, observed: Cluster) -> bool:
@@ -155,11 +175,6 @@ def _may_have_to_wait(request: Request, observed: Cluster) -> bool:
     if not phases.movers(cluster) or not all(node.quorate for node in cluster.members.values()):
         return False
     return not view_networks(cluster).is_outage and not task_wait.leaves_failed_network(cluster)
-
-
-def _is_resumed(run: LayoutRun) -> bool:
-    record = run.observed.find_newest_note(run.request.config.cluster_name)
-    return bool(record and record.layout == run.request.layout.name)
 
 
 def _ask_for_tasks(backend: RunBackend, nodes: Sequence[str], kinds: Sequence[str]) -> dict[str, object]:

@@ -124,6 +124,27 @@ def test_a_failback_stops_waiting_when_the_substitute_fails(world):
     assert report["retcode"] == 0 and list_name_networks(world) == {"vrack"} and world.sim.has_quorum("pve1")
 
 
+@pytest.mark.parametrize("is_resumed", [False, True])
+def test_links_that_are_down_for_one_check_end_no_wait(world, is_resumed):
+    """So they are when an upgrade has just restarted Corosync."""
+    if is_resumed:
+        world.run("corosync.apply", "nominal")
+    task, facts, checks = world.nodes.start_task("pve2"), world.nodes.report_facts, []
+
+    def report_facts(name):
+        row = facts(name)
+        if checks and checks[0] + 2 < world.nodes.clock < checks[0] + 5:
+            checks.append(name)
+            for links in row["links"].values():
+                links.update({number: link | {"connected": False} for number, link in links.items()})
+        return row
+
+    world.nodes.report_facts = report_facts
+    change_during_wait(world, {0: lambda: checks.append(world.nodes.clock)})
+    assert list_errors(world.run("corosync.failback")) == ["tasks-running"]
+    assert checks[1:] and not task.broken_at
+
+
 def test_a_change_of_the_links_alone_waits_for_nothing(world):
     task = world.nodes.start_task("pve2")
     assert world.run("corosync.apply", "nominal")["retcode"] == 0
