@@ -9,6 +9,7 @@ import warnings
 
 import pytest
 
+from tests.support.incidents.backups import BACKUP_SEEDS
 from tests.support.incidents.drawing import NODE_SEEDS, draw_sequence
 from tests.support.incidents.known_failures import KNOWN_FAILURES
 from tests.support.incidents.lossy_links import PROTECTED_SEEDS
@@ -20,6 +21,8 @@ from tests.support.incidents.transcript import Transcript
 
 CI_SEEDS = {*range(50), *NODE_SEEDS[:10], *POWER_SEEDS[:4], *PROTECTED_SEEDS[:2]}
 NIGHTLY_SEEDS = {*range(150), *NODE_SEEDS, *POWER_SEEDS[:60], *PROTECTED_SEEDS[:60]}
+CI_SEEDS.update(BACKUP_SEEDS[:2])
+NIGHTLY_SEEDS.update(BACKUP_SEEDS[:40])
 FIXED_SEEDS = {*range(NODE_SEEDS.stop), *NIGHTLY_SEEDS}
 #: the others must keep only the grave rules.
 STRICT_SEEDS = {seed for seed in FIXED_SEEDS if seed not in PROTECTED_SEEDS}
@@ -68,6 +71,9 @@ MENDED = {
         the watch checks; expect restored""",
     "a routed network for migration fails": """minimum, migration network/3/generated/routed=bulk:
         bulk fails; hasty operator; failback; expect refused""",
+    "the watch would fail back during a backup": """guide/3/generated:
+        private fails; the watch checks; private returns; a backup begins on pve2; the watch checks;
+        the backups end; the watch checks; expect restored""",
     "a failback before the repair": """home lab/3/generated:
         cable fails; operator; failback; expect refused""",
     "the failed network is renamed": """rented/2/generated:
@@ -325,6 +331,12 @@ def test_a_drawn_incident_keeps_every_rule(seed):
         fail_with_shortest(sequence, broken)
     elif broken:
         warnings.warn(f"seed {seed}, '{sequence}': {broken}", stacklevel=1)
+
+
+@pytest.mark.slow
+def test_a_restart_under_a_backup_is_judged_as_harm():
+    events = "private fails; operator; private returns; a backup begins on pve2; failback force=tasks-running"
+    assert "backup on pve2" in str(play(Sequence.parse(f"guide/2/generated: {events}")))
 
 
 def test_a_sequence_is_read_as_it_is_written():

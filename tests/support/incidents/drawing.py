@@ -4,6 +4,7 @@ import random
 
 from tests.support.incidents import pillar_mistakes
 from tests.support.incidents.absences import add_absence
+from tests.support.incidents.backups import add_backups
 from tests.support.incidents.conditions import add_conditions
 from tests.support.incidents.instability import add_instability
 from tests.support.incidents.lossy_links import add_lossy_links
@@ -39,7 +40,7 @@ def draw_sequence(seed):
         sequence = draw_node_fault(sequence, seed)
     else:
         sequence = add_absence(add_instability(sequence, seed), seed)
-    return add_lossy_links(add_conditions(sequence, seed), seed)
+    return add_backups(add_lossy_links(add_conditions(sequence, seed), seed), seed)
 
 
 class Drawer:

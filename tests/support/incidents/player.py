@@ -11,6 +11,7 @@ from pve_corosync.run.run import Interrupted
 
 from tests.support.incidents import (
     absences,
+    backups,
     conditions,
     instability,
     lossy_links,
@@ -59,6 +60,7 @@ EVENTS = {
     r"expect (working|restored|refused|settled)": "expect",
     r"expect a link on (\w+)": "expect_link",
     **absences.EVENTS,
+    **backups.EVENTS,
     **conditions.EVENTS,
     **instability.EVENTS,
     **lossy_links.EVENTS,
@@ -70,6 +72,7 @@ EVENTS = {
 
 class Player(
     absences.Absences,
+    backups.Backups,
     conditions.Conditions,
     instability.Instability,
     lossy_links.LossyLinks,
@@ -107,6 +110,7 @@ class Player(
     def _judge_effect(self):
         self.is_untouched = False
         self.check_mistakes()
+        self.check_backups()
         self.calm.observe()
         # a step cannot know that a network has failed since the one before
         self.judge.check_harm(spares_quorum=not self.is_disturbed)
@@ -345,6 +349,8 @@ class Player(
                 break
             before = self._describe_cluster()
             self._type(*advice)
+            if not self.is_disturbed and self.outlast_backups():
+                self._type(*advice)
             # only the master knows that its run has died
             if advice[1] and "run-busy" in self._list_refusals():
                 self.world.nodes.sleep(LOCK_TTL_S + 1)
