@@ -19,10 +19,11 @@ from typing import Any
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.device_votes import SECTION
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import errors, found
 from pve_corosync.members.arbiter import INSTALL_WAIT, QNETD, Arbiter
+from pve_corosync.members.nodelist_entry import plan_local_change
 from pve_corosync.members.procedure import Procedure, ProcedureRefused, Stopped, procedure
 from pve_corosync.members.qdevice_state import (
     build_settings,
@@ -58,8 +59,8 @@ def device(run: Procedure, test: bool = False) -> Result:
         run.refused([found("device-none")])
         return "refused"
     cluster = run.take_over_dead_runs(test)
-    active_layouts = find_active_layouts(cluster, request.config.layouts)
-    request = select_active_layout(request, cluster, active_layouts).with_effective_layout(cluster)
+    active_layouts = locate(cluster, request.config.layouts).active
+    request = select_active_layout(request, cluster).with_effective_layout(cluster)
     view = Topology(planner.aimed(request.view(cluster)))
     wanted = request.layout.device
     problems = [*busy(cluster), *check_members(view, active_layouts)]
@@ -118,7 +119,7 @@ def _set_up(run: Procedure, wanted: QuorumDevice, cluster: Cluster, test: bool) 
 def _remove(run: Procedure, cluster: Cluster, test: bool) -> Result:
     """Remove the device, and its leftovers on the nodes."""
     nodes = run.request.nodes
-    steps = _plan_steps(run, cluster, {SECTION: None})
+    steps = _plan_section_removal(run, cluster)
     running, with_leftovers = _find_leftovers(run, nodes, cluster)
     actions = {
         "; ".join(step.text for step in steps): steps,
@@ -130,6 +131,16 @@ def _remove(run: Procedure, cluster: Cluster, test: bool) -> Result:
         return _report_dry_run(run, actions, state)
     run.execute_steps(steps, nodes, choose_writer(nodes, cluster))
     return _finish(run, remove_leftovers(run, nodes, cluster), state, any(actions.values()))
+
+
+def _plan_section_removal(run: Procedure, cluster: Cluster) -> list[Step]:
+    """Return the steps that remove the section; from the local files first if only its vote is missing."""
+    if cluster.with_quorum or not cluster.view.qdevice:
+        return _plan_steps(run, cluster, {SECTION: None})
+    file = cluster.document()
+    file.remove(SECTION)
+    file.set_version(cluster.last_used_version + 1)
+    return plan_local_change(file, format_message("step/no-device"), run.request.nodes, cluster)
 
 
 def _find_leftovers(run: Procedure, nodes: list[str], cluster: Cluster) -> tuple[list[str], list[str]]:

@@ -75,6 +75,7 @@ primary_hold | number | 5 to 3600 s | 30 | the same, if writes work, but the net
 healthy_for | number | 10 to 604800 s | 600 | how long the network must be stable before the failback
 at_most | number | 1 to 100 | 3 | failovers in 24 hours
 boot_grace | number | 0 to 3600 s | 300 | how long after a node's boot the watch waits for what is not up yet
+mail | flag | | true | `false`: neither the watch nor the nodes send [mail to root](watch.md#mails)
 
 # corosync:device | device-value
 host | address | | needed | the arbiter, on a network that does not fail with the links
@@ -97,7 +98,9 @@ class Key:
 
     @property
     def value(self) -> int | str | None:
-        """The default of a number or a choice; None if the table describes it in prose."""
+        """The default of a number, a flag or a choice; None if the table describes it in prose."""
+        if self.kind == "flag":
+            return self.default == "true"
         word = re.fullmatch(r"`(\w+)`", self.default)
         return int(self.default) if self.default.isdigit() else word[1] if word else None
 
