@@ -9,6 +9,7 @@ import warnings
 
 import pytest
 
+from tests.support.incidents.backups import BACKUP_SEEDS
 from tests.support.incidents.drawing import NODE_SEEDS, PROTECTED_SEEDS, draw_sequence
 from tests.support.incidents.known_failures import KNOWN_FAILURES
 from tests.support.incidents.player import play, shrink
@@ -17,8 +18,8 @@ from tests.support.incidents.rules import GRAVE_RULES
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.transcript import Transcript
 
-CI_SEEDS = {*range(6), *NODE_SEEDS[:2], *POWER_SEEDS[:2], *PROTECTED_SEEDS[:10]}
-NIGHTLY_SEEDS = {*range(150), *NODE_SEEDS, *POWER_SEEDS[:60], *PROTECTED_SEEDS[:60]}
+CI_SEEDS = {*range(6), *NODE_SEEDS[:2], *POWER_SEEDS[:2], *PROTECTED_SEEDS[:8], *BACKUP_SEEDS[:2]}
+NIGHTLY_SEEDS = {*range(150), *NODE_SEEDS, *POWER_SEEDS[:60], *PROTECTED_SEEDS[:60], *BACKUP_SEEDS[:40]}
 FIXED_SEEDS = {*range(NODE_SEEDS.stop), *NIGHTLY_SEEDS, *PROTECTED_SEEDS[:500]}
 FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", NODE_SEEDS.stop))
 NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
@@ -78,6 +79,9 @@ MENDED = {
         the watch checks; expect restored""",
     "a routed network for migration fails": """minimum, migration network/3/generated/routed=bulk:
         bulk fails; hasty operator; failback; expect refused""",
+    "the watch would fail back during a backup": """guide/3/generated:
+        private fails; the watch checks; private returns; a backup begins on pve2; the watch checks;
+        the backups end; the watch checks; expect restored""",
     "a failback before the repair": """home lab/3/generated:
         cable fails; operator; failback; expect refused""",
     "the failed network is renamed": """rented/2/generated:
@@ -344,6 +348,12 @@ def test_half_of_the_new_seeds_draw_the_protected_pillar_and_no_earlier_one_does
 
     assert [count_protected(first) for first in (0, NODE_SEEDS.start, 1_000_000)] == [0, 0, 0]
     assert [count_protected(first) for first in (NODE_SEEDS.stop, 202_701_020_000)] == [10, 10]
+
+
+@pytest.mark.slow
+def test_a_restart_under_a_backup_is_judged_as_harm():
+    events = "private fails; operator; private returns; a backup begins on pve2; failback force=tasks-running"
+    assert "backup on pve2" in str(play(Sequence.parse(f"guide/2/generated: {events}")))
 
 
 def test_a_sequence_is_read_as_it_is_written():

@@ -5,6 +5,7 @@ import random
 
 from tests.support.incidents import pillar_mistakes
 from tests.support.incidents.absences import add_absence
+from tests.support.incidents.backups import add_backups
 from tests.support.incidents.conditions import add_conditions
 from tests.support.incidents.instability import add_instability
 from tests.support.incidents.lossy_links import FIRST_SEED, add_lossy_links
@@ -51,8 +52,10 @@ def draw_sequence(seed):
     sequence = add_conditions(sequence, seed)
     if is_protected(seed):
         events = "the pillar is protected", "operator", *sequence.events
-        return dataclasses.replace(sequence, events=events, uncabled="")
-    return add_lossy_links(sequence, seed)
+        sequence = dataclasses.replace(sequence, events=events, uncabled="")
+    else:
+        sequence = add_lossy_links(sequence, seed)
+    return add_backups(sequence, seed)
 
 
 class Drawer:
