@@ -19,7 +19,7 @@ from typing import Any
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.device_votes import SECTION
-from pve_corosync.cluster.layouts.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import errors, found
 from pve_corosync.members.arbiter import INSTALL_WAIT, QNETD, Arbiter
@@ -58,8 +58,8 @@ def device(run: Procedure, test: bool = False) -> Result:
         run.refused([found("device-none")])
         return "refused"
     cluster = run.take_over_dead_runs(test)
-    active_layouts = find_active_layouts(cluster, request.config.layouts)
-    request = select_active_layout(request, cluster, active_layouts).with_effective_layout(cluster)
+    active_layouts = locate(cluster, request.config.layouts).active
+    request = select_active_layout(request, cluster).with_effective_layout(cluster)
     view = Topology(planner.aimed(request.view(cluster)))
     wanted = request.layout.device
     problems = [*busy(cluster), *check_members(view, active_layouts)]

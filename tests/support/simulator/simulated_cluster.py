@@ -148,6 +148,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         )  # by HA for a maintenance; nodes that its guests do not leave
         self.tasks = {}  # node -> what is at work there
         self.guests = {}  # what pvecm.guests returns
+        self.mails = []  # (node, message) of those to root
+        self.no_sendmail = set()  # the nodes without a mail server
+        self.watch_timers = set()  # the nodes on which the timer of the watch runs
         self.open = set()  # (address, port) where something answers
         self.datacenter = {}  # what pve_node.migration_network returns
 
@@ -272,7 +275,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
 
     def report_facts(self, name):
         """What ``corosync.facts`` returns on a node."""
-        return self.sim.facts(name, self.sim.find_partition(name)) | self.read_kept_facts(name)
+        facts = self.sim.facts(name, self.sim.find_partition(name)) | self.read_kept_facts(name)
+        return facts | {"has_work": True} if self.list_running_tasks(name) else facts
 
     def call_nodes(self, nodes, function, kwarg, wait, on_response=None, grace=None):
         if self.is_displaced():
