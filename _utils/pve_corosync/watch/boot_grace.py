@@ -168,7 +168,7 @@ def _has_fallback_failed(seen: WatchedCluster, state: State) -> bool:
     if not state.timers.suspect or seen.skipped:
         return False
     down = seen.view.unstable | seen.view.cut
-    links = seen.list_links({name: down.get(name, ()) for name in state.timers.suspect.networks})
+    links = seen.list_links({name: down[name] for name in down if name in state.timers.suspect.networks})
     return any(any(seen.read_ends(link, "pongs")) for link in links)
 
 

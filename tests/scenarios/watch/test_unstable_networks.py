@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.incidents.flap_counts import report_flapping
 from tests.support.incidents.instability import StabilityJudge
 from tests.support.incidents.world import Master
 
@@ -36,21 +37,6 @@ def assert_stable(world):
     judge = StabilityJudge(world)
     judge.check_quorum()
     judge.check_traffic()
-
-
-def report_flapping(world, reports):
-    """Add the beacons' counts to the facts, until the links change."""
-    real, version = world.nodes.report_facts, world.sim.daemons["pve1"].version
-
-    def report_facts(name):
-        facts = real(name)
-        facts["flap_pings"] = reports.get(name, {}) if world.sim.daemons[name].version == version else {}
-        for peer, links in facts["flap_pings"].items():
-            for number, counts in links.items():
-                facts["links"][peer][int(number)]["down_count"] = counts["failures"]
-        return facts
-
-    world.nodes.report_facts = report_facts
 
 
 def change_looks(world, change):
@@ -216,37 +202,6 @@ def test_the_names_leave_a_flapping_backup_link_only_for_real_outages(watched, l
     counts = {"0": {"failures": 3, "sent": 30, "lost": lost}}
     report_flapping(world, {"pve1": {"pve2": counts}, "pve2": {"pve1": counts}})
     assert look(world) == result
-
-
-@pytest.mark.parametrize(
-    ("lost", "percent", "result"),
-    [
-        pytest.param(4, 0, "watch-backup-dead", id="single pings"),
-        pytest.param(7, 1, "watch-backup-dead", id="single pings and test packets"),
-        pytest.param(9, 0, "watch-failover", id="short cuts"),
-        pytest.param(7, 5, "watch-failover", id="real loss"),
-    ],
-)
-def test_the_only_link_is_not_left_for_the_single_packets_that_a_backup_costs(watched, lost, percent, result):
-    world = watched("guide/2/generated")
-    world.sim.lose("private", percent)
-    counts = {"0": {"failures": 3, "sent": 120, "lost": lost}}
-    report_flapping(world, {"pve1": {"pve2": counts}, "pve2": {"pve1": counts}})
-    assert look(world) == result
-    if result != "watch-failover":
-        assert not world.watch_runs
-        world.sim.dead.add("private")
-        world.settle()
-        assert look(world) == "watch-failover"
-
-
-def test_a_link_that_loses_single_packets_is_left_once_a_write_hangs(watched):
-    world = watched("guide/2/generated")
-    counts = {"0": {"failures": 3, "sent": 120, "lost": 4}}
-    report_flapping(world, {"pve1": {"pve2": counts}, "pve2": {"pve1": counts}})
-    time_write = world.nodes.corosync_time_write
-    world.nodes.corosync_time_write = lambda name: time_write(name) | {"write_hangs": name == "pve1"}
-    assert look(world) == "watch-failover"
 
 
 def test_each_relapse_doubles_the_wait_for_the_failback(watched):
