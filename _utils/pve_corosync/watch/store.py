@@ -154,7 +154,8 @@ class WatchStore:
         pattern = os.path.join(glob.escape(self._path(MAILS)), "*.json")
         queue = {}
         with contextlib.ExitStack() as stack:
-            if glob.glob(pattern) and stack.enter_context(self.lock(MAIL_LOCK)):
+            has_mails = bool(glob.glob(pattern))
+            if has_mails and stack.enter_context(self.lock(MAIL_LOCK)):
                 for path in sorted(glob.glob(pattern)):
                     mail = stored_records.read(path, _MAIL_SHAPE)
                     if mail and time.time() - mail.pop("time") < DAY_S:
@@ -162,6 +163,11 @@ class WatchStore:
                     else:
                         files.remove(path)
             yield queue
+
+    def has_mail_since(self, since: float) -> bool:
+        """Return whether a mail is queued that is younger than a time; their names are their times."""
+        with self.open_mail_queue() as queue:
+            return any(os.path.basename(path) >= f"{since:.3f}" for path in queue)
 
     def remove_mail(self, path: str) -> None:
         files.remove(path)
