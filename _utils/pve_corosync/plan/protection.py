@@ -77,6 +77,8 @@ def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> di
     preferred = {failover[number].network: failover[number] for number in ranks}
     order = [*(preferred | numbers)]
     first = normal[link_options.rank_links({n: link.options for n, link in normal.items()})[0]].network
+    if first == order[0] != normal[min(normal)].network:
+        return {}  # both prefer the same link, so only the numbers say which network the failover leaves
     if first not in [*preferred][:-1]:  # no added link ranks below the network that the failover leaves
         order.sort(key=lambda name: name == first)
     links = {}

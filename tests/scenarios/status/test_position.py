@@ -123,11 +123,13 @@ def test_during_announced_work_the_watch_leaves_a_second_network_but_never_retur
         assert run(world, "status")["planned"]["until"] == planned["until"]
 
 
-def test_a_generated_degraded_moves_migration_off_link_0_although_link_1_is_preferred():
+@both_pillars
+def test_a_generated_degraded_moves_migration_off_link_0_although_link_1_is_preferred(protect):
     with open_cluster("home lab, cable as link 0/3", protect=False) as world:
         world.pillar["layouts"]["nominal"]["links"][1]["priority"] = 5
         succeed(world, "apply")
-        world.pillar.update(generate_pillar(world))
+        world.pillar.update(generate_pillar(world, protect))
+        succeed(world, "apply")
         cut(world, "cable")
         succeed(world, "failover degraded")
         assert set(find_routes(world.sim, world.running).values()) == {"lan"}

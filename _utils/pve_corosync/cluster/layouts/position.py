@@ -1,7 +1,7 @@
 """The position of a cluster: which layouts its daemons run, and which failover lasts. Pure.
 
-Several layouts can have the same links, so the evidence is weighed in one order (:class:`Evidence`). The
-pillar's ``layout`` is a wish and no evidence: it only breaks a tie.
+Several layouts can have the same links, so the evidence is weighed in one order (:class:`LayoutEvidence`).
+The pillar's ``layout`` is a wish and no evidence: it only breaks a tie.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class Position:
         return self.layouts[self.current]
 
 
-class Evidence(NamedTuple):
+class LayoutEvidence(NamedTuple):
     """What speaks for a layout whose links run, the weightiest first."""
 
     is_just_recorded: bool  #: by a record of the version that runs, or of a run that changed no link
@@ -99,7 +99,7 @@ def prefers_other_link(cluster: Cluster, layout: Layout) -> bool:
     return _list_preferred_links(cluster, layout).isdisjoint(preferred)
 
 
-def _weigh(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> Evidence | None:
+def _weigh(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> LayoutEvidence | None:
     """Return the evidence for a layout; None if it does not run."""
     matched = match_links(cluster, layout)
     if not matched:
@@ -108,7 +108,7 @@ def _weigh(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> Evi
     if record:
         is_recorded = record.layout == layout.name or (bool(layout.avoids) and record.can_describe(layout))
         is_latest = all(node.version == record.version for node in cluster.answered.values() if node.runs)
-    evidence = Evidence(
+    evidence = LayoutEvidence(
         is_just_recorded=is_recorded and (is_latest or bool(record and record.keeps_links)),
         is_exact=is_recorded or runs_exactly(cluster, layout),
         is_preferred=not prefers_other_link(cluster, matched),
