@@ -98,7 +98,7 @@ def test_a_node_that_answers_but_does_not_run_is_taken_out_with_a_warning():
     assert report["result"] == "removed", report
     assert sorted(codes(report, "warning")) == ["rebuild-old-key", "remove-answers"]
     (item,) = [item for item in report["findings"] if item["code"] == "remove-answers"]
-    assert item["remedy"].endswith("salt pve3.site.example service.disable corosync")
+    assert item["remedy"].endswith("salt pve3.site.example system.poweroff")
 
 
 @pytest.mark.parametrize("code", ["remove-guests", "remove-replication"])
