@@ -51,6 +51,10 @@ def is_upgrade_error(text: str) -> bool:
     return UPGRADE_ERROR in text or "No module named 'pve_corosync.node.upgrade'" in text
 
 
+def is_busy_error(text: str) -> bool:
+    return BUSY_ERROR in text
+
+
 def is_signed_on_node(by: str) -> bool:
     """Return whether a run on a node wrote a layout record of 0.5.0, which has no field ``console``."""
     return by.startswith("corosync.apply on ")

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from pve_corosync import commands, conf
-from pve_corosync.cluster.compat import BUSY_ERROR, TIMED_OUT
+from pve_corosync.cluster.compat import TIMED_OUT, is_busy_error
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import STAGED, checked
 from pve_corosync.cluster.responses import extract_error, shorten_error
@@ -159,7 +159,7 @@ def has_won_tie(answers: dict, nodes: Iterable[str]) -> bool:
     its locks. The arguments are those of :func:`check_staging`.
     """
     rows, failed = check_staging(answers, nodes)
-    held = [item["data"]["node"] for item in failed if BUSY_ERROR in item["data"].get("error", "")]
+    held = [item["data"]["node"] for item in failed if is_busy_error(item["data"].get("error", ""))]
     return bool(rows and held) and len(held) == len(failed) and min(rows) < min(held)
 
 
