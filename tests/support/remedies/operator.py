@@ -200,9 +200,9 @@ class Operator:
             self.terminal.harm.append(f"{name} is sound, and is skipped")
         self.pillar["skip"] = sorted({*self.pillar.get("skip", ()), name})
 
-    def skip_offline(self):
-        """Skip the nodes that are gone for good; he has tried to boot any other."""
-        for name in self.premises.gone.intersection(self.pillar["nodes"]):
+    def skip_gone(self, *names):
+        """Skip those of some nodes that are gone for good; he boots any other."""
+        for name in self.premises.gone.intersection(names, self.pillar["nodes"]):
             self.skip(name)
 
     def unskip(self, name):

@@ -21,10 +21,11 @@ NODE = re.compile(r"\bpve\d\b")
 PHRASES = {
     "set corosync:device to false": "unset_device",
     "add corosync:device to the pillar": "set_device",
-    "to the list corosync:skip": "skip_offline",
     "remove X from skip": "unskip",
     "remove corosync:nodes:X from the pillar": "forget",
 }
+#: it is about the nodes that the text has named.
+SKIP = "to the list corosync:skip"
 #: ``{command of Proxmox VE: act}``
 PROGRAMS = {
     r"mv /etc/pve/nodes/pve\d/qemu-server/(\d+)\.conf /etc/pve/nodes/(pve\d)?": "move_guest",
@@ -40,13 +41,19 @@ class Way(NamedTuple):
 
 
 @functools.cache
+def _list_wordings(phrase):
+    """Return a phrase as it may be printed: also at the start of a sentence, and with ``WORDS=other``."""
+    forms = [phrase, phrase[0].upper() + phrase[1:]]
+    return sorted({*forms, *(messages._format_template(form, {}) for form in forms)})
+
+
+@functools.cache
 def _compile_phrases():
-    """Return ``{pattern: act}``; a phrase also matches in the wording of ``WORDS=other``."""
+    """Return ``{pattern: act}``."""
     patterns = {}
     for phrase, act in PHRASES.items():
-        for form in (phrase, phrase[0].upper() + phrase[1:]):
-            for text in (form, messages._format_template(form, {})):
-                patterns[re.escape(text).replace("X", r"(pve\d)")] = act
+        for form in _list_wordings(phrase):
+            patterns[re.escape(form).replace("X", r"(pve\d)")] = act
     return patterns
 
 
@@ -55,6 +62,10 @@ def read_acts(text):
     found = [(match.start(), "run", match[0]) for match in COMMAND.finditer(text)]
     for pattern, act in (_compile_phrases() | PROGRAMS).items():
         found += [(match.start(), act, *match.groups()) for match in re.finditer(pattern, text)]
+    for form in _list_wordings(SKIP):
+        if form in text:
+            before = text.partition(form)[0]
+            found.append((len(before), "skip_gone", *NODE.findall(before)))
     return tuple(row[1:] for row in sorted(found, key=lambda row: row[0]))
 
 
