@@ -37,7 +37,7 @@ def send(subject: str, body: str) -> bool:
     message["To"] = "root"
     message["Subject"] = " ".join(subject.split())
     message["Auto-Submitted"] = "auto-generated"
-    message.set_content(body)
+    message.set_content(body, cte="8bit")  # a command stays whole, also in a raw mailbox
     result = subprocesses.run([files.path(SENDMAIL), "-i", "root"], TIMEOUT_S, message.as_bytes())
     if result.rc == subprocesses.NOT_FOUND:
         log.warning("%s\n%s", subject, body)

@@ -9,7 +9,6 @@ from pve_corosync.messages import format_message
 from pve_corosync.node import mail, watch_timer
 
 from lab.cluster import wait_for
-from lab.patience import patient
 from lab.seed import MASTER
 from tests.lab.support.links import DEGRADED
 from tests.lab.support.phases import run
@@ -55,7 +54,7 @@ def list_drop_in_folders():
     return [f"/run/systemd/system/{unit}.d" for unit in (watch_timer.TIMER, SERVICE)]
 
 
-def shorten_limit(lab, seconds):
+def set_limit(lab, seconds):
     texts = [
         f"[Timer]\nOnCalendar=*:*:0/{TICK_S}\nAccuracySec=100ms\n",
         f"[Service]\nEnvironment=LIMIT_S={seconds}\n",
@@ -90,9 +89,10 @@ def test_a_stopped_master_sends_one_mail_and_its_return_one_more(watched):
     lab.exec(MASTER, ["systemctl", "stop", "salt-master"], check=True)
     for node in lab.nodes:
         lab.exec(node, ["systemctl", "stop", "salt-minion"], check=True)
-    shorten_limit(lab, round(patient(45)))
+    set_limit(lab, 20)
     assert await_mails(lab, 1) == [alarm]
 
+    set_limit(lab, watch_timer.LIMIT_S)  # or the hourly checks would raise the next alarm
     lab.exec(
         MASTER, ["sh", "-c", f'sed -i \'s/"due": [0-9.]*/"due": 0/\' {KEPT}/watch/*.json'], check=True
     )  # its hour is over, too
