@@ -71,6 +71,16 @@ def test_status_and_highstate_agree_on_a_failover_that_moved_only_the_names(has_
         assert (get_version(world), list_name_networks(world)) == (before, {"public"})
 
 
+def test_a_failover_that_has_kept_the_links_outlasts_a_new_version():
+    with open_cluster("guide/3") as world:
+        world.power_off("pve3")
+        cut(world, "private")
+        let_watch_act(world)
+        assert find_preferred(world.sim, "pve1") == "private"
+        raise_version(world)
+        assert run(world, "status")["in_force"] == ["degraded"]
+
+
 @pytest.mark.parametrize("left_network", ["works", "is down"])
 def test_a_rejoin_counts_no_fallback_on_a_network_that_was_left(left_network):
     rejoin = "salt-call --local corosync.apply rejoin=True"
@@ -90,6 +100,27 @@ def test_a_rejoin_counts_no_fallback_on_a_network_that_was_left(left_network):
         world.follow(world.ask_status()["command"])
         world.type(rejoin, ["pve3"])
         assert list_stalled(world) == [] and world.sim.has_quorum("pve3")
+
+
+@pytest.mark.parametrize(
+    ("setup", "work", "failed", "traffic"),
+    [
+        ("recommended/2", "avoid-ring0", "bulk", {"lan"}),
+        ("guide/2", "degraded", "public", {"public"}),
+    ],
+)
+def test_during_announced_work_the_watch_leaves_a_second_network_but_never_returns(
+    setup, work, failed, traffic
+):
+    with open_cluster(setup) as world:
+        succeed(world, f"failover {work} until=2h why=work")
+        planned = run(world, "status")["planned"]
+        cut(world, failed)
+        let_watch_act(world)
+        assert set(find_routes(world.sim, world.running).values()) == traffic
+        cut(world)
+        let_watch_act(world)
+        assert run(world, "status")["planned"]["until"] == planned["until"]
 
 
 def test_a_generated_degraded_moves_migration_off_link_0_although_link_1_is_preferred():
