@@ -93,9 +93,8 @@ def test_a_stopped_master_sends_one_mail_and_its_return_one_more(watched):
     assert await_mails(lab, 1) == [alarm]
 
     set_limit(lab, watch_timer.LIMIT_S)  # or the hourly checks would raise the next alarm
-    lab.exec(
-        MASTER, ["sh", "-c", f'sed -i \'s/"due": [0-9.]*/"due": 0/\' {KEPT}/watch/*.json'], check=True
-    )  # its hour is over, too
+    end_the_hour = f"""sed -i 's/"due": [0-9.]*/"due": 0/' {KEPT}/watch/*.json"""  # as after three real ones
+    lab.exec(MASTER, ["sh", "-c", end_the_hour], check=True)
     lab.exec(MASTER, ["systemctl", "start", "salt-master"], check=True)
     for node in lab.nodes:
         lab.exec(node, ["systemctl", "start", "salt-minion"], check=True)
