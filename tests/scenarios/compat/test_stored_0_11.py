@@ -12,8 +12,8 @@ from pve_corosync.tools import datacenter, firewall_table, hosts
 from pve_corosync.watch.state import State
 from pve_corosync.watch.store import REPEAT_AFTER_S
 
-from tests.scenarios.watch.test_imports import Importer
 from tests.support.incidents import rules
+from tests.support.simulator.importer import Importer
 from tests.support.simulator.timeline import Timeline
 
 pytestmark = pytest.mark.slow

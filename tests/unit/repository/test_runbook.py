@@ -67,7 +67,7 @@ def test_the_way_out_is_one_command():
 
 def test_each_command_is_typed_in_the_lab():
     """``typed(lab, "Code differs", 0)`` types the first command of a section; the story has ``commands``."""
-    files = [REPO / "lab" / "story.py", *(REPO / "tests" / "lab").glob("test_*.py")]
+    files = [REPO / "lab" / "story.py", *(REPO / "tests" / "lab").rglob("test_*.py")]
     code = "".join(path.read_text() for path in files)
     calls = re.findall(r'\btyped\(\w+, "([^"]+)", (\d)|\bcommands\("([^"]+)"\)\[(\d)\]', code)
     done = {(name or other, int(number or place)) for name, number, other, place in calls}
