@@ -74,6 +74,13 @@ KNOWN_FAILURES = {
         "If all links to a node keep failing, that node is blamed, and no network is left for it.",
         seeds=(4_000_027,),
     ),
+    "migration's network is down, and the last link flaps": KnownFailure(
+        """home lab, cable as link 0/2/generated: the pillar is protected; operator; lan flaps;
+        cable fails""",
+        "traffic: migration of pve1-pve2 is on cable, which is down, though lan works",
+        "While Corosync sends on an unstable network, a move could hang. Status names both faults.",
+        seeds=(4_000_049,),
+    ),
     "one of two nodes is skipped, and a firewall hides the loss between them": KnownFailure(
         "minimum/2/bare: echoes are filtered; the pillar skips pve1; ring0 loses 10 %",
         "stability: writes stall on pve2, though lan is sound",

@@ -61,20 +61,28 @@ def check_active_layouts(world, active):
     # a failover without some node keeps links that the layout lacks, and ranks them its own way
     is_whole = len(daemons) == len(sim.daemons) and all(networks == linked[0] for networks in linked)
     # while a node is off, the watch moves the names at once, and the links only when that node is back
-    waiting = [layout for layout, skipped in world.watch_runs[-1:] if skipped]
+    unranked = [layout for layout, skipped in world.watch_runs[-1:] if skipped]
+    if is_whole and not any(_is_run_by(world, row, daemons[0]) for row in world.pillar["layouts"].values()):
+        # a run has died before its record. That looks like an edit of the priorities, and status names those
+        unranked.append(world.pillar["layout"])
     for name in active:
         networks = layouts.get(name)
         if not networks or None in networks:
             continue
         if not any(set(networks) <= set(running) for running in linked):
             yield f"{name} is called active, and no daemon has its links"
-        elif (
-            is_whole
-            and name not in waiting
-            and set(networks) == set(linked[0])
-            and networks[0] != linked[0][0]
-        ):
+        is_comparable = is_whole and name not in unranked and set(networks) == set(linked[0])
+        if is_comparable and networks[0] != linked[0][0]:
             yield f"{name} is called active, and the daemons prefer {linked[0][0]}"
+
+
+def _is_run_by(world, layout, daemon):
+    """Return whether a daemon has the links of a layout on the same numbers, and in the same order."""
+    running = [(number, world.sim.rank_networks(daemon.name, [number])[0]) for number in daemon.links]
+    links = layout["links"]
+    wanted = [(number, _rank_networks(world, {"links": {number: links[number]}})[0]) for number in links]
+    is_ranked = _rank_networks(world, layout) == world.sim.rank_networks(daemon.name, daemon.links)
+    return is_ranked and dict(running) == dict(wanted)
 
 
 def _rank_networks(world, layout):
