@@ -71,6 +71,8 @@ def summarize_findings(findings: list[Finding]) -> str:
 def pick_command(findings: list[Finding]) -> Command:
     """Return the first finding's command, or else its remedy as a note."""
     line, remedy = findings[0].get("command", ""), findings[0]["remedy"]
+    force = commands.argument("force", findings[0]["code"])
+    remedy = remedy.replace(force, f"a run with {force}")  # status takes no such argument
     return Command(line, notes=[remedy] if remedy and not line else [])
 
 
