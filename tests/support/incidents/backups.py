@@ -10,11 +10,14 @@ import random
 import re
 
 from tests.support.incidents.rules import BrokenRule, find_routes
+from tests.support.incidents.sequence import DESIGNS
 
 #: ``{pattern: method of Backups}``
 EVENTS = {r"a backup begins on (\w+)": "begin_backup", r"the backups end": "end_backups"}
 #: the seeds that draw backups.
 BACKUP_SEEDS = range(7_000_000, 8_000_000)
+#: the share of the sequences that begin with a failback by the watch.
+WATCHED_SHARE = 0.4
 #: the events that a planned move may follow.
 BEFORE_MOVE = re.compile(r"\w+ returns.*|the pillar wants.*|work on.*|failover.*|failback.*|move_names.*")
 
@@ -34,8 +37,9 @@ class Backups:
     def outlast_backups(self):
         """Wait for the backups' end if the last command has stopped for them; return whether it has."""
         codes = [item["code"] for report in self.reports for item in report.get("findings", ())]
-        # a highstate and a console pass on only the words of another function
-        is_unexplained = any(report.get("result") == "failed" for report in self.reports)
+        # a highstate has no findings, and a console passes on only the words of its peer
+        has_failed = any(report.get("result") == "failed" for report in self.reports)
+        is_unexplained = has_failed and (not codes or "phase-failed" in codes)
         if not self.world.nodes.started_tasks or not ("tasks-running" in codes or is_unexplained):
             return False
         self.log("  the operator waits for the backups")
@@ -76,6 +80,10 @@ def add_backups(sequence, seed):
         return f"{event} after change {rng.randint(1, 4)}" if rng.random() < 0.25 else event
 
     events = []
+    design = DESIGNS[sequence.design]
+    if rng.random() < WATCHED_SHARE:
+        events += [f"{design.names} fails", "the watch checks", f"{design.names} returns", draw_backup()]
+        events += ["the watch checks", "the backups end", "the watch checks"]
     for event in sequence.events:
         if rng.random() < (0.7 if BEFORE_MOVE.fullmatch(event) else 0.08):
             events.append(draw_backup())
