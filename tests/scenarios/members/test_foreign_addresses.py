@@ -114,3 +114,14 @@ def test_a_damaged_record_is_replaced_and_the_removal_deletes_it(world):
     assert not list_admitting(world, "198.51.100.22")
     assert RECORD in world._get_minion("pve1").call("pve_firewall.remove")["removed"]
     assert RECORD not in world.sim.read_etc_pve("pve1")
+
+
+def test_the_table_is_removed_without_quorum(world):
+    mistype_public(world, "198.51.100.22")
+    apply_state(world)
+    world.power_off("pve2")
+    world.power_off("pve3")
+    world.settle()
+    assert not world.sim.admits_ssh("203.0.113.50", "pve1")
+    world._get_minion("pve1").call("pve_firewall.remove")
+    assert world.sim.admits_ssh("203.0.113.50", "pve1")
