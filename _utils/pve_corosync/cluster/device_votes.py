@@ -37,3 +37,21 @@ def predict(cluster: Cluster, group: Iterable[str]) -> int:
         return expected
     cast = max((node.quorum.get("qdevice_votes") or 0 for node in nodes), default=0)
     return min(cast, expected)
+
+
+def list_heirs(cluster: Cluster, leaving: str = "") -> list[str]:
+    """Return the offline members, if the arbiter can give them quorum once the others have left it.
+
+    They keep the section, and the algorithm lms votes even for a single node (qnetd-algo-lms.c).
+
+    :param leaving: a node that is being removed, and stays off.
+    """
+    connected = set[int]().union(*(node.members for node in cluster.members.values()))
+    offline = []
+    for name, row in cluster.nodelist.items():
+        is_reinstalled = name in cluster.answered and cluster.node(name).fresh
+        if name != leaving and row["nodeid"] not in connected and not is_reinstalled:
+            offline.append(name)
+    votes, expected = cluster.votes(), count_expected(cluster)
+    own = sum(votes[name] for name in offline)
+    return offline if expected and 2 * own + expected > sum(votes.values()) else []

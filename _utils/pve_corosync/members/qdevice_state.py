@@ -10,7 +10,7 @@ import re
 
 from pve_corosync import addresses
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.device_votes import SECTION
+from pve_corosync.cluster.device_votes import SECTION, list_heirs
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import Finding, found
 from pve_corosync.members.nodelist_entry import find_read_only
@@ -83,6 +83,8 @@ def check_members(view: Topology, active_layouts: list[str]) -> list[Finding]:
         variant = "skipped" if returned else "needed"
         words = {"others": [*view.members], "returned": returned}
         return [found("device-not-whole", variant, nodes=view.absent, words=words)]
+    if heirs := list_heirs(cluster):
+        return [found("device-not-whole", "heirs", nodes=heirs)]
     if silent:
         return [found("device-not-whole", "silent", nodes=silent)]
     if not active_layouts:

@@ -10,6 +10,7 @@ nodes needs its vote until then.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
 
 from pve_corosync import commands
@@ -111,12 +112,11 @@ def _plan_steps(request: Request, node: str, cluster: Cluster, with_device: bool
     """Return the steps that take the node out of the files; none if ``pvecm delnode`` can do it."""
     layout = request.layout
     others = {name: cluster.node(name) for name in _list_remaining(request, node, cluster)}
-    is_outvoted = _is_outvoted(request, node, cluster)
-    if is_outvoted or find_read_only(others):
-        fresh = [name for name in layout.nodes if name != node and _is_reinstalled(name, cluster)]
+    fresh = [name for name in cluster.nodelist if name != node and _is_reinstalled(name, cluster)]
+    if find_read_only(others) or _is_outvoted(request, node, cluster, fresh):
         steps = plan_removal(layout, node, cluster, fresh=fresh, with_device=with_device)
         # without a majority nothing can be published; the next removal does that
-        return [replace(steps[0], wait=Wait())] if is_outvoted else steps
+        return [replace(steps[0], wait=Wait())] if _is_outvoted(request, node, cluster) else steps
     if with_device:
         return [replace(plan_removal(layout, node, cluster, with_device=True)[0], act="cluster")]
     if has_fixed_votes(cluster) or _is_unpublished(others, node):
@@ -196,7 +196,9 @@ def check_removal(request: Request, node: str, cluster: Cluster) -> list[Finding
         return [found("remove-unknown", value=node, words={"allowed": sorted(layout.nodes)})]
     if not names:
         return [found("remove-not-level", "only", nodes=[], words={"node": node})]
-    members = cluster.toward(layout, skip=[node]).members
+    view = cluster.toward(layout, skip=[node])
+    members = view.members
+    heirs = device_votes.list_heirs(view, node) if _drops_device(request) else []
     others = {name: members[name] for name in names if name in members and members[name].runs}
     findings = _alive(node, cluster, others)
     if stopped := [name for name in names if name not in others]:
@@ -206,15 +208,16 @@ def check_removal(request: Request, node: str, cluster: Cluster) -> list[Finding
         ids = {layout.nodes[name].nodeid for name in others}
         together = all(ids <= one.members for one in others.values())
         findings.append(found("remove-no-quorum", nodes=lost, forceable=together, words={"node": node}))
-    elif others and _is_outvoted(request, node, cluster):
-        variant = "device" if _drops_device(request) and find_device_users(others) else "reload"
+    elif others and not heirs and _is_outvoted(request, node, cluster):
         words = {"absent": _list_absent(node, cluster)}
-        findings.append(found("remove-no-quorum", variant, nodes=[*others], words=words))
+        findings.append(found("remove-no-quorum", "reload", nodes=[*others], words=words))
     kinds = ["local"] if _is_unpublished(others, node) else [*conf_copies.FILES]
     findings += check_same_config("remove-not-level", others, node, kinds=kinds)
     if not _drops_device(request) and (have := find_device_users(others)):
         variant = "kept" if "remove-qdevice" in request.force else ""
         findings.append(found("remove-qdevice", variant, nodes=have, words={"node": node}))
+    if heirs:
+        findings.append(found("remove-qdevice", "heirs", nodes=[*others], words={"absent": heirs}))
     return findings
 
 
@@ -222,20 +225,25 @@ def _drops_device(request: Request) -> bool:
     return request.layout.device is False and "remove-qdevice" not in request.force
 
 
-def _is_outvoted(request: Request, node: str, cluster: Cluster) -> bool:
-    """Return whether absent members would keep the running ones from a majority after the removal."""
+def _is_outvoted(request: Request, node: str, cluster: Cluster, fresh: Collection[str] = ()) -> bool:
+    """Return whether absent members would keep the running ones from a majority after the removal.
+
+    :param fresh: reinstalled nodes that keep their entries.
+    """
     votes = cluster.votes()
     running = get_running_peers(cluster, node)
     members = set[int]().union(*(peer.members for peer in running.values()))
     present = sum(votes.get(name, 0) for name in running)
     missing = 0
-    for name in _list_absent(node, cluster):
+    for name in [*_list_absent(node, cluster), *fresh]:
         if cluster.nodelist[name]["nodeid"] in members:  # only its minion is silent
             present += votes[name]
         else:
             missing += votes[name]
-    if not _drops_device(request):
-        present += device_votes.predict(cluster, running)
+    if missing and not _drops_device(request):
+        cast = device_votes.predict(cluster, running)
+        present += cast
+        missing += device_votes.count_expected(cluster) - cast
     return missing > 0 and missing >= present
 
 

@@ -49,6 +49,8 @@ remove-qdevice | the cluster has a quorum device, which must go with {node}
     -> set corosync:device to false in the pillar, and repeat this command: it then removes both, and quorum stays
 remove-qdevice/kept | the quorum device stays, and weakens an odd number of nodes while the arbiter is down
     -> set corosync:device to false in the pillar, then: {salt-run:corosync.device}
+remove-qdevice/heirs | the quorum device cannot go while {absent:and} {absent:is|are} offline: the arbiter could then give {absent:it|them} a quorum of {absent:its|their} own
+    -> start {absent:and}; to keep the device until the last dead node is removed: {add:force=remove-qdevice}
 remove-alive | {node} runs Corosync: power it off before you remove it
     -> move its guests, then: salt {minion} system.poweroff
 remove-alive/member | {node} is still a member: power it off before you remove it
@@ -68,8 +70,6 @@ remove-no-quorum | no quorum on {nodes:and}: the vote of {node} is missing
     -> start {node} again; if it is gone for good and stays off, see runbook.md in the manual
 remove-no-quorum/reload | {nodes:and} would lose quorum: the removal ends `pvecm expected`, and {absent:and} {absent:is|are} offline
     -> start {absent:and}
-remove-no-quorum/device | {nodes:and} would lose quorum with the quorum device, because {absent:and} {absent:is|are} offline
-    -> start {absent:and}; to keep the device until the last dead node is removed: {add:force=remove-qdevice}
 remove-no-quorum/still | {nodes:and} still {nodes:has|have} no quorum without {absent:and}
     -> start {absent[0]}; if it is gone for good: {salt-run:corosync.remove {absent[0]} force=remove-no-quorum}
 

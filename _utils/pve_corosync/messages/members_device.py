@@ -11,6 +11,8 @@ device-not-whole/needed | {others:and} {others:has|have} no majority without {no
     -> start {nodes:and}; if it is gone for good: {salt-run:corosync.remove {nodes[0]}}
 device-not-whole/skipped | {others:and} {others:has|have} no majority without {nodes:and}, and {returned[0]} is skipped although it runs
     -> remove {returned[0]} from skip
+device-not-whole/heirs | the quorum device cannot change while {nodes:and} {nodes:is|are} offline: the arbiter could then give {nodes:it|them} a quorum of {nodes:its|their} own
+    -> start {nodes:and}; if it is gone for good: {salt-run:corosync.remove {nodes[0]}}
 device-not-whole/no-layout | no layout of the pillar is active on all nodes, and this command moves no links
     -> first: {salt-run:corosync.plan}
 node-skipped/device | {node} is skipped: it keeps its old corosync.conf, and its old state of the quorum device

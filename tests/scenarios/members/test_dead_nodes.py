@@ -167,8 +167,8 @@ def test_the_last_man_standing_keeps_the_qdevice_until_the_last_removal(member_s
     site.sim.add_qdevice(section=LMS_SECTION)
     site.lose("pve2", "pve3")
     site.pillar.update(device=False, skip=["pve3"])
-    report = site.refuse("salt-run corosync.remove pve2", "remove-no-quorum")
-    assert "force=remove-qdevice" in get_finding(report, "remove-no-quorum")["remedy"]
+    report = site.refuse("salt-run corosync.remove pve2", "remove-qdevice")
+    assert "force=remove-qdevice" in get_finding(report, "remove-qdevice")["remedy"]
 
     site.succeed("salt-run corosync.remove pve2 force=remove-qdevice")
     site.succeed("salt-run corosync.remove pve3")
@@ -255,3 +255,37 @@ def test_a_mistyped_skip_on_a_command_line_is_refused(member_site, program):
     site = member_site(3, protect=False)
     (report,) = site.world.type(f"{program} degraded skip=pve33", ["pve1"])
     assert report["retcode"] and list_errors(report) == ["skip-unknown"]
+
+
+@pytest.mark.parametrize("by", ["arbiter", "pvecm expected"])
+def test_a_reinstalled_node_whose_vote_would_be_missing_leaves_with_the_dead_one(member_site, by):
+    site = member_site(3)
+    if by == "arbiter":
+        site.sim.add_qdevice(section=LMS_SECTION)
+    site.lose("pve2")
+    site.reinstall("pve3")
+    if by != "arbiter":
+        site.sim.daemons["pve1"].needs = 1
+    site.pillar["device"] = False
+    assert site.quorate == ["pve1"]
+    site.succeed("salt-run corosync.remove pve2")
+    assert site.members == site.quorate == ["pve1"]
+
+
+@pytest.mark.parametrize("is_arbiter_up", [True, False])
+def test_a_skipped_node_does_not_inherit_the_votes_of_the_last_man_standing(member_site, is_arbiter_up):
+    site = member_site(5)
+    site.sim.add_qdevice("votes" if is_arbiter_up else "mute", LMS_SECTION)
+    site.lose("pve4", "pve5")
+    site.pillar.update(device=False, skip=["pve4", "pve5"])
+    remove, forces = "salt-run corosync.remove pve4", ["remove-qdevice"]
+    if is_arbiter_up:
+        assert read_command(site.refuse(DEVICE, "device-not-whole"), "device-not-whole") == remove
+    else:
+        forces.append("remove-no-quorum")
+    assert sorted(list_errors(site.type(remove))) == sorted(forces) and site.has_section
+
+    site.succeed(f"{remove} force={','.join(forces)}")
+    assert site.has_section
+    site.succeed("salt-run corosync.remove pve5 force=remove-no-quorum")
+    assert site.members == site.quorate == ["pve1", "pve2", "pve3"] and not site.has_section
