@@ -29,6 +29,7 @@ from tests.support.simulator import device_cluster as devices
 from tests.support.simulator import simulation
 from tests.support.simulator.network_designs import DESIGNS, Design, build_site
 from tests.support.simulator.simulated_cluster import cluster, run
+from tests.support.simulator.simulated_qdevice import LMS_SECTION
 
 WORDS = pathlib.Path(__file__).parent / "words"
 
@@ -128,6 +129,10 @@ def test_findings_on_a_qdevice_match_the_golden_file(written):
     backend.sim.harm("pve4", "it is off")
     backend.request = build_request(load_config(backend.request.config.raw_pillar | {"skip": ["pve4"]}))
     found["one of four is skipped"] = devices.carry_out(backend)["findings"]
+    backend = devices.cluster(nodes=("pve1", "pve2", "pve3"))
+    backend.sim.add_qdevice(section=LMS_SECTION)
+    backend.sim.harm("pve3", "it is off")
+    found["the last man is off"] = devices.carry_out(backend, False)["findings"]
     backend = devices.cluster()
     backend.sim.add_qdevice()
     backend.sim.harm("pve2", "it is off")
