@@ -68,8 +68,7 @@ def _change_links(given: PhaseInput) -> Report:
 
 
 def _move_names(given: PhaseInput) -> Report:
-    is_rollback = given.link_options.get("is_rollback", False)
-    return name_phase.move_primary(given.request, given.backend, services=False, is_rollback=is_rollback)
+    return name_phase.move_primary(given.request, given.backend, services=False)
 
 
 def _update_certificates(given: PhaseInput) -> Report:

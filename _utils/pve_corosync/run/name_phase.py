@@ -26,7 +26,7 @@ from pve_corosync.verification.acceptance import check_layout
 
 
 @phase
-def move_primary(run: Phase, test: bool = False, services: bool = True, is_rollback: bool = False) -> Result:
+def move_primary(run: Phase, test: bool = False, services: bool = True) -> Result:
     """Have the names resolve to the layout's primary network, and PVE's pmxcfs publish it, node by node."""
     try:
         observed, findings = run.gather()  # it adapts the layout
@@ -65,7 +65,7 @@ def move_primary(run: Phase, test: bool = False, services: bool = True, is_rollb
             return run.ends("refused", format_message("node-refused"))
         words = {"network": network, "nodes": hosts or nobody, "restarted": restarted, "data": data}
         return run.ends("test", format_message("names-to/test", **words))
-    tasks = TaskWait(run, observed, is_rollback, lambda: _check_cluster(run, *run.gather()))
+    tasks = TaskWait(run, observed, lambda: _check_cluster(run, *run.gather()))
     if movers and not tasks.await_reported(sorted({*hosts, *movers})):
         return run.ends("failed", format_message("names-to/busy"))
     wait = run.settings["phase_timeout"] + move_guard.ADMISSION_TIMEOUT

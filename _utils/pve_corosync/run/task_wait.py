@@ -65,17 +65,16 @@ def await_start(
 class TaskWait:
     """All waits of the phase that moves the names. They share the setting ``task_timeout``.
 
-    :param is_rollback: a rollback waits for nothing. That of a node's timer shows in its facts.
+    A rollback waits for nothing.
+
     :param check_again: repeats the checks that the phase has made before it began to wait.
     """
 
-    def __init__(
-        self, run: Run, observed: Cluster, is_rollback: bool, check_again: Callable[[], Observation]
-    ) -> None:
+    def __init__(self, run: Run, observed: Cluster, check_again: Callable[[], Observation]) -> None:
         self.run = run
         self.observed = observed
         self.check_again = check_again
-        is_rollback = is_rollback or any(node.rolls_back for node in observed.answered.values())
+        is_rollback = run.request.is_rollback or observed.is_rolling_back
         #: what a node must not break. It is narrowed when a task turns up, so an idle cluster costs no call.
         self.kinds = [] if is_rollback else task_wait.choose_kinds(True, run.request.force)
         self.waited_s = 0.0
