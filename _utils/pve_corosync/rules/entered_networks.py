@@ -45,7 +45,7 @@ def check_entered_networks(cluster: Cluster) -> Iterator[Finding]:
     if not view.cut and not cluster.skip:
         return
     for network, role in find_entered(view).items():
-        pairs = view.cut.get(network, []) if role is Role.REGAINED or _is_planned_move(view) else []
+        pairs = view.cut.get(network, []) if role is Role.REGAINED or _is_planned_move(view, role) else []
         if network == cluster.layout.primary and not pairs:
             pairs = _list_cut_skipped(view, network)
         if pairs:
@@ -78,7 +78,7 @@ def _is_preferred(view: NetworkView, network: str) -> bool:
     return False
 
 
-def _is_planned_move(view: NetworkView) -> bool:
+def _is_planned_move(view: NetworkView, role: Role) -> bool:
     """Return whether the layout is neither reached nor begun, and ends no outage."""
     cluster, topology = view.cluster, view.topology
     layout = cluster.layout
@@ -86,6 +86,8 @@ def _is_planned_move(view: NetworkView) -> bool:
         return False
     if topology.apart(topology.goal) or has_begun(topology.goal, topology.current.values()):
         return False  # the planner refuses the first, and resumes the second
+    if role is Role.PREFERRED and layout.name == layout.home:
+        return True  # a record of that layout is older than the edit of its priorities
     record = cluster.find_newest_note(layout.cluster_name)
     return bool(record and record.layout != layout.name) or not is_active(cluster, layout)
 

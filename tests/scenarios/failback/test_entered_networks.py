@@ -76,6 +76,22 @@ def test_the_failback_of_names_alone_is_refused_too(has_joined):
         assert (report["result"], list_errors(report)) == ("refused", ["primary-dead"])
 
 
+@pytest.mark.parametrize("has_joined", [False, True])
+def test_an_edit_that_prefers_a_link_waits_for_its_repair(has_joined):
+    with open_cluster("guide/3") as world:
+        if has_joined:
+            raise_version(world)
+        cut(world, "public")
+        world.pillar["layouts"]["nominal"]["links"][1]["priority"] = 200
+        report = run(world, "apply")
+        assert (report["result"], list_errors(report)) == ("refused", ["primary-dead"])
+        assert not any(row["result"] for row in enforce_links(world))
+        assert find_preferred(world.sim, "pve1") == "private"
+        cut(world)
+        succeed(world, "apply")
+        assert find_preferred(world.sim, "pve1") == "public"
+
+
 def test_the_refusal_can_be_forced():
     with open_cluster() as world:
         cut(world, "private")
