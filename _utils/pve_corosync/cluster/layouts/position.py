@@ -90,7 +90,10 @@ def is_active(cluster: Cluster, layout: Layout) -> bool:
     record = cluster.find_newest_note(layout.cluster_name)
     is_described = record.can_describe(layout) if record else not layout.avoids
     evidence = _weigh(cluster, layout, record) if is_described else None
-    return bool(evidence and (evidence.is_just_recorded or evidence.is_preferred))
+    if not evidence:
+        return False
+    # a failover layout whose left link is preferred has no evidence; the pillar's layout leaves none
+    return evidence.is_just_recorded or evidence.is_preferred or layout.name != layout.home
 
 
 def prefers_other_link(cluster: Cluster, layout: Layout) -> bool:
