@@ -111,6 +111,9 @@ def decide(
     is_outage = fault.kind == "quorum"
     if seen.may_displace and not is_outage:
         return left_to_run
+    if is_outage and congestion.is_only_congested(seen):  # neither a failover nor a hasty failback
+        why = found("watch-backup-dead", "congested", words={"cause": seen.describe(fault.networks)})
+        return Decision("wait", why, again_in=congestion.CHECK_S), case.keep(suspect=None, lost=None).state
     case = case.with_faults(fault)
     if not is_outage and (stalling := absent_members.find_stalling(seen.view)):
         causes = seen.diagnosis.describe_down_networks(fault.networks)
@@ -366,10 +369,6 @@ class Situation:
         """Decide where the cluster needs another layout: fail over if that helps, after a second check."""
         seen, kind, networks = self.seen, str(fault.kind), set(fault.networks)
         cause = (seen.describe_outage if kind == "quorum" else seen.describe)(fault.networks)
-        if kind == "quorum" and congestion.is_only_congested(seen):
-            why = found("watch-backup-dead", "congested", words={"cause": seen.describe(fault.networks)})
-            state = replace(self.state, suspect=None, lost=None)
-            return Decision("wait", why, again_in=congestion.CHECK_S), state
         if fixed := [user for usage in seen.list_usages(networks) for user in list_fixed_users(usage)]:
             cause = format_message("cause/fixed-users", cause=cause, users=dict.fromkeys(fixed))
         failover = self.failover_layout
