@@ -12,12 +12,15 @@ from dataclasses import replace
 
 from pve_corosync.cluster.layouts.layout_record import WATCH
 from pve_corosync.findings import found
+from pve_corosync.plan.phases import movers
 from pve_corosync.watch.decisions import Decided, Decision
 from pve_corosync.watch.state import State
 from pve_corosync.watch.watched_cluster import WatchedCluster
 
 #: seconds that the other master gets, from its last step.
 HEAD_START_S = 90
+#: no event says that it has moved the names, so they are checked this often.
+CHECK_S = 10
 
 
 def yield_to_other_master(
@@ -39,5 +42,7 @@ def yield_to_other_master(
     if left <= 0 or seen.view.is_outage or not cluster.with_quorum or is_own_run(record.run):
         return decided
     why = found("watch-run-under-way", "other-master")
-    # a try of this master has lost to that run, so nothing of it is left to finish
-    return Decision("wait", why, again_in=round(left, 2)), replace(state, goal=None, last=None)
+    # a try that has lost to that run is over once the names have moved: the other master may die before
+    goal = before.goal if movers(seen.view.cluster) else None
+    again_in = round(min(left, CHECK_S) if goal else left, 2)
+    return Decision("wait", why, again_in=again_in), replace(state, goal=goal, last=None)

@@ -121,6 +121,16 @@ def test_the_failover_of_a_master_that_has_died_is_finished(line, monkeypatch, t
     assert list_name_networks(line) == {"public"} and line.now < other_master.HEAD_START_S + 60
 
 
+def test_the_loser_of_a_tie_finishes_a_failover_to_a_fixed_layout_if_the_winner_dies(monkeypatch, tmp_path):
+    with open_watched_cluster("guide/3", failover="degraded") as line:
+        contest(line.world, "pve1", 1)
+        line.cut_network("private")
+        assert line.world.run("corosync.watch_look")["retcode"] == 1
+        lose_master_after_the_links(line, monkeypatch, tmp_path)
+        line.watch(line.now + 300, lambda: list_name_networks(line) == {"public"})
+        assert list_name_networks(line) == {"public"}
+
+
 def test_a_master_that_has_died_delays_no_rescue(monkeypatch, tmp_path):
     with open_watched_cluster("recommended/3") as line:
         first, *others = sorted({*line.sim.nets.values()} - {"public"})
