@@ -1,7 +1,7 @@
 """The program of :mod:`.node.watch_timer`: mail root while no check of the watch comes, and when one returns.
 
 It needs the standard library only. The members cannot agree on a sender without a write to ``/etc/pve``. So
-each keeps the same record, as far as it can tell, and the one with the lowest node id sends.
+each keeps the same record, as far as it can tell, and of those that can mail, the lowest node id sends.
 """
 
 from __future__ import annotations
@@ -34,6 +34,9 @@ class Membership:
     own: int
     members: list[int]
 
+    def choose_sender(self) -> int:
+        return min({*self.members}.difference(watch_timer.list_mute_members()) or self.members)
+
 
 def mail_if_due(limit_s: float) -> None:
     """Send the alarm or the all-clear, if one is due and this node is its sender.
@@ -51,11 +54,10 @@ def mail_if_due(limit_s: float) -> None:
 
 def _raise_alarm(silence: float) -> None:
     seen = _query_membership()
-    sender = min(seen.members)
+    sender = seen.choose_sender()
     path = files.path(watch_timer.RECORD)
-    files.write_json(
-        path, {"time": time.time(), "sender": sender}
-    )  # first, or a full disk floods the mailbox
+    # first, or a full disk floods the mailbox
+    files.write_json(path, {"time": time.time(), "sender": sender})
     if sender == seen.own:
         try:
             _send("mail/unchecked", silence)
@@ -67,7 +69,7 @@ def _raise_alarm(silence: float) -> None:
 def _end_alarm(last_sender: int) -> None:
     """A node that has joined since the alarm knows nothing of it, so the alarm's sender goes first."""
     seen = _query_membership()
-    sender = last_sender if last_sender in seen.members else min(seen.members)
+    sender = last_sender if last_sender in seen.members else seen.choose_sender()
     if sender == seen.own:
         _send("mail/checked")
     files.remove(files.path(watch_timer.RECORD))

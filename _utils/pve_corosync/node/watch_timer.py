@@ -10,7 +10,8 @@ import os
 import sys
 import time
 
-from pve_corosync.node import files, runs, subprocesses
+from pve_corosync.cluster.response_schemas import NODEID
+from pve_corosync.node import files, runs, stored_records, subprocesses
 
 #: seconds without a check after which a node raises the alarm. The watch checks hourly.
 LIMIT_S = 3 * 3600
@@ -19,6 +20,8 @@ TIMER_FILE = f"/etc/systemd/system/{TIMER}"
 SERVICE_FILE = TIMER_FILE.replace(".timer", ".service")
 #: exists from an alarm until the checks return.
 RECORD = f"{files.STATE_DIR}/watch-alarm.json"
+#: the nodeids of the members that could not send the alarm, as the watch has seen them.
+MUTE_MEMBERS = f"{files.STATE_DIR}/watch-mute-members.json"
 #: Salt's own Python changes its path with an upgrade of Salt.
 SYSTEM_PYTHON = "/usr/bin/python3"
 
@@ -56,6 +59,10 @@ def measure_silence() -> float | None:
     return time.time() - max(since, files.booted()) if since else None
 
 
+def list_mute_members() -> list[int]:
+    return stored_records.read(files.path(MUTE_MEMBERS), [NODEID]) or []
+
+
 def install(test: bool) -> bool:
     """Have the timer run, now and after each boot; return whether that takes a change."""
     program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "watch_alarm.py")
@@ -80,7 +87,7 @@ def remove(test: bool) -> bool:
     if present and not test:
         if TIMER_FILE in present:
             subprocesses.output(["systemctl", "disable", "--now", TIMER], 60)
-        for path in (RECORD, *present):
+        for path in (RECORD, MUTE_MEMBERS, *present):
             files.remove(files.path(path))
         subprocesses.output(["systemctl", "daemon-reload"], 60)
     return bool(present)

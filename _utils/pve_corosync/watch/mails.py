@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from dataclasses import replace
 
+from pve_corosync.adapters.managed_cluster import ManagedCluster
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -53,7 +54,9 @@ def queue_move(store: WatchStore, goal: Goal, state: State, cause: str, findings
     if state.goal or state.move_notes:
         store.save(replace(state, move_notes=notes if state.goal else []))
     outcome = _classify_try(goal, state)
-    if not outcome or not state.senders:
+    # a skipped node is back: its failover has had a mail, and only new certificates are worth another
+    is_told = outcome == "failover" and goal.links and notes == [cause] and not state.move_notes
+    if not outcome or is_told or not state.senders:
         return
     problems = [_format(item) for item in findings if item["code"] != "watch-certificates"]
     subject = format_message(f"mail-move/{outcome}", cluster=store.name, layout=goal.layout)
@@ -85,6 +88,18 @@ def queue_block(store: WatchStore, state: State, now: float) -> State:
     body = _format(readiness.report_blocker(blocker))
     store.queue_mail(Mail(subject=subject, body=body, key=blocker.reason, seconds=ROUTINE_S))
     return replace(state, blocked=replace(period, mailed=[*period.mailed, blocker.reason]))
+
+
+def exclude_mute_members(managed: ManagedCluster, observed: Cluster) -> None:
+    """Tell the nodes' timers which members could not send their alarm: they lack the timer or sendmail."""
+    if observed.silent:
+        return
+    able = [name for name, node in observed.answered.items() if node.can_send_alarm]
+    mute = sorted(row["nodeid"] for name, row in observed.nodelist.items() if able and name not in able)
+    if outdated := [
+        name for name, node in observed.answered.items() if node.mute_members not in (None, mute)
+    ]:
+        managed.call_nodes(outdated, "corosync.note_mute_members", {"nodeids": mute}, SEND_S)
 
 
 def deliver(store: WatchStore) -> None:

@@ -6,7 +6,7 @@ import pytest
 from pve_corosync.adapters import notices
 from pve_corosync.diagnosis import next_outage
 from pve_corosync.messages import format_message
-from pve_corosync.node import files
+from pve_corosync.node import files, watch_timer
 from pve_corosync.watch import decisions
 
 from tests.support.simulator.timeline import open_watched_cluster
@@ -79,6 +79,18 @@ def test_a_second_failover_soon_after_a_typed_failback_has_its_own_mail():
             assert line.world.run("corosync.failback")["retcode"] == 0
             line.world.run("corosync.watch_look")
         assert list_mails(line.world) == ["failover", "failover"]
+
+
+@pytest.mark.parametrize(("certificates", "count"), [("keep", 1), ("renew", 2)])
+def test_a_skipped_node_that_returns_has_a_mail_only_for_its_new_certificate(certificates, count):
+    with open_watched_cluster("guide/3", True) as line:
+        line.world.pillar["certificates"] = certificates
+        line.world.power_off("pve3")
+        line.cut_network("private")
+        line.watch(200)
+        line.bring_up("pve3")
+        line.watch(300)
+        assert len(line.world.watch_runs) == 2 and list_mails(line.world) == ["failover"] * count
 
 
 @pytest.mark.parametrize("certificates", ["renew", "keep"])
@@ -236,6 +248,22 @@ def test_a_node_that_cannot_send_is_passed_over():
         line.cut_network("private")
         line.watch(200)
         assert [node for node, _message in world.nodes.mails] == ["pve3"]
+
+
+def test_the_timers_learn_which_members_lack_the_timer_or_sendmail():
+    def check_and_list_mute():
+        line.world.run("corosync.watch_look")
+        return [nodes.run_on_node(name, watch_timer.list_mute_members) for name in line.world.running]
+
+    with open_watched_cluster("guide/3") as line:
+        nodes = line.world.nodes
+        ids = {name: row["nodeid"] for name, row in line.world.pillar["nodes"].items()}
+        nodes.watch_timers |= {"pve2", "pve3"}
+        nodes.no_sendmail.add("pve2")
+        assert check_and_list_mute() == check_and_list_mute() == [sorted([ids["pve1"], ids["pve2"]])] * 3
+        assert line.world.called.count("corosync.note_mute_members") == 1
+        nodes.watch_timers.add("pve1")
+        assert check_and_list_mute() == [[ids["pve2"]]] * 3
 
 
 def test_a_mail_that_no_node_takes_waits_for_the_next_check():

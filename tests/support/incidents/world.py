@@ -26,7 +26,7 @@ from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.diagnosis import next_outage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.masterless import rollback_timer
-from pve_corosync.node import files, runs
+from pve_corosync.node import files, runs, watch_timer
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.request import build_request
@@ -232,8 +232,9 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         facts = self.report_facts(name)
         self.checked_at[name] = self.clock
         if name not in self.first_release:
-            daemon = self.sim.daemons.get(name)  # a node that has not joined has none
-            facts = facts | {"watch_blocked": bool(daemon) and runs.BLOCKED in daemon.disk}
+            disk = self.sim.daemons[name].disk if name in self.sim.daemons else {}  # it may not have joined
+            mute = json.loads(disk.get(watch_timer.MUTE_MEMBERS, "[]"))
+            facts = facts | {"watch_blocked": runs.BLOCKED in disk, "mute_members": mute}
         return {"facts": facts, "look": self.corosync_look_look(name), "ago": 0.0}
 
 

@@ -94,6 +94,15 @@ def test_one_node_mails_after_three_hours_then_daily_and_when_checks_return(node
     assert nodes.wait(2) == [("pve2", "checked")]
 
 
+@pytest.mark.parametrize(("mute", "sender"), [([2], "pve1"), ([2, 4, 7], "pve2")])
+def test_a_member_that_cannot_mail_is_passed_over_unless_none_can(nodes, mute, sender):
+    for nodes.name in IDS:
+        files.write_json(files.path(watch_timer.MUTE_MEMBERS), mute)
+    assert nodes.wait(4) == [(sender, "unchecked")]
+    nodes.check()
+    assert nodes.wait(1) == [(sender, "checked")]
+
+
 def test_each_partition_has_its_sender(nodes):
     nodes.partitions = [["pve2"], ["pve1", "pve3"]]
     assert nodes.wait(4) == [("pve2", "unchecked"), ("pve1", "unchecked")]
