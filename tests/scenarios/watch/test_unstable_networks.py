@@ -206,6 +206,7 @@ def test_the_names_leave_a_flapping_backup_link_only_for_real_outages(watched, l
 
 def test_each_relapse_doubles_the_wait_for_the_failback(watched):
     world = watched("guide/2/generated")
+    world.pillar["watch"]["mail"] = False  # sending takes time after the check
     waits = []
     for _ in range(3):
         world.sim.lose("private", 30)
