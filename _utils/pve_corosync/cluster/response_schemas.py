@@ -335,7 +335,7 @@ FACT_FORMS = {
     "node minion pillar refused disk disk_folder gateway master_source": text,
     "time uptime unchecked_s": number,
     "quit_on_old_file watch_blocked lacks_sendmail lacks_watch_timer": flag,
-    "mute_members": [NODEID],
+    "members_without_mail": [NODEID],
     "corosync": {"version state": text, "encrypts": flag},
     "local cluster_file": COPY,
     "runtime!": maybe(RUNTIME),

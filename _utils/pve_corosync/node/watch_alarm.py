@@ -35,7 +35,7 @@ class Membership:
     members: list[int]
 
     def choose_sender(self) -> int:
-        return min({*self.members}.difference(watch_timer.list_mute_members()) or self.members)
+        return min({*self.members}.difference(watch_timer.list_members_without_mail()) or self.members)
 
 
 def mail_if_due(limit_s: float) -> None:

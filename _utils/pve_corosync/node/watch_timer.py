@@ -21,7 +21,7 @@ SERVICE_FILE = TIMER_FILE.replace(".timer", ".service")
 #: exists from an alarm until the checks return.
 RECORD = f"{files.STATE_DIR}/watch-alarm.json"
 #: the nodeids of the members that could not send the alarm, as the watch has seen them.
-MUTE_MEMBERS = f"{files.STATE_DIR}/watch-mute-members.json"
+MEMBERS_WITHOUT_MAIL = f"{files.STATE_DIR}/watch-members-without-mail.json"
 #: Salt's own Python changes its path with an upgrade of Salt.
 SYSTEM_PYTHON = "/usr/bin/python3"
 
@@ -59,8 +59,8 @@ def measure_silence() -> float | None:
     return time.time() - max(since, files.booted()) if since else None
 
 
-def list_mute_members() -> list[int]:
-    return stored_records.read(files.path(MUTE_MEMBERS), [NODEID]) or []
+def list_members_without_mail() -> list[int]:
+    return stored_records.read(files.path(MEMBERS_WITHOUT_MAIL), [NODEID]) or []
 
 
 def install(test: bool) -> bool:
@@ -87,7 +87,7 @@ def remove(test: bool) -> bool:
     if present and not test:
         if TIMER_FILE in present:
             subprocesses.output(["systemctl", "disable", "--now", TIMER], 60)
-        for path in (RECORD, MUTE_MEMBERS, *present):
+        for path in (RECORD, MEMBERS_WITHOUT_MAIL, *present):
             files.remove(files.path(path))
         subprocesses.output(["systemctl", "daemon-reload"], 60)
     return bool(present)

@@ -90,16 +90,16 @@ def queue_block(store: WatchStore, state: State, now: float) -> State:
     return replace(state, blocked=replace(period, mailed=[*period.mailed, blocker.reason]))
 
 
-def exclude_mute_members(managed: ManagedCluster, observed: Cluster) -> None:
+def exclude_members_without_mail(managed: ManagedCluster, observed: Cluster) -> None:
     """Tell the nodes' timers which members could not send their alarm: they lack the timer or sendmail."""
     if observed.silent:
         return
     able = [name for name, node in observed.answered.items() if node.can_send_alarm]
-    mute = sorted(row["nodeid"] for name, row in observed.nodelist.items() if able and name not in able)
+    unable = sorted(row["nodeid"] for name, row in observed.nodelist.items() if able and name not in able)
     if outdated := [
-        name for name, node in observed.answered.items() if node.mute_members not in (None, mute)
+        name for name, node in observed.answered.items() if node.members_without_mail not in (None, unable)
     ]:
-        managed.call_nodes(outdated, "corosync.note_mute_members", {"nodeids": mute}, SEND_S)
+        managed.call_nodes(outdated, "corosync.note_members_without_mail", {"nodeids": unable}, SEND_S)
 
 
 def deliver(store: WatchStore) -> None:

@@ -253,7 +253,7 @@ def test_a_node_that_cannot_send_is_passed_over():
 def test_the_timers_learn_which_members_lack_the_timer_or_sendmail():
     def check_and_list_mute():
         line.world.run("corosync.watch_look")
-        return [nodes.run_on_node(name, watch_timer.list_mute_members) for name in line.world.running]
+        return [nodes.run_on_node(name, watch_timer.list_members_without_mail) for name in line.world.running]
 
     with open_watched_cluster("guide/3") as line:
         nodes = line.world.nodes
@@ -261,7 +261,7 @@ def test_the_timers_learn_which_members_lack_the_timer_or_sendmail():
         nodes.watch_timers |= {"pve2", "pve3"}
         nodes.no_sendmail.add("pve2")
         assert check_and_list_mute() == check_and_list_mute() == [sorted([ids["pve1"], ids["pve2"]])] * 3
-        assert line.world.called.count("corosync.note_mute_members") == 1
+        assert line.world.called.count("corosync.note_members_without_mail") == 1
         nodes.watch_timers.add("pve1")
         assert check_and_list_mute() == [[ids["pve2"]]] * 3
 

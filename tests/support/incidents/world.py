@@ -233,8 +233,8 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         self.checked_at[name] = self.clock
         if name not in self.first_release:
             disk = self.sim.daemons[name].disk if name in self.sim.daemons else {}  # it may not have joined
-            mute = json.loads(disk.get(watch_timer.MUTE_MEMBERS, "[]"))
-            facts = facts | {"watch_blocked": runs.BLOCKED in disk, "mute_members": mute}
+            mute = json.loads(disk.get(watch_timer.MEMBERS_WITHOUT_MAIL, "[]"))
+            facts = facts | {"watch_blocked": runs.BLOCKED in disk, "members_without_mail": mute}
         return {"facts": facts, "look": self.corosync_look_look(name), "ago": 0.0}
 
 

@@ -97,7 +97,7 @@ def test_one_node_mails_after_three_hours_then_daily_and_when_checks_return(node
 @pytest.mark.parametrize(("mute", "sender"), [([2], "pve1"), ([2, 4, 7], "pve2")])
 def test_a_member_that_cannot_mail_is_passed_over_unless_none_can(nodes, mute, sender):
     for nodes.name in IDS:
-        files.write_json(files.path(watch_timer.MUTE_MEMBERS), mute)
+        files.write_json(files.path(watch_timer.MEMBERS_WITHOUT_MAIL), mute)
     assert nodes.wait(4) == [(sender, "unchecked")]
     nodes.check()
     assert nodes.wait(1) == [(sender, "checked")]
