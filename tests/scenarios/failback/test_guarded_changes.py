@@ -75,10 +75,21 @@ def test_the_nodes_roll_back_without_the_run(changes, end):
         assert is_stable(world) and list_used_networks(world) == {"public"}
 
 
+def test_the_timers_of_a_run_that_is_interrupted_in_its_last_step_restore_quorum():
+    with open_site() as world:
+        interrupt_after_last_step(world)
+        FAULTS["cut"](world.sim, "private")
+        leave_alone(world)
+        assert all(map(world.sim.has_quorum, world.running))
+        follow_status(world)  # the names had returned already
+        assert is_stable(world) and list_used_networks(world) == {"public"}
+
+
 @pytest.mark.parametrize("fault", ["cut", "all cables"])
 def test_a_fault_after_the_last_step_is_an_ordinary_outage(fault):
     with open_site() as world:
         interrupt_after_last_step(world)
+        world.nodes.ready.clear()  # a run that goes on has ended the nodes' timers by now
         before = world.sim.daemons["pve1"].local
         FAULTS[fault](world.sim, "private")
         leave_alone(world)
