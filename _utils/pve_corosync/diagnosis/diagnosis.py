@@ -71,6 +71,8 @@ def summarize_findings(findings: list[Finding]) -> str:
 def pick_command(findings: list[Finding]) -> Command:
     """Return the first finding's command, or else its remedy as a note."""
     line, remedy = findings[0].get("command", ""), findings[0]["remedy"]
+    force = commands.argument("force", findings[0]["code"])
+    remedy = remedy.replace(force, f"a run with {force}")  # status takes no such argument
     return Command(line, notes=[remedy] if remedy and not line else [])
 
 
@@ -271,8 +273,9 @@ class Diagnosis:
         return [format_message("besides", what=text) for text in self.describe_down_networks()]
 
     def describe_votes(self) -> str:
-        votes = [node.quorum for node in self.nodes.values()]
-        return ", ".join(sorted({f"{row.get('total')} of {row.get('expected')} votes" for row in votes}))
+        votes = [node.quorum for node in self.nodes.values() if node.quorum.get("total") is not None]
+        counts = {f"{row['total']} of {row.get('expected')} votes" for row in votes}
+        return ", ".join(sorted(counts)) or format_message("votes/unknown")
 
     def list_up_networks(self) -> list[str]:
         """Return the networks that are up between all nodes that have a link on them."""

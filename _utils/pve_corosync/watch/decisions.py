@@ -111,12 +111,16 @@ def decide(
     is_outage = fault.kind == "quorum"
     if seen.may_displace and not is_outage:
         return left_to_run
+    if is_outage and congestion.is_only_congested(seen):  # neither a failover nor a hasty failback
+        why = found("watch-backup-dead", "congested", words={"cause": seen.describe(fault.networks)})
+        return Decision("wait", why, again_in=congestion.CHECK_S), case.keep(suspect=None, lost=None).state
     case = case.with_faults(fault)
     if not is_outage and (stalling := absent_members.find_stalling(seen.view)):
         causes = seen.diagnosis.describe_down_networks(fault.networks)
         causes += [describe_instability(seen.view, name, pairs) for name, pairs in stalling.items()]
         return case.rule_out_failover(format_message("cause/may-stall", cause="; ".join(causes)), "skipped")
-    if case.planned and not case.plan_is_over and not is_outage and not case.half_way():
+    is_planned = case.planned and not case.plan_is_over and not case.half_way()
+    if is_planned and not is_outage and not (fault.kind == "primary" and case.can_keep_work(known)):
         return case.stay()
     # if writes hang on a second network that loses no packet, the cause is in the nodes, as with slow disks
     blamed = case.state.blamed
@@ -278,6 +282,13 @@ class Situation:
         last = self.state.last or {}
         return last.get("layout") != self.layout or (last["ok"] and self.now - last["time"] > BACK_OFF_S[1])
 
+    def can_keep_work(self, layouts: Layouts) -> bool:
+        """Return whether the layout that fits now also leaves all that a planned failover has left."""
+        chosen = self.seen.chosen_layout
+        if not self.layout or not chosen or chosen == self.layout:
+            return False
+        return {*layouts[self.layout].abandoned_addresses} <= {*layouts[chosen].abandoned_addresses}
+
     def stay(self) -> Decided:
         """Decide while a planned failover lasts."""
         case = self.keep(suspect=None, goal=None, healthy=None, told=None)
@@ -358,10 +369,6 @@ class Situation:
         """Decide where the cluster needs another layout: fail over if that helps, after a second check."""
         seen, kind, networks = self.seen, str(fault.kind), set(fault.networks)
         cause = (seen.describe_outage if kind == "quorum" else seen.describe)(fault.networks)
-        if kind == "quorum" and congestion.is_only_congested(seen):
-            why = found("watch-backup-dead", "congested", words={"cause": seen.describe(fault.networks)})
-            state = replace(self.state, suspect=None, lost=None)
-            return Decision("wait", why, again_in=congestion.CHECK_S), state
         if fixed := [user for usage in seen.list_usages(networks) for user in list_fixed_users(usage)]:
             cause = format_message("cause/fixed-users", cause=cause, users=dict.fromkeys(fixed))
         failover = self.failover_layout

@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from dataclasses import replace
 
+from pve_corosync.adapters.managed_cluster import ManagedCluster
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -47,25 +48,32 @@ def queue_move(store: WatchStore, goal: Goal, state: State, cause: str, findings
     :param goal: as it was during the try. :param state: after the try.
     :param cause: the text of the decision. :param findings: those of the event on its end.
     """
-    is_done = bool(state.last and state.last["ok"])
     notes = state.move_notes if goal.links is not None else []  # there was an earlier try
     notes = (notes or [cause]) + [_format(item) for item in findings if item["code"] == "watch-certificates"]
     notes = [*dict.fromkeys(notes)]
     if state.goal or state.move_notes:
         store.save(replace(state, move_notes=notes if state.goal else []))
-    if is_done:
-        outcome = goal.kind if goal.kind != "repeat" else ""
-    elif not state.goal:
-        outcome = "given-up"
-    else:
-        outcome = "failing" if goal.tries < state.goal.tries == REST_TRIES else ""
-    if not outcome or not state.senders:
+    outcome = _classify_try(goal, state)
+    # a skipped node is back: its failover has had a mail, and only new certificates are worth another
+    is_told = outcome == "failover" and goal.links and notes == [cause] and not state.move_notes
+    if not outcome or is_told or not state.senders:
         return
     problems = [_format(item) for item in findings if item["code"] != "watch-certificates"]
     subject = format_message(f"mail-move/{outcome}", cluster=store.name, layout=goal.layout)
     body = "\n\n".join([*notes, *problems, format_message("mail/next")])
     key = f"{outcome} {goal.layout} {goal.version}"
     store.queue_mail(Mail(subject=subject, body=body, key=key, seconds=SAME_MOVE_S))
+
+
+def _classify_try(goal: Goal, state: State) -> str | None:
+    """Return the kind of mail that a try calls for. A repeat only completes a move that has had its mail."""
+    if state.last and state.last["ok"]:
+        return None if goal.kind == "repeat" else goal.kind
+    if not state.goal:
+        return "given-up"
+    if goal.tries < state.goal.tries == REST_TRIES:  # it never gives up the links
+        return "failing"
+    return None
 
 
 def queue_block(store: WatchStore, state: State, now: float) -> State:
@@ -80,6 +88,18 @@ def queue_block(store: WatchStore, state: State, now: float) -> State:
     body = _format(readiness.report_blocker(blocker))
     store.queue_mail(Mail(subject=subject, body=body, key=blocker.reason, seconds=ROUTINE_S))
     return replace(state, blocked=replace(period, mailed=[*period.mailed, blocker.reason]))
+
+
+def exclude_members_without_mail(managed: ManagedCluster, observed: Cluster) -> None:
+    """Tell the nodes' timers which members could not send their alarm: they lack the timer or sendmail."""
+    if observed.silent:
+        return
+    able = [name for name, node in observed.answered.items() if node.can_send_alarm]
+    unable = sorted(row["nodeid"] for name, row in observed.nodelist.items() if able and name not in able)
+    if outdated := [
+        name for name, node in observed.answered.items() if node.members_without_mail not in (None, unable)
+    ]:
+        managed.call_nodes(outdated, "corosync.note_members_without_mail", {"nodeids": unable}, SEND_S)
 
 
 def deliver(store: WatchStore) -> None:

@@ -26,7 +26,7 @@ from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.diagnosis import next_outage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.masterless import rollback_timer
-from pve_corosync.node import files, runs
+from pve_corosync.node import files, runs, watch_timer
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.request import build_request
@@ -91,6 +91,8 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         current |= {"uptime": self.clock - daemon.booted}
         if name in self.checked_at:
             current["unchecked_s"] = self.clock - max(self.checked_at[name], daemon.booted)
+        if name in self.checked_at and name not in self.watch_timers:
+            current["lacks_watch_timer"] = True
         if name in self.no_sendmail:
             current["lacks_sendmail"] = True
         facts = current | super().report_facts(name) | {"time": Clock(self).time()}
@@ -230,8 +232,9 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         facts = self.report_facts(name)
         self.checked_at[name] = self.clock
         if name not in self.first_release:
-            daemon = self.sim.daemons.get(name)  # a node that has not joined has none
-            facts = facts | {"watch_blocked": bool(daemon) and runs.BLOCKED in daemon.disk}
+            disk = self.sim.daemons[name].disk if name in self.sim.daemons else {}  # it may not have joined
+            mute = json.loads(disk.get(watch_timer.MEMBERS_WITHOUT_MAIL, "[]"))
+            facts = facts | {"watch_blocked": runs.BLOCKED in disk, "members_without_mail": mute}
         return {"facts": facts, "look": self.corosync_look_look(name), "ago": 0.0}
 
 
