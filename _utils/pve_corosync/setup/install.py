@@ -162,7 +162,8 @@ class Setup(MasterChange):
     def _measure_spares(self, cluster: Cluster) -> Cluster:
         def call(minions: list[str], function: str, arguments: dict[str, Any]) -> dict[str, Any]:
             words = [f"{name}={json.dumps(value)}" for name, value in arguments.items()]
-            return self.cli.call(minions, function, *words)
+            targeted = [minion for minion in minions if minion in self.answers]  # a node may report any id
+            return self.cli.call(targeted, function, *words)
 
         return measure_spares(call, cluster)
 
