@@ -46,6 +46,8 @@ def test_another_nodes_facts_have_the_shape_of_its_own(pair):
         "refused",
         "gateway",
         "servers",
+        "lacks_sendmail",
+        "lacks_watch_timer",
     }  # nothing of this project runs there
     assert (told["node"], told["minion"], told["problems"]) == ("pve2", "pve2", [])
     for key in ("local", "cluster_file", "corosync", "names", "authkey", "ha", "busy"):
@@ -87,6 +89,7 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
         here["spares_tasks"],
     )  # they describe a node's code, and none of that runs over ssh
     assert here.pop("bursts") == here.pop("flaps") == {}, "a console measures its own paths"
+    assert here.pop("lacks_sendmail") and here.pop("lacks_watch_timer"), "only the watch asks for these"
     del here["flap_pings"]  # they belong to the flaps
     del here["hosts_changed"]  # over ssh, the address that pmxcfs publishes shows a rewrite
     del here["servers"]  # storage.cfg and ceph.conf are never sent over ssh
