@@ -34,7 +34,10 @@ def test_the_watch_moves_traffic_without_a_node_only_if_that_is_off(fault, nodes
         site.sim.dead = {"bulk"}
         site.sim.harm("pve3", fault)
         failover = Failover(layout="avoid-bulk", skip=("pve3",))
-        assert auto_layout.list_dispensable_nodes(failover, *observe(site)) == nodes
+        site.pillar["watch"] = {"failover": "auto"}
+        request, observed = observe(site)
+        move = auto_layout.choose_move_without_offline(request, observed, request.config.watch, failover)
+        assert [*move.skip] == nodes and bool(move.layout) == bool(nodes)
 
 
 def test_the_watch_neither_takes_nor_names_a_failover_that_needs_a_restart():
