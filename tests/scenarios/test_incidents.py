@@ -26,6 +26,8 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "migration leaves a dead network while a node is off": """home lab, cable as link 0/3/generated:
+        pve3 goes off; cable fails; the watch checks""",
     "a failback is typed on the protected pillar before the repair": """guide/2/generated:
         the pillar is protected; operator; private fails; operator; failback; expect refused""",
     "the protected pillar returns to nominal before the repair": """minimum/2/generated:

@@ -6,7 +6,9 @@ import pytest
 from pve_corosync.cluster import compat, ha
 from pve_corosync.diagnosis.failover_search import Failover, search_failover
 from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.gaps import Purpose
 from pve_corosync.plan.request import build_request
+from pve_corosync.run.survey import complete_facts
 from pve_corosync.watch import action, auto_layout
 
 from tests.support.builders.clusters import as_cluster
@@ -36,6 +38,7 @@ def test_the_watch_moves_traffic_without_a_node_only_if_that_is_off(fault, nodes
         failover = Failover(layout="avoid-bulk", skip=("pve3",))
         site.pillar["watch"] = {"failover": "auto"}
         request, observed = observe(site)
+        observed = complete_facts(request, site.backend, observed, Purpose.CHOICE)
         move = auto_layout.choose_move_without_offline(request, observed, request.config.watch, failover)
         assert [*move.skip] == nodes and bool(move.layout) == bool(nodes)
 

@@ -52,13 +52,6 @@ KNOWN_FAILURES = {
         "Names and migration move for all nodes or for none, and the move would harm the other pairs.",
         seeds=(8,),
     ),
-    "the watch changes no link while a node is off and the others can write": KnownFailure(
-        "home lab, cable as link 0/3/generated: pve3 goes off; cable fails; the watch checks",
-        "watch: it did not end this: traffic: migration of pve1-pve2 is on cable, which is down, "
-        "though lan works",
-        "That node could not rejoin unaided after the change, so the watch leaves it to the operator.",
-        seeds=(298, 3_000_052),
-    ),
     "a node has missed a renumbering, and its old network fails": KnownFailure(
         """guide/3/generated: add_ring public; operator; renumber private; the minion of pve3 stops;
         the last command is repeated; the minion of pve3 starts; private fails; the watch checks""",

@@ -177,7 +177,9 @@ def open_scene(name, site=None):
     site = site or COMMANDS[name][0]()
     pillar = site.request.config.raw_pillar | {"watch": {"failover": "auto"}}
     with open_world(site.sim, pillar) as world:
-        world.nodes.__class__ = type("Nodes", (Nodes, type(site)), {})
+        # a site with a QDevice of its own keeps its functions for that
+        own = {key: value for key, value in vars(type(site)).items() if key.startswith("corosync_device")}
+        world.nodes.__class__ = type("Nodes", (Nodes, type(site)), own)
         vars(world.nodes).update(vars(site), cut=set())
         scene, lock = Scene(world, name), MasterRunBackend.lock
 

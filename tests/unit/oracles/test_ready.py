@@ -93,8 +93,7 @@ class Site:
         for node, facts in seen["nodes"].items():
             facts["refused"] = refused(self.sim.daemons[node].local)
         observed = as_cluster(seen)
-        layouts = dict(config.layouts)
-        layout = layouts[locate(observed, layouts).current]
+        layout = locate(observed, config.layouts).layout
         own = (
             ready.RebootFacts.from_dict(checked(QUIET, ready.FACTS_SCHEMA)[0])
             if name in observed.answered
