@@ -150,7 +150,10 @@ def test_a_plan_that_leads_over_an_optional_link_waits_for_it():
     sim.dead.add("vrack")
     goal = simulation.layout({0: "vrack", 1: "public"}, ["pve1", "pve2"], primary="public")
     goal = with_link(goal, 1, optional=True)
-    made = plan_to(goal, sim)
+    assert [item["code"] for item in plan_to(goal, sim).findings if item["severity"] == "error"] == [
+        "primary-dead"
+    ]
+    made = plan_to(goal, sim, force=["primary-dead"])
     waits = [number for step in made.steps for number, pairs in step.wait.connected.items() if pairs]
     assert made.complete and 1 in waits, made
 
