@@ -32,7 +32,10 @@ def find_entered(view: NetworkView) -> dict[str, Role]:
     is_linked = bool(view.linked.get(preferred.network))  # a run tests a new link before it adds it
     if is_linked and not preferred.optional and not _is_preferred(view, preferred.network):
         entered[preferred.network] = Role.PREFERRED
-    if not view.usage[layout.primary].names:
+    # a ring may leave a dead network at once; the guard on the nodes keeps the names from following
+    has_link = any(link.network == layout.primary for link in layout.links.values())
+    is_losing_link = bool(view.linked.get(layout.primary)) and not has_link
+    if not view.usage[layout.primary].names and not is_losing_link:
         entered[layout.primary] = Role.NAMES
     return entered | dict.fromkeys(list_regained_networks(view.cluster), Role.REGAINED)
 
