@@ -26,6 +26,9 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a backup begins while highstate moves the names": """guide/2/generated: the pillar is protected;
+        operator; private fails; operator; private returns; the failback is automatic;
+        a backup begins on pve1 after change 2; highstate; an hour passes; highstate""",
     "migration leaves a dead network while a node is off": """home lab, cable as link 0/3/generated:
         pve3 goes off; cable fails; the watch checks""",
     "a failback is typed on the protected pillar before the repair": """guide/2/generated:

@@ -6,6 +6,7 @@ from pve_corosync.masterless.backend import LocalBackend
 from pve_corosync.watch.followup import REST_TRIES
 
 from tests.support.incidents.world import open_plain_world
+from tests.support.simulator.simulated_machine import HOSTS, Machine
 from tests.support.simulator.timeline import Timeline, open_watched_cluster
 
 pytestmark = pytest.mark.slow
@@ -268,6 +269,22 @@ def test_failback_auto_is_left_to_a_highstate_after_the_backup_of_another_node(w
     for name in world.running:
         world.highstate(name)
     assert list_name_networks(world) == {"vrack"}
+
+
+def test_a_highstate_spares_a_backup_that_begins_while_it_writes_the_hosts_file(world, monkeypatch):
+    replace, tasks = Machine.replace, []
+
+    def replace_and_begin_backup(machine, path, *args, **options):
+        if path.endswith(HOSTS) and not tasks:
+            tasks.append(world.nodes.start_task(machine.name, seconds=10))
+        replace(machine, path, *args, **options)
+
+    monkeypatch.setattr(Machine, "replace", replace_and_begin_backup)
+    world.pillar["failback"] = "auto"
+    for name in world.running:
+        world.highstate(name)
+    assert list_name_networks(world) == {"vrack"}
+    assert [bool(task.broken_at) for task in tasks] == [False]
 
 
 def test_a_highstate_begins_no_move_to_the_layout_that_the_pillar_now_wants():

@@ -68,10 +68,15 @@ def on_node(backend, name):
         (subprocesses, "run", machine.run),
         *replace_everywhere(time=Clock(backend), socket=Sockets(machine), ThreadPoolExecutor=InlineExecutor),
     ]
-    if backend.started_tasks:  # the machine has no processes
-        changes.append(
-            (awaited_tasks, "list_awaited_tasks", lambda kinds: backend.pve_node_awaited_tasks(name, kinds))
+    list_real_tasks = awaited_tasks.list_awaited_tasks
+
+    def list_tasks(kinds):
+        """The machine has no processes. A simulated task may begin at any moment."""
+        return (
+            backend.pve_node_awaited_tasks(name, kinds) if backend.started_tasks else list_real_tasks(kinds)
         )
+
+    changes.append((awaited_tasks, "list_awaited_tasks", list_tasks))
     with replaced(changes):
         yield machine
 
