@@ -18,8 +18,15 @@ from tests.support.incidents.rules import GRAVE_RULES
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.transcript import Transcript
 
-CI_SEEDS = {*range(6), *NODE_SEEDS[:2], *POWER_SEEDS[:2], *PROTECTED_SEEDS[:8], *BACKUP_SEEDS[:2]}
-NIGHTLY_SEEDS = {*range(150), *NODE_SEEDS, *POWER_SEEDS[:60], *PROTECTED_SEEDS[:60], *BACKUP_SEEDS[:40]}
+CI_SEEDS = {*range(6), *NODE_SEEDS[:2], *POWER_SEEDS[:2], *PROTECTED_SEEDS[:7], 4_000_246, *BACKUP_SEEDS[:2]}
+NIGHTLY_SEEDS = {
+    *CI_SEEDS,
+    *range(150),
+    *NODE_SEEDS,
+    *POWER_SEEDS[:60],
+    *PROTECTED_SEEDS[:60],
+    *BACKUP_SEEDS[:40],
+}
 FIXED_SEEDS = {*range(NODE_SEEDS.stop), *NIGHTLY_SEEDS, *PROTECTED_SEEDS[:500]}
 FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", NODE_SEEDS.stop))
 NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))

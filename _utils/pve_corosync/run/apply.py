@@ -13,8 +13,9 @@ from typing import Any, cast
 
 from pve_corosync import commands
 from pve_corosync.api.settings import build_facts_call, compute_facts_timeout
+from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.layouts import pinned_layout
-from pve_corosync.cluster.layouts.position import locate
+from pve_corosync.cluster.layouts.position import locate, ranks_other_link_first
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.findings import Finding, errors
@@ -289,6 +290,10 @@ def _finish(run: LayoutRun, rollback: Rollback, done: bool, is_interrupted: bool
     good = [row.step for row in run.rounds if row.phase != "files" and not row.failed]
     if good:
         call["reached"] = run.build_record(good[-1].version)
+        if not done and ranks_other_link_first(
+            conf_copies.read(good[-1].conf)[0].interfaces, run.request.layout
+        ):
+            call["reached"]["halfway"] = True
     run.report.pop("confirm", None)
     if is_interrupted and rollback.has_steps_to_undo and rollback.target:
         rollback.announce_timers(rollback.target)

@@ -48,7 +48,7 @@ FORM = {
         "leaves_lossy_links": response_schemas.flag,
     },
     "causes": _TEXTS,
-    "announced finishing keeps_links": response_schemas.flag,
+    "announced finishing keeps_links halfway": response_schemas.flag,
     "relapses": response_schemas.COUNT,
     "console": response_schemas.text,
     "lowest": [response_schemas.LINK],
@@ -124,6 +124,8 @@ class LayoutRecord:
     lowest: list[int] | None = None
     #: the run has left the daemons' preferred link as it was, so that link is no evidence against the layout.
     keeps_links: bool | None = None
+    #: the run has stopped before the daemons preferred the layout's link, so the layout does not run.
+    halfway: bool | None = None
 
     def list_left(self, networks: Networks) -> list[str]:
         """Return the present names of the networks that the layout left."""

@@ -6,6 +6,7 @@ The pillar's ``layout`` is a wish and no evidence: it only breaks a tie.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -102,17 +103,24 @@ def prefers_other_link(cluster: Cluster, layout: Layout) -> bool:
     return _list_preferred_links(cluster, layout).isdisjoint(preferred)
 
 
+def ranks_other_link_first(interfaces: Mapping[int, Mapping], layout: Layout) -> bool:
+    """Return whether a file's ``interface`` blocks prefer another link than the layout does."""
+    wanted = rank_links({number: link.options for number, link in layout.links.items()})
+    return rank_links({number: interfaces.get(number, {}) for number in layout.links})[:1] != wanted[:1]
+
+
 def _weigh(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> LayoutEvidence | None:
     """Return the evidence for a layout; None if it does not run."""
     matched = match_links(cluster, layout)
     if not matched:
         return None
-    is_recorded = is_latest = False
+    is_recorded = is_latest = is_fresh = False
     if record:
         is_recorded = record.layout == layout.name or (bool(layout.avoids) and record.can_describe(layout))
         is_latest = all(node.version == record.version for node in cluster.answered.values() if node.runs)
+        is_fresh = (is_latest or bool(record.keeps_links)) and not record.halfway
     evidence = LayoutEvidence(
-        is_just_recorded=is_recorded and (is_latest or bool(record and record.keeps_links)),
+        is_just_recorded=is_recorded and is_fresh,
         is_exact=is_recorded or runs_exactly(cluster, layout),
         is_preferred=not prefers_other_link(cluster, matched),
         is_recorded=is_recorded,
