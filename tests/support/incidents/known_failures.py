@@ -93,7 +93,7 @@ KNOWN_FAILURES = {
         "progress: salt-call --local corosync.apply avoid-lan-via-cable degraded=True has just changed "
         "nothing, and is named again",
         "The other node does not move its names: without the skipped one it counts too few votes.",
-        seeds=(524,),
+        seeds=(524, 4_000_287),
     ),
     "the watch fails over to the less unstable of two networks": KnownFailure(
         "minimum/3/bare: lan loses 10 %; ring0 drops large packets; the watch checks",
