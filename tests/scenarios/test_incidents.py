@@ -33,6 +33,9 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a failback moves the names, and restores an unstable network": """recommended, replication apart/2/old:
+        move_names ring1 unapplied; operator; cable loses 40 % on pve1; lan fails after change 1; operator;
+        failback""",
     "a backup begins while highstate moves the names": """guide/2/generated: the pillar is protected;
         operator; private fails; operator; private returns; the failback is automatic;
         a backup begins on pve1 after change 2; highstate; an hour passes; highstate""",

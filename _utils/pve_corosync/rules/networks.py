@@ -159,7 +159,11 @@ def _would_spoil_traffic(view: reach.NetworkView, network: str) -> bool:
     if network != layout.primary:
         is_restored = layout.name == layout.home and network in list_replaced_networks(view.cluster)
         carriers = [name for name, usage in view.usage.items() if usage.migration or usage.replication]
-        return is_restored and any(all(view.is_up(name, pair) for name in carriers) for pair in pairs)
+        for pair in pairs if is_restored else ():
+            # the names move first, and the data follows them until its own network is restored
+            if view.is_up(layout.primary, pair) or all(view.is_up(name, pair) for name in carriers):
+                return True
+        return False
     return any(view.is_up(name, pair) for name in list_sources(view) for pair in pairs)
 
 

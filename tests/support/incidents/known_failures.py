@@ -81,6 +81,13 @@ KNOWN_FAILURES = {
         "While Corosync sends on an unstable network, a move could hang. Status names both faults.",
         seeds=(4_000_049,),
     ),
+    "migration's network fails while one of four nodes is off and another is skipped": KnownFailure(
+        """minimum, migration network/4/old: the pillar skips pve3; pve2 goes off;
+        bulk fails between pve1 and pve4""",
+        "traffic: migration of pve1-pve4 is on bulk, which is down, though ring0 works",
+        "A failover would have to skip half of the votes. Status names the repair.",
+        seeds=(4_000_391,),
+    ),
     "one of two nodes is skipped, and a firewall hides the loss between them": KnownFailure(
         "minimum/2/bare: echoes are filtered; the pillar skips pve1; ring0 loses 10 %",
         "stability: writes stall on pve2, though lan is sound",
