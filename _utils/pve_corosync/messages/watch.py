@@ -19,6 +19,7 @@ watch-paused | paused for {seconds:duration} more
     -> {salt-run:corosync.watch resume=True}
 watch-run-under-way | a run is under way on {nodes:and}
 watch-run-under-way/master | a run is under way on this master
+watch-run-under-way/other-master | the watch of another master has changed the links, and may still be at work
 watch-silent/skipped | there is no quorum without {nodes:and}, which {nodes:is|are} skipped
     -> {salt-run:corosync.status}
 watch-silent/upgrade | an upgrade of this project is under way on {nodes:and}: the watch checks again
@@ -126,6 +127,7 @@ watch-certificates/restored | the earlier certificate is back on {nodes:and}
     -> give the earlier fingerprint to clients that pin it, such as Datacenter Manager: pvenode cert info
 watch-no-sendmail | {nodes:and} {nodes:has|have} no sendmail, and can only log the mails of the watch
     -> for the mails of the watch, install postfix on {nodes:and}, or set corosync:watch:mail to false
+watch-no-timer | {nodes:and} would send no mail if the watch stopped
 watch-timer/installed | {unit} runs
 watch-timer/removed | {unit} is not installed
 watch-timer/test | {unit} would be {change}
