@@ -52,6 +52,7 @@ def list_heirs(cluster: Cluster, leaving: str = "") -> list[str]:
         is_reinstalled = name in cluster.answered and cluster.node(name).fresh
         if name != leaving and row["nodeid"] not in connected and not is_reinstalled:
             offline.append(name)
-    votes, expected = cluster.votes(), count_expected(cluster)
+    votes = cluster.votes()
+    expected = count_expected(cluster)
     own = sum(votes[name] for name in offline)
     return offline if expected and 2 * own + expected > sum(votes.values()) else []

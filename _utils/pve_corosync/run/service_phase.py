@@ -24,7 +24,7 @@ def refresh_services(run: Phase, nodes: list[str], always: bool = False) -> tupl
 
 @phase
 def reload_services(run: Phase, always: bool = False, reloaded: Collection[str] = ()) -> Result:
-    """Have the services that hold on to addresses look again on every node that needs it.
+    """Reload the services that cache addresses, on every node that needs it.
 
     A replication that hangs holds on to one, too. It ends here, where a console and a rollback also pass.
 
