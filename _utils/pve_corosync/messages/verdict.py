@@ -52,7 +52,7 @@ code/installed | Check that file_roots has the folder `states` from salt-run cor
 upgrade | {cluster}: an upgrade of this project is under way on {nodes:and}. Check again in a few seconds:
 silent | {cluster} has quorum, but {unheard}.
 silent/off | {cluster} has quorum, but {unheard}. Look at the console: is {nodes:it|one} off, or cut off?
-silent/without | No run starts meanwhile; to go on without {nodes:it|them}: {how}
+silent/without | No run starts meanwhile; to fail over or back without {nodes:it|them}: {how}. For remove, rebuild and device, list {nodes:it|them} in corosync:skip
 silent/member | Corosync runs on {nodes:and}, so do not reboot {nodes:it|them}. On the console: systemctl status salt-minion
 silent/member-ssh | Corosync runs on {nodes:and}, so do not reboot {nodes:it|them}. On the console: systemctl status ssh
 accept | Or its minion has another id now: correct corosync:nodes:{node}:minion
