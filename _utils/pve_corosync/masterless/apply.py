@@ -23,6 +23,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases, planner
 from pve_corosync.report import Report
 from pve_corosync.results import Result, is_success
+from pve_corosync.rules.nodes import describe_skipped
 from pve_corosync.run.apply import LAST
 from pve_corosync.run.layout_run import NOT_GATHERED
 from pve_corosync.run.survey import complete_facts
@@ -42,8 +43,7 @@ def apply_on_node(run: NodeRun) -> Report:
             findings, overdue = await_start(run, findings, run.refresh_and_select_layout)
         run.backend.write_journal(journal.SELECTED, layout=run.request.layout.name)
         if run.stays_out():
-            run.joined, run.verdict = True, {}
-            result = run.ends("already", format_message("alone-skipped", node=run.node_name))
+            result = _stay_out(run)
         elif overdue:
             run.verdict = {}
             result = run.ends("refused", format_message("nothing-changed"), *overdue)
@@ -80,6 +80,16 @@ def apply_on_node(run: NodeRun) -> Report:
     if run.verdict:
         report["verdict"] = run.verdict
     return report
+
+
+def _stay_out(run: NodeRun) -> Result:
+    """End the run of a skipped node. On a fresh one it fails, because the later states need a cluster."""
+    run.joined = True
+    run.verdict = {}
+    if not run.local_node.fresh:
+        return run.ends("already", format_message("alone-skipped", node=run.node_name))
+    skipped = describe_skipped(run.request.view(run.observed), run.node_name)
+    return run.ends("refused", format_message("alone-no-cluster"), skipped | {"severity": "error"})
 
 
 def _begins_name_move(run: NodeRun) -> bool:

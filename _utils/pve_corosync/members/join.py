@@ -23,10 +23,11 @@ from pve_corosync.members.nodelist_entry import (
     links_without,
     plan_removal,
 )
-from pve_corosync.messages import format_message, format_sync
+from pve_corosync.messages import format_sync
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.writer import choose_writer
+from pve_corosync.rules.votes import format_manual_repair
 
 #: resets a node whose data is not needed, so that it can join; pvecm add retires config.db likewise.
 RESET_COMMAND = (
@@ -122,6 +123,8 @@ def check_join(
             findings.append(found("rebuild-silent", variant, command=command, node=name))
         elif not answered[name].runs:
             findings.append(found("rebuild-not-level", "stopped", node=name))
+    for name in sorted({name for peer in others.values() for name in peer.nodelist} - {*nodes}):
+        findings.append(found("node-not-in-pillar", "join", node=name))
     findings += check_same_config("rebuild-not-level", others, node, fresh)
     nodeid = nodes[node].nodeid
     holders = set()
@@ -141,8 +144,7 @@ def _check_device(layout: Layout, node: str, cluster: Cluster, others: dict[str,
     if current and not is_listed(cluster, node):
         return [found("add-qdevice", nodes=current)]
     if current and not (layout.device and layout.device.minion):
-        host = others[current[0]].conf.device.get("net.host", "ADDRESS")
-        setup = format_message("device-by-hand", nodes=[node], host=host)
+        setup = format_manual_repair(cluster, [node])
         return [found("rebuild-qdevice", nodes=current, words={"setup": setup})]
     return []
 

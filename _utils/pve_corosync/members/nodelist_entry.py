@@ -28,11 +28,15 @@ def find_read_only(others: dict[str, Node]) -> list[str]:
 
 
 def check_quorum_without(node: str, cluster: Cluster) -> list[Finding]:
-    """Return a warning if the others lack quorum without a reinstalled node, and how they get it."""
+    """Return a warning if the others lack quorum without a reinstalled node, and how they get it.
+
+    Other reinstalled nodes are no obstacle: the removal takes their entries out, too.
+    """
     others = get_running_peers(cluster, node)
     if cluster.with_quorum or not is_listed(cluster, node) or find_device_users(others):
         return []
-    absent = sorted({name for peer in others.values() for name in peer.nodelist} - {node, *others})
+    fresh = [name for name, peer in cluster.answered.items() if peer.fresh]
+    absent = sorted({name for peer in others.values() for name in peer.nodelist} - {node, *others, *fresh})
     words = {"remove": commands.command("remove", node, force=["remove-no-quorum"]), "absent": absent}
     return [
         found("rebuild-no-quorum", "absent" if absent else "", node=node, nodes=sorted(others), words=words)

@@ -80,8 +80,11 @@ def device(run: Procedure, test: bool = False) -> Result:
 def _set_up(run: Procedure, wanted: QuorumDevice, cluster: Cluster, test: bool) -> Result:
     """Set up, change or repair the device."""
     request = run.request
-    services = run.query_nodes(request.nodes, "corosync.device")
     cluster_name = request.layout.cluster_name
+    state = format_message("device-votes", cluster=cluster_name, host=wanted.host)
+    if not wanted.minion:  # it has passed check_device, so somebody has set it up by hand
+        return _report_dry_run(run, {}, state) if test else _finish(run, cluster, state, changed=False)
+    services = run.query_nodes(request.nodes, "corosync.device")
     arbiter = Arbiter(run, wanted)
     installed = arbiter.is_installed()
     if installed and run.refused(arbiter.check(cluster_name, services)):
@@ -112,7 +115,6 @@ def _set_up(run: Procedure, wanted: QuorumDevice, cluster: Cluster, test: bool) 
     no_vote = [node for node, number in get_device_votes(after).items() if not number]
     if no_vote:
         raise Stopped(format_message("device-no-vote/after", host=wanted.host, nodes=no_vote, seconds=VOTE_S))
-    state = format_message("device-votes", cluster=cluster_name, host=wanted.host)
     return _finish(run, after, state, any(actions.values()))
 
 

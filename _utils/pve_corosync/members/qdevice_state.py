@@ -17,6 +17,7 @@ from pve_corosync.members.nodelist_entry import find_read_only
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout, QuorumDevice
 from pve_corosync.rules import next_boot
+from pve_corosync.rules.votes import format_manual_repair, has_arbiter
 
 #: a valid certificate name, also used in a file name: ``corosync-qnetd-certutil -n``.
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
@@ -108,16 +109,27 @@ def check_device(view: Topology, layout: Layout, wanted: QuorumDevice) -> list[F
     if not NAME.fullmatch(name):
         findings.append(found("device-refused", "name", words={"cluster": name}))
     if not wanted.minion:
-        lacking = [node for node, votes in get_device_votes(view.cluster).items() if not votes]
-        setup = format_message("device-by-hand", nodes=lacking or [*view.members], host=wanted.host)
-        variant = "minion-repair" if view.cluster.view.qdevice else "minion"
-        findings.append(found("device-refused", variant, words={"host": wanted.host, "setup": setup}))
+        findings += _check_manual_setup(view, layout, wanted)
     if shared := find_shared_network(view, layout, wanted.host):
         is_in_use = addresses.canonical(view.cluster.view.device.get("net.host", "")) == wanted.host
         variant, severity = ("existing", "warning") if is_in_use else ("", "error")
         words = {"host": wanted.host}
         findings.append(found("device-network", variant, severity=severity, network=shared, words=words))
     return findings
+
+
+def _check_manual_setup(view: Topology, layout: Layout, wanted: QuorumDevice) -> list[Finding]:
+    """Return Proxmox VE's commands for an arbiter without a minion, unless it already votes on all nodes."""
+    cluster = view.cluster
+    votes = get_device_votes(cluster)
+    lacking = [name for name in view.members if not votes.get(name)]
+    if not view.members or (not lacking and has_arbiter(cluster, layout, wanted)):
+        return []
+    nodes = lacking or [*view.members]
+    if not cluster.view.qdevice:
+        return [found("device-refused", "minion", words={"host": wanted.host, "nodes": nodes})]
+    setup = format_manual_repair(cluster, nodes, wanted.host)
+    return [found("device-refused", "minion-repair", words={"setup": setup})]
 
 
 def _find_start_blockers(cluster: Cluster, settings: dict[str, str | None]) -> list[next_boot.StartReason]:

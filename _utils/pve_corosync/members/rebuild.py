@@ -363,7 +363,8 @@ def _run_checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[Checklis
     other_items, warnings = check_layout(run.request.view(cluster.with_nodes(*nodes)), full=True)
     if not incoming_jobs or not checklist.passed(other_items):
         return cluster, items, accepted
-    params = {"node": rebuilt, "seen": next(item["seen"] for item in items if item["item"] == "replication")}
+    seen = next(item["seen"] for item in items if item["item"] == "replication")
+    params = {"node": rebuilt, "seen": seen, "replicate": format_command(run.request, "replicate")}
     return (
         cluster,
         other_items,

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
+from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster import conf_copies, device_votes
@@ -193,7 +194,8 @@ def check_removal(request: Request, node: str, cluster: Cluster) -> list[Finding
     layout = request.layout
     names = _list_remaining(request, node, cluster)
     if node not in layout.nodes and not is_listed(cluster, node):
-        return [found("remove-unknown", value=node, words={"allowed": sorted(layout.nodes)})]
+        allowed = sorted({*layout.nodes, *cluster.nodelist})
+        return [found("remove-unknown", value=node, words={"allowed": allowed})]
     if not names:
         return [found("remove-not-level", "only", nodes=[], words={"node": node})]
     view = cluster.toward(layout, skip=[node])
@@ -207,7 +209,9 @@ def check_removal(request: Request, node: str, cluster: Cluster) -> list[Finding
     if lost := find_read_only(others):
         ids = {layout.nodes[name].nodeid for name in others}
         together = all(ids <= one.members for one in others.values())
-        findings.append(found("remove-no-quorum", nodes=lost, forceable=together, words={"node": node}))
+        variant = "forced" if together and "remove-no-quorum" in request.force else ""
+        words: dict[str, Any] = {"node": node}
+        findings.append(found("remove-no-quorum", variant, nodes=lost, forceable=together, words=words))
     elif others and not heirs and _is_outvoted(request, node, cluster):
         words = {"absent": _list_absent(node, cluster)}
         findings.append(found("remove-no-quorum", "reload", nodes=[*others], words=words))

@@ -2,7 +2,7 @@
 
 TEXT = """
 rebuild-unknown | {value!r} is no node of the pillar; allowed: {allowed}
-    -> correct node=
+    -> correct the name; add a new node to corosync:nodes first
 rebuild-silent | {node}: no answer
 rebuild-silent/error | {node}: {error}
 rebuild-silent/facts | {node} reported no facts
@@ -23,7 +23,7 @@ rebuild-address/other | {node} lacks its address {value} on {network}
 rebuild-no-quorum | {nodes:and} {nodes:has|have} no quorum without {node}, and guests, jobs and HA cannot be changed until then
     -> to get quorum before the join, remove the old entry of {node}: {remove}
 rebuild-no-quorum/absent |
-    -> first start or rebuild {absent:and}
+    -> start {absent:and}; if it is gone for good: {salt-run:corosync.remove {absent[0]}}
 rebuild-qdevice | the cluster has a quorum device, but the rebuilt node has neither its package nor its certificates
     -> after the rebuild, {setup}; or, if the arbiter has a Salt minion, set corosync:device:minion, then: {salt-run:corosync.device}
 rebuild-qdevice/open | {nodes} does not use the quorum device yet: {error}
@@ -31,19 +31,23 @@ rebuild-qdevice/open | {nodes} does not use the quorum device yet: {error}
 rebuild-guests | gone from /etc/pve/nodes while {node} joined: {paths}
     -> look in the task log whether somebody has removed {paths:that guest|those guests}. If not, the disks may still exist: restore only the configuration from a backup
 rebuild-replication | the replicas on {node} are gone with its old disk; the next run of {jobs} sends them again: {seen}
-    -> wait for their schedule; or at once: pvesr run --id JOB on the source; then {salt-run:corosync.verify}
+    -> wait for their schedule; or run all jobs now: {replicate}
 rebuild-old-key/unknown | cannot tell whether old keys of {node} are still valid: {error}
 rebuild-old-key/authorized_keys | an old ssh key of {node} still grants root login on every node: {type} {fingerprint} ({name}) in /etc/pve/priv/{file}
     -> unless another machine uses it: salt {minion} pvecm.drop_key {fingerprint}
 rebuild-old-key/known_hosts | an old host key of {node} is still trusted: {type} {fingerprint} ({name}) in /etc/pve/priv/{file}
     -> unless another machine uses it: salt {minion} pvecm.drop_key {fingerprint}
+node-not-in-pillar/join | {node} is a member of the cluster, but not in the pillar
+    -> add corosync:nodes:{node} to the pillar; if it is gone for good: {salt-run:corosync.remove {node}}
+node-skipped/fresh | {node} is freshly installed, and does not join while it is skipped
+    -> remove {node} from skip, then: salt {minion} state.apply
 add-qdevice | remove the quorum device before you add a node
     -> set corosync:device to false in the pillar, then: {salt-run:corosync.device}, and repeat this command. An even number of nodes can get the device back afterwards
 remove-unknown | {value!r} is neither in the pillar nor in the cluster; allowed: {allowed}
-    -> correct node=
+    -> correct the name
 remove-not-level | the configurations of {nodes:and} differ
 remove-not-level/only | {node} is the only node of the pillar: no node would be left
-    -> correct node=
+    -> correct the name
 remove-not-level/silent | {nodes:and} reported no facts, or Corosync does not run there. To go on without {nodes:it|them}, add {nodes:it|them} to the list corosync:skip in the pillar
 remove-qdevice | the cluster has a quorum device, which must go with {node}
     -> set corosync:device to false in the pillar, and repeat this command: it then removes both, and quorum stays
@@ -68,8 +72,10 @@ remove-alive/ssh | {node} answers on {address}: it is only cut off, and its gues
     -> repair its network; or power it off at its console, if you do not need it any more
 remove-no-quorum | no quorum on {nodes:and}: the vote of {node} is missing
     -> start {node} again; if it is gone for good and stays off, see runbook.md in the manual
+remove-no-quorum/forced |
+    -> keep {node} off: its old disk must never boot on the network again
 remove-no-quorum/reload | {nodes:and} would lose quorum: the removal ends `pvecm expected`, and {absent:and} {absent:is|are} offline
-    -> start {absent:and}
+    -> start {absent:and}; if it is gone for good: {add:force=remove-no-quorum}, and then remove it at once, because HA resets a node after 60 s without quorum
 remove-no-quorum/still | {nodes:and} still {nodes:has|have} no quorum without {absent:and}
     -> start {absent[0]}; if it is gone for good: {salt-run:corosync.remove {absent[0]} force=remove-no-quorum}
 
@@ -87,6 +93,7 @@ join/owns | {summary}. It owns {guests:guest|guests} {guests:and}
 checks/diskless | the cluster works, but guests lack their disks
 join/guests-gone | {node} has joined, but a guest has vanished meanwhile
 join/not-true | {node} is a member, but some checks failed
+admit/firewall | open the firewall for {node}
 admit | authorize the ssh key of {node} on {member}
 know | add the host key of {host} on {node}
 members-have | Proxmox VE knows {node} as {address}

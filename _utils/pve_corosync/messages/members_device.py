@@ -28,7 +28,7 @@ device-refused/start | Corosync would not start again: {why}
 device-refused/name | the cluster name {cluster} cannot be the name of a certificate, which a quorum device needs
     -> set corosync:device to false
 device-refused/minion | corosync:device:minion is missing: the arbiter's machine has to sign certificates
-    -> add the id of its Salt minion to the pillar. If it has none, use Proxmox VE's own command: pvecm qdevice setup {host}
+    -> add the id of its Salt minion to the pillar. If it has none, on the arbiter: apt install corosync-qnetd; on {nodes:and}: apt install corosync-qdevice; then on {nodes[0]}: pvecm qdevice setup {host}
 device-refused/minion-repair | corosync:device:minion is missing: the arbiter's machine has to sign certificates
     -> add the id of its Salt minion to the pillar. If it has none, {setup}
 device-network | the arbiter {host} is on {network}, the network of the links: both would fail at the same time

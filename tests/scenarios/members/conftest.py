@@ -1,5 +1,8 @@
+import contextlib
+
 import pytest
 
+from tests.support.remedies.premises import open_premises
 from tests.support.simulator.member_site import MemberSite
 
 
@@ -14,3 +17,10 @@ def member_site(design_world):
         return site
 
     return open_site
+
+
+@pytest.fixture
+def open_cluster():
+    """Return a function that opens the ``Premises`` of a cluster such as ``2Q``, without HA."""
+    with contextlib.ExitStack() as stack:
+        yield lambda cluster="3": stack.enter_context(open_premises(cluster, "plain", has_ha=False))

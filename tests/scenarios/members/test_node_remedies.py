@@ -1,26 +1,17 @@
 """The remedy of each finding on a rebuild, a removal or a recovery leads on."""
 
-import contextlib
-
 import pytest
 
 pytest.importorskip("salt")
 
 from tests.support.remedies.following import find_finding, follow_remedy
 from tests.support.remedies.operator import Operator
-from tests.support.remedies.premises import open_premises
 
 pytestmark = pytest.mark.slow
 
 REBUILD = "salt-run corosync.rebuild pve3"
 REMOVE = "salt-run corosync.remove pve3"
 RECOVER = "salt-run corosync.recover 100"
-
-
-@pytest.fixture
-def open_cluster():
-    with contextlib.ExitStack() as stack:
-        yield lambda cluster="3": stack.enter_context(open_premises(cluster, "plain", has_ha=False))
 
 
 @pytest.fixture
