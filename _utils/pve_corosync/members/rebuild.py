@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from pve_corosync import addresses as ip
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.position import locate
@@ -29,6 +30,7 @@ from pve_corosync.results import Result
 from pve_corosync.rules import votes
 from pve_corosync.rules.nodes import busy, not_member
 from pve_corosync.run.guest_disks import add_needs, survey_guests
+from pve_corosync.run.link_ports import open_firewall
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.request_commands import format_command
@@ -106,6 +108,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     resumed = joinable["reasons"] and _resume(run, join)
     if not resumed:
         _remove_old_entry(run, join)
+        _admit_addresses(run, join, cluster)
         _exchange_ssh_keys(run, join)
         _join(run, join, format_message("join", **params))
     result = _put_in_service(run, node, "rebuilt", new_keys=True)
@@ -199,6 +202,18 @@ def _remove_old_entry(run: Procedure, join: Join) -> None:
             join.member, format_message("take-out", node=join.node), "pvecm.delnode", {"name": join.node}
         )
     run.execute_steps(join.removal, join.others, join.member)
+
+
+def _admit_addresses(run: Procedure, join: Join, cluster: Cluster) -> None:
+    """Have the members admit the pillar's addresses that the node has now; it may have had others."""
+    joining = cluster.node(join.node)
+    networks = {}
+    for network, addresses in run.request.layout.networks.items():
+        if join.node in addresses and ip.canonical(addresses[join.node]) in joining.own:
+            networks[network] = {join.node: addresses[join.node]}
+    members = [cluster.node(name) for name in join.others]
+    text = format_message("admit/firewall", node=join.node)
+    open_firewall(run, members, {"networks": networks, "ports": []}, text)
 
 
 def _exchange_ssh_keys(run: Procedure, join: Join) -> None:

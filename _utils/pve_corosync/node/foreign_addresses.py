@@ -19,7 +19,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.pillar_match import find_foreign_addresses
 from pve_corosync.node import cluster_file, etc_pve_client, files, member_addresses, stored_records
 from pve_corosync.pillar.layout import Layout, WrongAddress
-from pve_corosync.tools.firewall_members import Networks, replace_addresses
+from pve_corosync.tools.firewall_members import Networks, map_addresses, replace_addresses
 
 log = logging.getLogger(__name__)
 
@@ -39,8 +39,11 @@ def find_all(layout: Layout, node: Node, admitted: Collection[str], test: bool) 
     text = read_record()
     stored = _parse_record(text)
     wrong = [row for row in stored if layout.networks.get(row.network, {}).get(row.node) == row.value]
-    new = _list_nodes_to_ask(replace_addresses(layout.networks, wrong), node, admitted)
-    for member in (node, *member_addresses.ask_members(new)):
+    corrected = replace_addresses(layout.networks, wrong)
+    new = _list_nodes_to_ask(corrected, node, admitted)
+    surplus = {*admitted} - map_addresses(corrected).keys()  # a rebuild admits what it sees on its node
+    new.update(row.node for row in wrong if ip.canonical(row.value) in surplus)
+    for member in (node, *member_addresses.ask_members(new - {node.name})):
         wrong = [row for row in wrong if row.node != member.name or _is_still_true(row, member)]
         known = {(row.node, row.network) for row in wrong}
         wrong += [
@@ -75,14 +78,14 @@ def _parse_record(text: str | None) -> list[WrongAddress]:
 
 
 def _list_nodes_to_ask(networks: Networks, node: Node, admitted: Collection[str]) -> set[str]:
-    """Return the other nodes with an address that is neither admitted nor that of a running link."""
+    """Return the nodes with an address that is neither admitted nor that of a running link."""
     known = {*admitted}
     for link in node.running.values():
         known.update(link.values())
     names: set[str] = set()
     for addresses in networks.values():
         names.update(name for name, address in addresses.items() if ip.canonical(address) not in known)
-    return names - {node.name}
+    return names
 
 
 def _is_still_true(wrong: WrongAddress, node: Node) -> bool:

@@ -3,6 +3,7 @@
 import pytest
 from pve_corosync.node.foreign_addresses import RECORD
 
+from tests.support.incidents.reinstallation import reinstall
 from tests.support.incidents.world import open_plain_world
 from tests.support.simulator.firewall_scenes import THREE, apply_state, has_ssh, is_settled
 from tests.support.simulator.simulated_minion import PeerSsh
@@ -125,3 +126,27 @@ def test_the_table_is_removed_without_quorum(world):
     assert not world.sim.admits_ssh("203.0.113.50", "pve1")
     world._get_minion("pve1").call("pve_firewall.remove")
     assert world.sim.admits_ssh("203.0.113.50", "pve1")
+
+
+@BACKENDS
+def test_a_node_that_is_reinstalled_with_the_pillars_address_loses_its_old_one(world, cluster_fw):
+    """The pillar gets the address of the new server while the old one still runs."""
+    world.nodes.cluster_fw = cluster_fw
+    new = "198.51.100.22"
+    mistype_public(world, new)
+    apply_state(world)
+    assert list_admitting(world, REAL) == [*THREE] and not list_admitting(world, new)
+
+    world.sim.renumber("public", "pve2", new)
+    reinstall(world, "pve2")
+    join = world.nodes.pvecm_add
+
+    def join_through_firewall(*args, **options):
+        assert {"pve1", "pve3"} <= {*list_admitting(world, new)}
+        return join(*args, **options)
+
+    world.nodes.pvecm_add = join_through_firewall
+    assert world.run("corosync.rebuild", "pve2")["result"] == "rebuilt"
+    apply_state(world)
+    assert list_admitting(world, new) == [*THREE] and not list_admitting(world, REAL)
+    assert RECORD not in world.sim.read_etc_pve("pve1") and is_settled(world)
