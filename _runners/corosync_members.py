@@ -122,7 +122,7 @@ def recover(
 
     force
         Error codes to override: ``recover-failback``, ``recover-older``, ``recover-partial``,
-        ``recover-storage``, ``recover-unasked``.
+        ``recover-storage``, ``recover-unasked``, ``recover-unfinished``.
 
     cluster
         The name of the cluster. Required only if the master manages several.

@@ -52,6 +52,7 @@ class DiskLoss:
     now: float = field(compare=False)
     #: the holder's disks whose first copy may have got only as far as one of the guest's own snapshots.
     unfinished: list[str] = field(compare=False)
+    chosen: str | None = field(default=None, compare=False)  #: the holder, if the operator has named it
 
     @property
     def held(self) -> Copies:

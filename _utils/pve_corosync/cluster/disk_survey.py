@@ -61,10 +61,10 @@ class GuestSurvey:
         datasets = [f"{pools[get_storage(disk)]['place']}/{disk.partition(':')[2]}" for disk in disks]
         return DivergedCopies(own, on_target, datasets, self.now)
 
-    def find_loss(self, vmid: str, holder: str | None = None) -> DiskLoss | None:
+    def find_loss(self, vmid: str, chosen: str | None = None) -> DiskLoss | None:
         """Return what a guest has lost; None if its node can use all its disks.
 
-        :param holder: the node to recover from, in place of the one with the best copies.
+        :param chosen: the node to recover from, in place of the one with the best copies.
         """
         guest = self.inventory["guests"][vmid]
         node = guest["node"]
@@ -80,7 +80,7 @@ class GuestSurvey:
             name: [key for key in pools if self._may_hide_copy(vmid, name, key, key in unseen)]
             for name in others
         }
-        holder = holder or _choose_holder(copies)
+        holder = chosen or _choose_holder(copies)
         unsure = {*self.errors, *self.outdated}
         unreadable = {get_storage(d) for d in missing if d in own or self._may_hide_own(node, get_storage(d))}
         return DiskLoss(
@@ -96,6 +96,7 @@ class GuestSurvey:
             pools=pools,
             now=self.now,
             unfinished=self._list_unfinished(vmid, holder or ""),
+            chosen=chosen,
         )
 
     def list_losses(self, node: str) -> list[DiskLoss]:

@@ -87,7 +87,7 @@ def check_failback(survey: GuestSurvey, cluster: Cluster, node: str, online: lis
         variant = _classify_restart(move) if is_container else "vm"
         hold, release = format_hold(inventory, service, source)
         jobs = [name for name, job in guest["jobs"].items() if node in job["nodes"]]
-        steps = format_message("release-container", command=release)
+        steps = format_message("release-guest", command=release)
         if jobs and (move.unreplicated or move.storages):
             steps = format_message("after-replication", job=jobs[0], node=source, step=steps)
         obstacles = move.describe_obstacles(inventory)

@@ -34,7 +34,7 @@ from pve_corosync.rules.nodes import busy
 from pve_corosync.run.guest_disks import add_needs, end_receives, survey_guests
 from pve_corosync.tools.guests import PROGRAMS
 from pve_corosync.tools.storage import is_allowed
-from pve_corosync.verification.guest_disks import format_step, list_words
+from pve_corosync.verification.guest_disks import format_recovery, format_step, list_words
 
 #: seconds for HA to stop a guest. A start waits up to 300 s for a missing disk (ZFSPoolPlugin.pm), HA tries
 #: twice, and it carries out nothing else for that guest meanwhile.
@@ -62,7 +62,7 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
     inventory = read_inventory(run, *writers, guest=vmid)
     guest = inventory["guests"].get(vmid)
     if not guest:
-        run.refused([found("recover-refused", "unknown", guest=vmid)])
+        run.refused([found("recover-refused", "unknown", guest=vmid, words={"node": writers[0]})])
         return "refused"
     survey = survey_guests(run.backend, cluster, inventory)
     loss = survey.find_loss(vmid, to)
@@ -72,14 +72,16 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
         findings = _check_recovery(loss, survey, cluster, run.request.force)
         # Its remedy ends with a start, so nothing else may stand in the way.
         if service.earlier == "started" and not (loss.lacking or errors(findings, run.request.force)):
-            again = commands.command("recover", vmid, force=[item["code"] for item in findings])
-            again += f" to={commands.quote_name(to)}" if to else ""
+            again = format_recovery(vmid, to, [item["code"] for item in findings])
             findings += _check_failback(
                 loss, add_needs(run.backend, survey, writers), cluster, writers, again
             )
             findings += _check_prediction(inventory, vmid)
         if run.refused(findings):
             return "refused"
+    elif _is_gone(node, cluster) and not service.is_managed:
+        run.refused([found("recover-refused", "gone-shared", guest=vmid, words=_describe_move(vmid, guest))])
+        return "refused"
     run.report["node"] = node
     words = (list_words(loss) if loss else {}) | {"guest": vmid, "holder": node, "state": service.earlier}
     is_exposed = not loss and vmid in cluster.node(node).receiving_guests
@@ -108,7 +110,11 @@ def _check_recovery(
     loss: DiskLoss, survey: GuestSurvey, cluster: Cluster, force: Collection[str]
 ) -> list[Finding]:
     """Return the obstacles to a move. Only those about which the operator may know better can be forced."""
-    service = survey.inventory["guests"][loss.guest]["ha"]
+    guest = survey.inventory["guests"][loss.guest]
+    is_gone = _is_gone(loss.node, cluster)
+    is_managed = guest["ha"] and guest["ha"]["requested"] != "ignored"
+    if is_gone:
+        loss = dataclasses.replace(loss, unreadable=[])
     holder = cluster.node(loss.holder or "")
     words = list_words(loss) | {
         "error": survey.errors.get(loss.node, format_message("disks/not-in-pillar")),
@@ -116,9 +122,8 @@ def _check_recovery(
     }
     storages = sorted(set(map(get_storage, loss.held)))
     forbidden = [name for name in storages if not is_allowed(loss.pools[name], holder.name)]
-    if _is_gone(loss.node, cluster):
-        return _explain_gone_owner(loss, survey, force)
-    if loss.node in survey.errors or loss.node not in survey.volumes:
+    reason = ""
+    if not is_gone and (loss.node in survey.errors or loss.node not in survey.volumes):
         reason = "silent"
     elif loss.holder and not loss.held:
         reason = "no-copy"
@@ -135,14 +140,23 @@ def _check_recovery(
     elif forbidden:
         reason = "forbidden"
         words["steps"] = [format_step(holder.name, name, loss.pools[name]) for name in forbidden]
-    elif service and service["requested"] != "ignored" and survey.inventory["is_disarmed"]:
+    elif is_managed and survey.inventory["is_disarmed"] and not is_gone:
         reason = "disarmed"
+    if reason:
+        findings = [found("recover-refused", reason, guest=loss.guest, words=words)]
     else:
-        return _list_doubts(loss)
-    return [found("recover-refused", reason, guest=loss.guest, words=words)]
+        findings = _list_doubts(loss, force)
+    if not is_gone:
+        return findings
+    # The operator types this move: a node that is only cut off looks the same, and its guests run.
+    words |= _describe_move(loss.guest, guest, holder.name)
+    if reason == "none":
+        return [found("recover-refused", "gone-no-copy", guest=loss.guest, words=words)]
+    variant = "gone-doubt" if errors(findings, force) else "gone"
+    return [found("recover-refused", variant, guest=loss.guest, words=words), *findings]
 
 
-def _list_doubts(loss: DiskLoss) -> list[Finding]:
+def _list_doubts(loss: DiskLoss, force: Collection[str]) -> list[Finding]:
     """Return why the holder's copy may not have all the newest data."""
     doubts = {
         "recover-unasked": loss.unasked,
@@ -151,7 +165,10 @@ def _list_doubts(loss: DiskLoss) -> list[Finding]:
         "recover-unfinished": loss.unfinished,
         "recover-partial": loss.lacking,
     }
-    return [found(code, guest=loss.guest, words=list_words(loss)) for code, doubt in doubts.items() if doubt]
+    codes = [code for code, doubt in doubts.items() if doubt]
+    accepted = [code for code in codes if code in force or code == "recover-older"]
+    words = list_words(loss) | {"choose": format_recovery(loss.guest, "NODE", accepted)}
+    return [found(code, guest=loss.guest, words=words) for code in codes]
 
 
 def _is_gone(node: str, cluster: Cluster) -> bool:
@@ -159,19 +176,11 @@ def _is_gone(node: str, cluster: Cluster) -> bool:
     return node not in cluster.answered and not (cluster.may_run(node) and is_listed(cluster, node))
 
 
-def _explain_gone_owner(loss: DiskLoss, survey: GuestSurvey, force: Collection[str]) -> list[Finding]:
-    """Return the refusal for a guest whose node is gone, with the move once no doubt about its copy is left.
-
-    The operator types that move: a node that is only cut off looks the same, and its guests run.
-    """
-    folder = survey.inventory["guests"][loss.guest]["folder"]
-    old, new = (f"{node}/{folder}/{loss.guest}.conf" for node in (loss.node, loss.holder))
-    words = list_words(loss) | {"old": old, "new": new, "program": PROGRAMS[folder]}
-    if not loss.held:
-        return [found("recover-refused", "gone-no-copy", guest=loss.guest, words=words)]
-    doubts = _list_doubts(dataclasses.replace(loss, unreadable=[]))
-    variant = "gone-doubt" if errors(doubts, force) else "gone"
-    return [found("recover-refused", variant, guest=loss.guest, words=words), *doubts]
+def _describe_move(vmid: str, guest: GuestRecord, holder: str = "") -> dict[str, str]:
+    """Return the values for the command that moves a guest's configuration, and starts the guest."""
+    file = f"{guest['folder']}/{vmid}.conf"
+    paths = {"file": file, "old": f"{guest['node']}/{file}", "new": f"{holder}/{file}"}
+    return paths | {"node": guest["node"], "program": PROGRAMS[guest["folder"]]}
 
 
 def _check_failback(
@@ -194,7 +203,7 @@ def _check_failback(
     move = max(costly, key=lambda move: move.is_blocked)
     words = list_words(loss)
     words |= {"target": move.target, "obstacles": move.describe_obstacles(inventory)}
-    words["would"] = describe_certainty(service)
+    words |= {"would": describe_certainty(service), "again": again}
     if holder not in online:
         variant = "maintenance"
     else:

@@ -4,7 +4,9 @@ TEXT = """
 keep-job | Do not delete its replication job: that destroys the replica
 disks/not-in-pillar | it is not in the pillar
 disks/rest | It still has {disks:and}.
-disks/restore | restore a backup under a new VMID: removing the guest, or restoring over it, deletes the disks that it still has
+disks/restore | restore a backup under a new VMID. Remove the old guest, with --purge, only once you need none of its disks: that deletes them, and so does a restore over it
+disks/copy | copy only {missing:and} to {node}, from {sources:or}. Keep names and snapshots, so that replication can continue
+disks/copy-unasked | {unasked:or} may have a newer copy, so {checks:;}; then check again. If none turns up, {step}
 copy/replica | its replica on {node}, which is {age} old
 copy/used | its disks on {node}, which were in use after their replication {age} ago
 copy/undated | its disks on {node}, whose age is not known
@@ -21,17 +23,17 @@ guest-disks-missing/newer | the disks of guest {guest} are not on {node}. It cou
 guest-disks-missing/rivals | the disks of guest {guest} are not on {node}, and no copy is known to have all the newest data: {copies:;}. {keep}
     -> compare them, and name the node whose copy you want: {choose}
 guest-disks-missing/unfinished | guest {guest} has lost {disks:and} on {node}. No replication of {unfinished:and} to {holder} was completed, so that copy may be only an early snapshot. {keep}
-    -> {restore}. To see whether that snapshot is newer, on {holder}: zfs list -t snapshot -o name,creation
+    -> {restore}. To see whether that snapshot is newer, on {holder}: zfs list -t snapshot -o name,creation; to take it, see guests.md in the manual
 guest-disks-missing/partial | guest {guest} has lost {disks:and} on {node}. What is left is {copy}.{rest} {keep}
     -> {restore}. Or move it without {lacking:and}: {recover_part}
 guest-disks-missing/surviving | guest {guest} has lost {disks:and} on {node}.{rest} A move to {copy}, can overwrite that newer data. {keep}
-    -> copy only what is lost to {node}, from {copies:or}
+    -> {replace}
 guest-disks-missing/none | guest {guest} has lost {disks:and} on {node}, and no node reports a copy.{rest}
     -> {restore}. If a pool that is not attached may have a replica, do not delete its replication job
 guest-disks-missing/unasked | guest {guest} has lost {disks:and} on {node}; it is not known whether {unasked:or} has a copy.{rest} {keep}
     -> {checks:;}; then: {salt-run:corosync.status}. If no copy turns up, {restore}
 guest-disks-missing/storage | guest {guest} has disks on {unreadable:and}, which {unreadable:is|are} not available on {node}.{rest} {keep}
-    -> {steps:;}. If the storage is gone, create it anew, and {restore}
+    -> {steps:;}. If the storage is gone, create it anew, and {replace}
 guest-disks-missing/storage-replica | guest {guest} has disks on {unreadable:and}, which {unreadable:is|are} not available on {node}. They may be newer than {copy}. {keep}
     -> {steps:;}. If the storage is gone, create it anew, then: {recover}
 guest-disks-unknown | it is not known whether the guests of {node} have their disks: {why}
@@ -72,8 +74,8 @@ obstacle/absent | lacks {names:and}
 obstacle/unchecked | may lack {names:and}
 obstacle/not-reported | the guest's bridges or mounts, which a member with an older release does not report
 obstacle/unreplicated | needs a whole copy of {names:and}
-release-container | release the container: {command}
-after-replication | replicate the running container, on {node}: pvesr run --id {job}; then {step}
+release-guest | release the guest: {command}
+after-replication | replicate the running guest, on {node}: pvesr run --id {job}; then {step}
 rebuild-failback | HA {would} stop container {guest} to move it to {node}, and it could stay stopped for long: {node} {obstacles}
     -> hold it where it is, on a node with quorum: {hold}. After the join, add any storage or network that {node} lacks. Then {steps}
 rebuild-failback/unchecked | HA {would} stop container {guest} to move it to {node}, which {obstacles}
@@ -82,7 +84,7 @@ rebuild-failback/vm | HA will keep trying to migrate VM {guest} to {node}, which
 rebuild-failback/quick | HA restarts container {guest} to move it to {node}
     -> to choose the time yourself, before the join and on a node with quorum: {hold}. Later: {release}
 rebuild-unchecked | it is not known what the join would do to the guests: {error}
-    -> if the node has an older release: {sync:{minion}}
+    -> fix that on {node}; if it has an older release: {sync:{minion}}
 rebuild-ha-start | after the join, HA starts {guests:guest|guests} {guests:and} without disks, which delays {guests:its|their} recovery by up to 5 minutes
     -> before the join, follow the advice on {guests:its|their} disks
 
@@ -90,27 +92,29 @@ rebuild-ha-start | after the join, HA starts {guests:guest|guests} {guests:and} 
 recover-failed | {error}
     -> run it again to resume: {go-on:{again}}
 recover-refused/unknown | the cluster has no guest {guest}
-    -> salt '*' pve_guests.list shows their IDs
+    -> to see the IDs, on {node}: pvesh get /cluster/resources --type vm
 recover-refused/quorum | no node has quorum, so no guest can move
     -> {salt-run:corosync.status}
 recover-refused/silent | guest {guest} may still have its disks on {node}, and run there: {error}
     -> make the minion of {node} answer: {salt-run:corosync.status}
 recover-refused/gone | {node} is offline. If it is only cut off, guest {guest} still runs there
     -> if {node} is gone for good and stays off, move the guest to {copy}; on {holder}: salt-call --local pvesr.end_receives {guest} && mv /etc/pve/nodes/{old} /etc/pve/nodes/{new} && {program} start {guest}. Otherwise, start {node}
+recover-refused/gone-shared | {node} is offline. If it is only cut off, guest {guest} still runs there
+    -> start {node}. If it is gone for good and stays off, on a node with quorum and the guest's shared storages: mv /etc/pve/nodes/{old} /etc/pve/nodes/$(hostname)/{file}; then: {program} start {guest}
 recover-refused/gone-doubt | {node} is offline. If it is only cut off, guest {guest} still runs there
-    -> start {node}; if it is gone for good, first settle which copy to take, as the other errors say
+    -> start {node}; if it is gone for good, first do what the other errors say
 recover-refused/gone-no-copy | {node} is offline, and no copy of guest {guest} was found
-    -> start {node}, and any other node that is offline; if it is gone for good, {restore}
+    -> start {node}; if it is gone for good, {restore}
 recover-refused/no-copy | {holder} reports no disk of guest {guest}
-    -> to see where they are: {recover} test=True
+    -> to see where they are: {salt-run:corosync.recover {guest} test=True}
 recover-refused/storage | guest {guest} has disks on {unreadable:and}, which {unreadable:is|are} not available on {node}.{rest} {keep}
-    -> {steps:;}. If the storage is gone, create it anew, and {restore}
+    -> {steps:;}. If the storage is gone, create it anew, and {replace}
 recover-refused/none | no node reports a copy of {missing:and}, which guest {guest} has lost.{rest}
     -> {restore}
 recover-refused/unasked | it is not known which disks of guest {guest} are on {unasked:or}.{rest} {keep}
     -> {checks:;}; then: {recover}. If no copy turns up, {restore}
 recover-refused/surviving | guest {guest} still has {surviving:and} on {node}. After a move, replication would overwrite that newer data. {keep}
-    -> copy only {missing:and} to {node}, from {copies:or}
+    -> {replace}
 recover-refused/fresh | {holder} has the best copy of guest {guest}, but has not joined the cluster
     -> {salt-run:corosync.rebuild {holder}}; then: {recover}
 recover-refused/holder | {holder} has the best copy of guest {guest}, but no quorum
@@ -135,7 +139,7 @@ recover-failback | HA {would} move guest {guest} on to {target} before it starts
     -> to start it on {holder}, type in turn (ha-manager on a node with quorum): {commands:;}. Once {target} is ready, undo that with {undo:and}
 recover-failback/slow | HA moves guest {guest} on to {target} before it starts it, which can take long: {target} {obstacles}
 recover-failback/maintenance | {holder} is in maintenance mode, so HA would move guest {guest} on to {target}, which {obstacles}
-    -> end the maintenance first, on a node with quorum: ha-manager crm-command node-maintenance disable {holder}
+    -> end the maintenance first, on a node with quorum: ha-manager crm-command node-maintenance disable {holder}; HA needs up to a minute for that. Then: {again}
 recover/already | guest {guest} has its disks on {holder}: nothing to do
 recover/test | guest {guest} would move from {node} to {copy}
 recover/test-ha | HA would let go of guest {guest}, which would move from {node} to {copy}. Its HA state is {state}

@@ -1,11 +1,12 @@
 """The findings on guests whose disks are not on their node, as after its reinstallation. Pure.
 
-No advice removes a guest, or restores a backup over it: both delete the disks that it still has.
+No printed command removes a guest, or restores a backup over it: both delete the disks that it still has.
 """
 
 from __future__ import annotations
 
 import shlex
+from collections.abc import Iterable
 from typing import Any
 
 from pve_corosync import commands
@@ -63,7 +64,6 @@ def list_words(loss: DiskLoss) -> dict[str, Any]:
     """Return the values for the messages on a loss."""
     kept = [*loss.copies.get(loss.node, ()), *loss.shared]
     others = [name for name in loss.copies if name != loss.node]
-    choice = commands.command("recover", loss.guest, force=["recover-older"])
     return {
         "guest": loss.guest,
         "node": loss.node,
@@ -81,10 +81,29 @@ def list_words(loss: DiskLoss) -> dict[str, Any]:
         "checks": _list_checks(loss),
         "keep": format_message("keep-job"),
         "restore": format_message("disks/restore"),
-        "recover": commands.command("recover", loss.guest),
-        "recover_part": commands.command("recover", loss.guest, force=["recover-partial"]),
-        "choose": f"{choice} to=NODE",
+        "replace": _describe_replacement(loss),
+        "recover": format_recovery(loss.guest, loss.chosen),
+        "recover_part": format_recovery(loss.guest, loss.chosen, ["recover-partial"]),
+        "choose": format_recovery(loss.guest, "NODE", ["recover-older"]),
     }
+
+
+def format_recovery(vmid: str, holder: str | None, force: Iterable[str] = ()) -> str:
+    """Return the command that recovers a guest; without a holder, it takes the best copy."""
+    command = commands.command("recover", vmid, force=force)
+    return f"{command} to={commands.quote_name(holder)}" if holder else command
+
+
+def _describe_replacement(loss: DiskLoss) -> str:
+    """Return how a guest that stays on its node gets its lost disks back."""
+    holders = [name for name, row in loss.copies.items() if name != loss.node and row.keys() & loss.missing]
+    if not holders:
+        return format_message("disks/restore")
+    sources = [_describe_holding(loss, name) for name in holders]
+    step = format_message("disks/copy", missing=loss.missing, node=loss.node, sources=sources)
+    if not loss.unasked:
+        return step
+    return format_message("disks/copy-unasked", unasked=[*loss.unasked], checks=_list_checks(loss), step=step)
 
 
 def format_step(node: str, storage: str, pool: Pool) -> str:
