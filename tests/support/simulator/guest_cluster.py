@@ -64,6 +64,8 @@ class GuestCluster(Joining):
         self.replication = {}  # {job: options}
         self.resources = {}  # {service: options}
         self.status = {}  # {service: the manager's row}
+        self.in_maintenance = set()
+        self.maintenance_ends = {}  # {node: when HA has carried out the queued command}
         self.texts = {}  # other files
         self.running = set()  # (VMID, node)
         self.blocked = {}  # {VMID: end of the start that waits for a disk}
@@ -187,6 +189,9 @@ class GuestCluster(Joining):
     def is_member(self, name):
         return self.sim.daemons[name].runs and self.sim.has_quorum(name)
 
+    def is_online(self, name):
+        return self.is_member(name) and name not in self.in_maintenance
+
     def run_scheduler(self):
         for name, job in list(self.replication.items()):
             vmid = name.partition("-")[0]
@@ -237,7 +242,7 @@ class GuestCluster(Joining):
         if rule.get("affinity") == "negative":
             named = {name: 0 for name in self.numbers if name not in named}
         ranks |= named
-        ranks = {name: rank for name, rank in ranks.items() if self.is_member(name)}
+        ranks = {name: rank for name, rank in ranks.items() if self.is_online(name)}
         best = [name for name in ranks if ranks[name] == max(ranks.values())]
         together = self.locate_partners(service, "positive")
         separate = self.locate_partners(service, "negative")
@@ -284,6 +289,7 @@ class GuestCluster(Joining):
             self.running ^= {(vmid, source), (vmid, target)}
 
     def run_manager(self):
+        self.in_maintenance -= {name for name, end in self.maintenance_ends.items() if end <= self.last_round}
         for service, options in self.resources.items():
             vmid, request = service.partition(":")[2], options["state"]
             home = self.configs[vmid][0]
@@ -328,11 +334,12 @@ class GuestCluster(Joining):
     # ---- functions of the nodes
 
     def pve_guests_describe(self, name, node=None, guest=None):
+        states = dict.fromkeys(self.in_maintenance, "maintenance")
         texts = dict.fromkeys(guest_inventory.FILES, "") | {
             "storage.cfg": STORAGES,
             "replication.cfg": format_sections(self.replication, "local: "),
             ha_services.RESOURCES: format_sections(self.resources),
-            ha_services.MANAGER: json.dumps({"service_status": self.status}),
+            ha_services.MANAGER: json.dumps({"service_status": self.status, "node_status": states}),
         }
         configs = {(home, folder, vmid): text for vmid, (home, folder, text) in self.configs.items()}
         selected = {key: text for key, text in configs.items() if node or key[2] == guest}

@@ -5,13 +5,14 @@ import shlex
 
 from pve_corosync.cluster import ha_services
 
-from tests.support.simulator.guest_cluster import format_sections
+from tests.support.simulator.guest_cluster import ROUND_S, format_sections
 
 #: a program's name and what follows it, up to the end of its clause.
 _COMMAND = re.compile(
     r"\b(?:salt-run|salt \S+ (?:cmd\.run|pvesr\.end_receives)|ha-manager(?! on )"
     r"|zpool|zfs|vgchange|mount|pvesm|pvesr|qm|pct) "
     r"(?:[^;.,]|[.,](?=\S))*"
+    r"|\bsalt \S+ saltutil\.sync_all"
 )
 #: the command that makes each storage readable, if it has survived.
 ATTACH = {
@@ -63,8 +64,17 @@ def _run_runner(cluster, words):
 
 
 def _run_on_minion(cluster, words):
-    minion, function, line = words
+    minion, function, *arguments = words
     node = minion.partition(".")[0]
+    lacking = [key for key, value in cluster.returns.items() if value == f"'{key[0]}' is not available."]
+    if function == "saltutil.sync_all":
+        for key in lacking:
+            if key[1] == node:
+                del cluster.returns[key]
+        return ""
+    if (function, node) in lacking:
+        return cluster.returns[function, node]
+    (line,) = arguments
     if function == "pvesr.end_receives":
         cluster.pvesr_end_receives(node, line.split(","))
         return ""
@@ -83,6 +93,9 @@ def _run_ha_manager(cluster, words):
     match words:
         case ["set", service, *options]:
             return cluster.set_service(service, **_parse_options(options, "state", "failback"))
+        case ["crm-command", "node-maintenance", "disable", node]:
+            cluster.maintenance_ends[node] = cluster.clock + 3 * ROUND_S
+            return ""
         case ["groupset", group, *options]:
             values = _parse_options(options, "nofailback", "restricted")
             return _edit(cluster, ha_services.GROUPS, f"group:{group}", values)
