@@ -174,7 +174,11 @@ def plan_removal(
 
 
 def plan_local_change(doc: conf.Document, text: str, nodes: list[str], cluster: Cluster) -> list[Step]:
-    """Return the steps ``local`` and ``publish`` for a file that gives its nodes quorum."""
+    """Return the steps ``local`` and ``publish`` for a file that gives its nodes quorum.
+
+    pmxcfs reloads Corosync only if the writer's local file changes (dcdb.c). So if a member misses the first
+    step, as when its minion is silent, the second is ``cluster``, with another version.
+    """
     step = Step(
         "local",
         doc.version,
@@ -186,4 +190,10 @@ def plan_local_change(doc: conf.Document, text: str, nodes: list[str], cluster: 
         wait=Wait(quorate=True, writable=True),
         starts_from=cluster.digests,
     )
-    return [step, replace(step, act="publish", text=format_message("publish-file"), number=2)]
+    publish = replace(step, act="publish", text=format_message("publish-file"), number=2)
+    nodeids = {cluster.node(name).nodeid for name in nodes}
+    if all(cluster.node(name).members <= nodeids for name in nodes):
+        return [step, publish]
+    shared = conf.parse(doc.text)
+    shared.set_version(step.version + 1)
+    return [step, replace(publish, act="cluster", version=shared.version, conf=shared.text)]

@@ -92,3 +92,16 @@ def test_a_node_that_could_inherit_the_arbiter_leaves_with_the_qdevice(open_clus
     premises.pillar["device"] = False
     follow_remedy(premises, "salt-run corosync.device", "device-not-whole/heirs")
     assert premises.list_members() == ["pve1", "pve2"] and not premises.has_device_vote()
+
+
+def test_a_member_whose_minion_is_silent_loads_the_file_that_the_others_got_locally(open_cluster):
+    premises = open_cluster("4")
+    for daemon in premises.sim.daemons.values():
+        daemon.cluster = daemon.local.replace("quorum {\n", "quorum {\n  expected_votes: 4\n")
+        daemon.start(daemon.cluster)
+    premises.lose("pve4")
+    premises.sim.harm("pve2", "the minion is silent")
+    premises.pillar["skip"] = ["pve2"]
+    assert premises.world.run("corosync.remove", "pve4")["result"] == "removed"
+    first, silent = (premises.sim.daemons[name] for name in ("pve1", "pve2"))
+    assert "pve4" not in silent.votes and silent.version == first.version
