@@ -1,5 +1,9 @@
-"""One of two nodes dies beside a real arbiter, and another takes its place: by nodes.md and the screens."""
+"""One of two nodes dies beside a real arbiter, and another takes its place: by nodes.md and the screens.
 
+Without quorum, a dead node is removed by the runbook.
+"""
+
+import json
 import re
 import shlex
 import time
@@ -15,6 +19,8 @@ from tests.lab.support.reinstalled import reinstall
 from tests.lab.support.seen import QuorumMonitor, list_outages
 
 pytestmark = pytest.mark.nightly
+
+FILES = ("/etc/corosync/corosync.conf", "/etc/pve/corosync.conf")
 
 
 def write_pillar(lab, nodes, device):
@@ -36,7 +42,7 @@ def get_remedy(report, code):
     return next(item["remedy"] for item in report["findings"] if item["code"] == code)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def pair(lab_prefix):
     """pve1 and pve2 with a QDevice; pve3 is freshly installed, and in no pillar."""
     with Lab(f"{lab_prefix}-replace", nodes=3) as lab:
@@ -83,3 +89,42 @@ def test_a_dead_node_is_replaced_and_the_survivor_keeps_quorum(pair):
 
     lab.crash("pve1")
     wait_for(lambda: lab.members("pve3") == ["pve3"] and lab.writable("pve3"), 60, what="pve3 to go on")
+    remove_beside_a_dead_arbiter(lab, "pve1", "pve3")
+
+
+def remove_beside_a_dead_arbiter(lab, dead, survivor):
+    lab.exec(seed.MASTER, ["systemctl", "stop", "arbiter", "corosync-qnetd"], check=True)
+    wait_for(lambda: not lab.quorate(survivor), 60, what=f"{survivor} to lose the arbiter's vote")
+    arbiter.wanted(lab, False, [survivor])
+    assert "remove-no-quorum" in codes(run(lab, "corosync.remove", dead)[1]) and not lab.quorate(survivor)
+
+    begun = time.time()
+    assert follow(lab, f"salt-run corosync.remove {dead} force=remove-no-quorum")["result"] == "removed"
+    print(f"dead arbiter: the removal took {time.time() - begun:.1f} s")
+    assert lab.quorate(survivor) and lab.writable(survivor)
+    assert list_outages(lab, survivor, begun) == [], "once quorum is back, it stays"
+    assert "Qdevice" not in lab.exec(survivor, ["corosync-quorumtool"]).stdout
+    (text,) = {lab.read(survivor, path) for path in FILES}
+    assert dead not in text and "device {" not in text
+    write_pillar(lab, [survivor], False)
+    verdict = run(lab, "corosync.status")[1]["verdict"]
+    assert verdict["kind"] == "healthy", verdict
+
+
+def test_a_removal_without_quorum_reaches_a_member_whose_minion_is_stopped(lab_prefix):
+    """The reload on pve1 lowers the expected votes of its whole membership, and pmxcfs brings the file."""
+    with Lab(f"{lab_prefix}-silent", nodes=4) as lab:
+        lab.wait_minions()
+        lab.write(seed.MASTER, seed.MORE_PILLAR, json.dumps({"corosync": {"skip": ["pve2", "pve3"]}}))
+        lab.salt("pve1", "saltutil.refresh_pillar", "wait=True")
+        lab.exec("pve2", ["systemctl", "stop", "salt-minion"], check=True)
+        lab.crash("pve3")
+        lab.crash("pve4")
+        wait_for(lambda: sorted(lab.members("pve1")) == ["pve1", "pve2"], 60, what="pve3 and pve4 to leave")
+        assert not lab.quorate("pve1")
+
+        assert follow(lab, "salt-run corosync.remove pve4 force=remove-no-quorum")["result"] == "removed"
+        wait_for(lambda: "pve4" not in lab.read("pve2", FILES[0]), 30, what="the file on pve2")
+        nodelist = ["corosync-cmapctl", "nodelist"]
+        wait_for(lambda: "pve4" not in lab.exec("pve2", nodelist, check=True).stdout, 10, what="its reload")
+        assert all(lab.quorate(node) and lab.writable(node) for node in ("pve1", "pve2"))
