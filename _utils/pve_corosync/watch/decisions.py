@@ -107,26 +107,24 @@ def decide(
     case = case.noted()
     known = Layouts(layouts, case.home)
     edited = known.base if known.is_edited else None  # what runs, while an edit of the pillar is pending
-    fault = seen.find_fault(known[seen.layout] if seen.layout else edited, case.may_choose)
+    is_congested = congestion.is_only_congested(seen)
+    fault = seen.find_fault(known[seen.layout] if seen.layout else edited, case.may_choose, is_congested)
     is_outage = fault.kind == "quorum"
     if seen.may_displace and not is_outage:
         return left_to_run
-    if is_outage and congestion.is_only_congested(seen):  # neither a failover nor a hasty failback
-        why = found("watch-backup-dead", "congested", words={"cause": seen.describe(fault.networks)})
-        return Decision("wait", why, again_in=congestion.CHECK_S), case.keep(suspect=None, lost=None).state
     case = case.with_faults(fault)
+    if is_congested:
+        return case.keep(lost=None).tolerate_congestion(fault, known)
     if not is_outage and (stalling := absent_members.find_stalling(seen.view)):
         causes = seen.diagnosis.describe_down_networks(fault.networks)
         causes += [describe_instability(seen.view, name, pairs) for name, pairs in stalling.items()]
         return case.rule_out_failover(format_message("cause/may-stall", cause="; ".join(causes)), "skipped")
-    is_planned = case.planned and not case.plan_is_over and not case.half_way()
-    if is_planned and not is_outage and not (fault.kind == "primary" and case.can_keep_work(known)):
+    if case.must_stay(fault, known):
         return case.stay()
     # if writes hang on a second network that loses no packet, the cause is in the nodes, as with slow disks
     blamed = case.state.blamed
     is_futile = blamed and {*seen.presumed_networks} - {*blamed} and not seen.diagnosis.separated_pairs
-    can_act = not case.failed_over or case.must_repeat(fault)
-    if fault.kind in ("quorum", "primary") and can_act and not is_futile:
+    if case.can_fail_over(fault) and not is_futile:
         return case.down(fault)
     case = case.keep(suspect=None)
     if (is_futile or not is_outage) and (decided := case.report_node_fault()):
@@ -282,6 +280,16 @@ class Situation:
         last = self.state.last or {}
         return last.get("layout") != self.layout or (last["ok"] and self.now - last["time"] > BACK_OFF_S[1])
 
+    def can_fail_over(self, fault: Fault) -> bool:
+        """Return whether a fault calls for a failover, and the watch has not used its only one."""
+        return fault.kind in ("quorum", "primary") and (not self.failed_over or self.must_repeat(fault))
+
+    def must_stay(self, fault: Fault, layouts: Layouts) -> bool:
+        """Return whether a planned failover lasts, and outranks a fault."""
+        if not self.planned or self.plan_is_over or self.half_way() or fault.kind == "quorum":
+            return False
+        return not (fault.kind == "primary" and self.can_keep_work(layouts))
+
     def can_keep_work(self, layouts: Layouts) -> bool:
         """Return whether the layout that fits now also leaves all that a planned failover has left."""
         chosen = self.seen.chosen_layout
@@ -295,6 +303,19 @@ class Situation:
         left = min(self.planned["until"] - self.now, LATER_S)  # another time may be given meanwhile
         planned = on_purpose(self.planned, self.now)
         return case._wait("watch-planned", left, layout=self.planned["layout"], planned=planned)
+
+    def tolerate_congestion(self, fault: Fault, layouts: Layouts) -> Decided:
+        """Decide beside a congested link: only another fault moves anything, and no failback is hastened."""
+        if self.can_fail_over(fault) and not self.must_stay(fault, layouts):
+            decision, state = self.down(fault)
+        else:
+            cause = self.seen.describe(self.seen.view.disturbing)
+            decision, state = self.keep(suspect=None)._do_nothing(
+                "watch-backup-dead", "congested", cause=cause
+            )
+        if decision.do == "nothing":
+            return replace(decision, do="wait", again_in=congestion.CHECK_S), state
+        return decision, state
 
     def unclear(self) -> Decided | None:
         """Decide where nothing is clear, or someone else is at work."""

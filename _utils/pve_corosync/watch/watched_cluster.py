@@ -83,14 +83,15 @@ class WatchedCluster:
     def list_usages(self, networks: Collection[str]) -> list[Usage]:
         return [usage for name, usage in self.view.usage.items() if name in networks]
 
-    def find_fault(self, layout: Layout | None, may_choose: bool) -> Fault:
+    def find_fault(self, layout: Layout | None, may_choose: bool, is_congested: bool = False) -> Fault:
         """Return what is wrong.
 
         :param layout: the active one. :param may_choose: else only the network of link and names is primary.
+        :param is_congested: ``congestion.is_only_congested``; what that explains is no fault.
         """
         view, apart = self.view, self.diagnosis.separated_pairs
         cut = view.select_cut(view.topology.dead())
-        if apart or view.disturbing:
+        if (apart or view.disturbing) and not is_congested:
             cut = {name: pairs for name, pairs in cut.items() if apart.intersection(pairs)}
             return Fault("quorum", cut | view.disturbing)
         if not layout:
@@ -98,6 +99,10 @@ class WatchedCluster:
         needed = {link.network for link in layout.links.values() if not link.optional}
         needed.update(name for name, usage in view.usage.items() if list_users(usage))
         down = {name: pairs for name, pairs in view.unstable.items() if name in needed} | view.failed
+        for name in view.disturbing:
+            qualities = {pair: view.measure(name, pair) for pair in down.pop(name, ())}
+            if pairs := [pair for pair, row in qualities.items() if not (row and row.is_slight)]:
+                down[name] = pairs
         usages = self.list_usages(down.keys() - view.tolerated)
         primary = [usage for usage in usages if usage.network == layout.primary and usage.links]
         if urgent := primary or [usage for usage in usages if may_choose and usage.has_movable_users]:

@@ -1,9 +1,11 @@
 """A backup fills a queue on the only link, and single lost pings take that link down again and again."""
 
 import pytest
+from pve_corosync.watch import congestion
 
 from tests.support.incidents.flap_counts import report_flapping
-from tests.support.simulator.timeline import open_watched_cluster
+from tests.support.incidents.rules import Judge
+from tests.support.simulator.timeline import NEVER, open_watched_cluster
 
 pytestmark = pytest.mark.slow
 
@@ -60,3 +62,51 @@ def test_a_backup_that_congests_the_substitute_does_not_hasten_the_failback_that
         counts = {"0": {"failures": 3, "sent": 120, "lost": 4}}
         report_flapping(line.world, {"pve1": {"pve2": counts}, "pve2": {"pve1": counts}})
         assert look(line.world) == "watch-backup-dead" and len(line.world.watch_runs) == 1
+
+
+def congest_link_0(world):
+    """Have single lost pings take down link 0 of pve1, until the links change."""
+    counts = {"0": {"failures": 3, "sent": 120, "lost": 4}}
+    to_pve1 = {"pve1": counts}
+    report_flapping(world, {"pve1": {"pve2": counts, "pve3": counts}, "pve2": to_pve1, "pve3": to_pve1})
+
+
+@pytest.mark.parametrize(("protect", "network"), [(False, "lan"), (False, "bulk"), (True, "lan")])
+def test_names_and_migration_leave_a_network_that_is_down_beside_a_congested_ring(protect, network):
+    with open_watched_cluster("recommended/3", protect, primary_hold=30) as line:
+        congest_link_0(line.world)
+        line.cut_network(network)
+        line.watch(90, lambda: line.world.watch_runs)
+        assert line.reports[-1]["result"] == "watch-failover" and line.reports[-1]["retcode"] == 0
+        times = line.reports[-1]["times"]
+        assert 30 <= times["decided"] - times["dead_since"] < 40
+        Judge(line.world).check_traffic()
+
+
+@pytest.mark.parametrize(
+    ("network", "seconds"), [("lan", 15), ("ring1", NEVER)], ids=["short", "a backup link"]
+)
+def test_a_fault_that_needs_no_failover_causes_none_beside_a_congested_ring(network, seconds):
+    with open_watched_cluster("recommended/3") as line:
+        congest_link_0(line.world)
+        line.cut_network(network)
+        line.pending = [(seconds, network)]
+        line.watch(60)
+        assert line.is_unchanged and line.reports[-1]["result"] == "watch-backup-dead"
+
+
+def test_a_network_that_is_down_is_reported_if_only_a_congested_one_is_left():
+    with open_watched_cluster("home lab/3") as line:
+        congest_link_0(line.world)
+        line.cut_network("cable")
+        report = line.world.run("corosync.watch_look")
+        assert "cable" in report["summary"] and report["decision"]["again_in"] == congestion.CHECK_S
+
+
+@pytest.mark.parametrize(("percent", "checks"), [(5, 2), (10, 1)])
+def test_only_a_slight_loss_that_the_beacons_have_seen_for_long_is_measured_twice(world, percent, checks):
+    world.sim.lose("private", percent)
+    world.run("corosync.status")  # the simulated beacons see a fault from the first command on
+    world.nodes.sleep(10)
+    assert look(world) == "watch-failover"
+    assert world.called[: world.called.index("corosync.stage")].count("corosync.watch_facts") == checks
