@@ -213,6 +213,31 @@ def test_a_cluster_that_has_lost_its_pillar_sends_events_and_then_a_mail():
         assert list_mails(world) == ["blocked"]
 
 
+def test_a_watch_that_was_turned_off_sends_no_mail_when_the_pillar_is_lost():
+    with open_watched_cluster("guide/3") as line:
+        world = line.world
+        world.pillar["watch"] = False
+        assert world.run("corosync.watch_look", minion="pve1.site.example")["result"] == "off"
+        world.pillars.freeze()
+        world.master_fields["pillar"] = lambda minion: {}
+        assert check_for(world, 2, "pve1.site.example")["retcode"] == 2
+        assert not list_mails(world)
+
+
+def test_the_time_in_which_a_watch_was_off_does_not_count_as_blocked():
+    with open_watched_cluster("guide/3") as line:
+        world, policy = line.world, line.world.pillar["watch"]
+        world.stopped_minions.add("pve2")
+        world.run("corosync.watch_look")
+        world.pillar["watch"] = False
+        check_for(world, 1)
+        world.pillar["watch"] = policy
+        check_for(world, 2 / 3)
+        assert not list_mails(world)
+        check_for(world, 2 / 3)
+        assert list_mails(world) == ["blocked"]
+
+
 def test_checks_that_keep_failing_send_a_mail():
     with (
         open_watched_cluster("guide/3") as line,
