@@ -44,5 +44,7 @@ def yield_to_other_master(
     why = found("watch-run-under-way", "other-master")
     # a try that has lost to that run is over once the names have moved: the other master may die before
     goal = before.goal if movers(seen.view.cluster) else None
-    again_in = round(min(left, CHECK_S) if goal else left, 2)
-    return Decision("wait", why, again_in=again_in), replace(state, goal=goal, last=None)
+    again_in = min(left, CHECK_S) if goal else left
+    if state.timers.due and state.timers.due > now:  # a lift of the timers waits for no other master
+        again_in = min(again_in, state.timers.due - now)
+    return Decision("wait", why, again_in=round(again_in, 2)), replace(state, goal=goal, last=None)

@@ -7,9 +7,10 @@ import pytest
 from pve_corosync.cluster.compat import BUSY_ERROR
 from pve_corosync.node import runs
 from pve_corosync.run import name_phase
-from pve_corosync.watch import other_master
+from pve_corosync.watch import other_master, timers
 
 from tests.support.incidents.world import CHANGING
+from tests.support.simulator.simulated_daemon import read_return_s
 from tests.support.simulator.simulated_minion import load_folder
 from tests.support.simulator.timeline import open_watched_cluster
 
@@ -144,6 +145,29 @@ def test_a_master_that_has_died_delays_no_rescue(monkeypatch, tmp_path):
         line.cut_network("public")
         line.watch(60, lambda: not line.outsiders)
         assert not line.outsiders
+
+
+@pytest.mark.parametrize("since_s", [0, 50])
+def test_the_wait_for_another_master_delays_no_lift_of_the_timers(monkeypatch, tmp_path, since_s):
+    def die(*_args, **_kwargs):
+        raise SystemExit(1)
+
+    def has_timers():
+        return any(map(read_return_s, line.sim.daemons["pve1"].options.values()))
+
+    with open_watched_cluster("recommended/3", protect=True, primary_hold=5) as line:
+        own, line.world.cache = line.world.cache, str(tmp_path)
+        line.cut_network("lan")
+        with monkeypatch.context() as patch, pytest.raises(SystemExit):
+            patch.setattr(name_phase, "move_primary", die)
+            line.watch(100)
+        line.world.cache = own
+        assert line.world.run("corosync.watch_look")["result"] == "watch-run-under-way" and has_timers()
+        line.world.nodes.sleep(since_s)
+        line.cut_network("ring1")
+        line.watch(100, lambda: not has_timers())
+        times = line.reports[-1]["times"]
+        assert not has_timers() and times["decided"] - times["dead_since"] < timers.MAX_HOLD_S + 4
 
 
 def contest(world, node, times):
