@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
 from pve_corosync.texts import parse_integer
 
 SECTION = "quorum.device"
@@ -35,8 +36,24 @@ def predict(cluster: Cluster, group: Iterable[str]) -> int:
     memberships = {node.members for node in nodes if node.tells_quorum}
     if len(memberships) > 1 and any(node.reaches_arbiter for node in nodes):
         return expected
+    if len(memberships) > 1 and _is_vote_presumed(cluster, nodes):
+        return expected
     cast = max((node.quorum.get("qdevice_votes") or 0 for node in nodes), default=0)
     return min(cast, expected)
+
+
+def _is_vote_presumed(cluster: Cluster, nodes: list[Node]) -> bool:
+    """Return whether a majority of the nodes counts on an arbiter of which nothing is known.
+
+    Up to 0.11.0 nodes do not report their connection, and a sound arbiter would give them no vote now either.
+    """
+    votes = cluster.votes()
+    if cluster.view.device.get("net.algorithm") == "lms":
+        return False
+    if any(2 * len(node.members) >= len(votes) for node in nodes):
+        return False
+    is_unknown = any(node.quorum.get("qdevice_votes") == 0 and node.reaches_arbiter is None for node in nodes)
+    return is_unknown and 2 * sum(votes.get(node.name, 0) for node in nodes) > sum(votes.values())
 
 
 def list_heirs(cluster: Cluster, leaving: str = "") -> list[str]:

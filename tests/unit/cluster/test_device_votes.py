@@ -29,6 +29,25 @@ def test_a_connected_arbiter_votes_once_single_nodes_merge(state, group, votes):
     assert device_votes.predict(as_cluster(sim.observed()), group) == votes
 
 
+@pytest.mark.parametrize(
+    ("section", "cut", "group", "votes"),
+    [
+        pytest.param(SECTION, NODES, NODES[:3], 1, id="a majority of single nodes"),
+        pytest.param(SECTION, NODES, NODES[:2], 0, id="half of them"),
+        pytest.param(SECTION, NODES[:1], NODES, 0, id="three have had no vote"),
+        pytest.param(LMS_SECTION, NODES, NODES[:3], 0, id="lms votes for single nodes"),
+    ],
+)
+def test_an_earlier_release_does_not_report_the_connection(section, cut, group, votes):
+    sim = Sim({0: "vrack"}, NODES)
+    sim.dead = {("vrack", name, peer) for name in cut for peer in NODES}
+    sim.add_qdevice("mute", section)
+    observed = sim.observed()
+    for facts in observed["nodes"].values():
+        del facts["reaches_arbiter"]
+    assert device_votes.predict(as_cluster(observed), group) == votes
+
+
 @pytest.mark.parametrize("state", ["Connected", "Connect failed", ""])
 def test_only_a_connected_service_reaches_its_arbiter(state):
     text = f"Algorithm:\t\tFifty-Fifty split\nState:\t\t\t{state}\n"
