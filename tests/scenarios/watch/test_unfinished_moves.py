@@ -6,8 +6,9 @@ import pytest
 from pve_corosync.watch.action import WatchAction
 from pve_corosync.watch.store import WatchStore
 
-from tests.support.incidents.world import Master
+from tests.support.incidents.world import Killed, Master
 from tests.support.simulator.failed_over_site import set_down
+from tests.support.simulator.timeline import open_watched_cluster
 
 pytestmark = pytest.mark.slow
 
@@ -102,3 +103,39 @@ def test_the_rollback_of_a_try_ends_no_move_although_it_renews_the_record_of_an_
     after = world.nodes.reached["pve1"]
     assert after["by"] == before["by"] and after["version"] > before["version"]
     assert read_goal_while_paused(world)
+
+
+@pytest.mark.parametrize("is_killed", [False, True], ids=["by the run", "by the guards"])
+def test_a_rollback_while_a_failback_waits_for_a_task_brings_the_next_one_no_earlier(is_killed):
+    """The watch may drop the move and its count of tries, but healthy_for begins again."""
+    with open_watched_cluster("guide/2", failover="degraded", home="auto", healthy_for=300) as line:
+        world, nodes, repairs = line.world, line.world.nodes, []
+        list_tasks = nodes.pve_node_awaited_tasks
+
+        def cut_for_20_s_and_list_tasks(name, kinds):
+            if nodes.started_tasks and not repairs:
+                set_down(world, "private")
+                line.pending = [(line.now + 20, "private")]
+                repairs.append(world.now + 20)
+                if is_killed:
+                    world.is_killed = True
+                    raise Killed
+            return list_tasks(name, kinds)
+
+        def find_name_network():
+            return world.sim.nets[world.sim.daemons["pve2"].published]
+
+        line.cut_network("private")
+        line.watch(30)
+        line.bring_up("private")
+        world.on_change = lambda: nodes.started_tasks or nodes.start_task("pve2", "qmigrate", 180)
+        nodes.pve_node_awaited_tasks = cut_for_20_s_and_list_tasks
+        line.watch(600, lambda: repairs)
+        world.has_master = False
+        line.watch(line.now + 90)
+        world.has_master = True
+        assert bool(world.fire_timers()) == is_killed
+        assert not line.outsiders and find_name_network() == "public"
+        line.watch(1500, lambda: find_name_network() == "private")
+        assert find_name_network() == "private" and not nodes.started_tasks[0].broken_at
+        assert line.reports[-1]["times"]["decided"] >= repairs[0] + 300
