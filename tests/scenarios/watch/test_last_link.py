@@ -202,6 +202,15 @@ def test_beside_a_lossy_fallback_only_a_sound_link_loses_its_timers(site, percen
     assert list_slow(site) == slow
 
 
+def test_a_lossy_port_on_the_fallback_moves_nothing_until_the_other_link_fails(site):
+    site.sim.lose("ring1", 20, "pve2")
+    assert [check(site), check(site)] == [LIFT, "watch-backup-dead"]
+    set_down(site, "ring0")
+    assert check(site) == "watch-failover"
+    assert site.has_quorum() and not any(map(site.sim.is_disturbed, site.nodes))
+    assert site.traffic()["names"] == "lan"
+
+
 @vary("when", "lift", "outage", "restore")
 def test_a_change_that_is_killed_after_its_first_step_is_finished(site, when):
     def kill():

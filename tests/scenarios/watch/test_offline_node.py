@@ -69,6 +69,19 @@ def test_traffic_leaves_a_dead_network_after_a_power_cut_although_a_node_stays_o
         assert list_files(line) == before and not line.outsiders
 
 
+@pytest.mark.parametrize("protect", [False, True])
+def test_migration_leaves_a_line_of_cables_while_the_node_in_its_middle_is_off(protect):
+    """That node forwards the packets of the others, so the network returns with it."""
+    with open_watched_cluster("home lab, cable as link 1/3", protect, home="auto", healthy_for=60) as line:
+        fail_while_off(line, "cable", "pve2")
+        line.sim.repair("cable")
+        line.bring_up("pve2")
+        assert not line.outsiders
+        line.watch(line.now + 300)
+        assert line.reports[-1]["result"] == "watch-healthy" and line.world.ask_status()["kind"] == "healthy"
+        assert "10.2.0." in line.world.nodes.datacenter_cfg
+
+
 def test_highstate_meanwhile_does_not_lock_the_node_out():
     with open_watched_cluster("guide/3", protect=True) as line:
         fail_while_off(line, "private", "pve3")
