@@ -6,7 +6,7 @@ one that keeps failing (``cluster.networks.flapping``). While writes work, that 
 
 from __future__ import annotations
 
-from pve_corosync.cluster.networks.flapping import OUTAGE_PINGS
+from pve_corosync.cluster.networks.flapping import are_single
 from pve_corosync.watch.watched_cluster import WatchedCluster
 
 #: no event says that writes have begun to hang, so they are tested this often.
@@ -26,5 +26,4 @@ def is_only_congested(seen: WatchedCluster) -> bool:
                 return False
             loses_test_packets |= quality.loss > 0
     counts = [row for node in nodes for links in node.flap_pings.values() for row in links.values()]
-    are_single = all(row["lost"] < OUTAGE_PINGS * row["failures"] for row in counts)
-    return bool(counts) and (are_single or loses_test_packets)
+    return are_single(counts) or (bool(counts) and loses_test_packets)

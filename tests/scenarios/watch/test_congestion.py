@@ -42,6 +42,30 @@ def test_the_only_link_is_not_left_for_the_single_packets_that_a_backup_costs(wo
         assert look(world) == "watch-failover"
 
 
+@pytest.mark.parametrize(
+    ("failures", "lost", "fault", "result"),
+    [
+        pytest.param(4, 4, "", "watch-backup-dead", id="single pings"),
+        pytest.param(4, 4, "writes hang", "watch-failover", id="writes hang"),
+        pytest.param(4, 4, "cut", "watch-failover", id="a cut"),
+        pytest.param(3, 9, "", "watch-failover", id="short cuts"),
+        pytest.param(18, 23, "", "watch-failover", id="the pings of 10 % loss"),
+    ],
+)
+def test_the_pings_decide_if_no_test_packet_returns(world, failures, lost, fault, result):
+    """A filter drops them, or nodes under load miss each other's exchange."""
+    world.sim.no_echo = frozenset({"private"})
+    world.sim.close_test_ports("private")
+    counts = {"0": {"failures": failures, "sent": 120, "lost": lost}}
+    report_flapping(world, {"pve1": {"pve2": counts}, "pve2": {"pve1": counts}})
+    if fault == "cut":
+        world.sim.dead.add("private")
+        world.settle()
+    if fault == "writes hang":
+        world.sim.lose("private", 5)
+    assert look(world) == result
+
+
 def test_a_link_that_loses_single_packets_is_left_once_a_write_hangs(world):
     counts = {"0": {"failures": 3, "sent": 120, "lost": 4}}
     report_flapping(world, {"pve1": {"pve2": counts}, "pve2": {"pve1": counts}})

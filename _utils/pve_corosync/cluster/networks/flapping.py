@@ -6,7 +6,7 @@ A node has the failures from its beacon if the watch is installed, and otherwise
 from __future__ import annotations
 
 import itertools
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from pve_corosync.cluster import pauses
@@ -24,6 +24,11 @@ OUTAGE_SHARE = 0.2
 def is_flapping(failures: list[float], now: float) -> bool:
     """Return whether a link flaps, from the times of its failures."""
     return len(failures) >= MIN_FAILURES and now - max(failures) <= RECENT_S
+
+
+def are_single(counts: Collection[Mapping[str, int]]) -> bool:
+    """Return whether some counts of the beacons are known, and single lost pings explain their failures."""
+    return bool(counts) and all(row["lost"] < OUTAGE_PINGS * row["failures"] for row in counts)
 
 
 def count_flaps(cluster: Cluster, ends: Mapping[str, str]) -> tuple[int, bool]:

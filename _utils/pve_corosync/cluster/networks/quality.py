@@ -97,9 +97,17 @@ def measure_path(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
 def _measure_packets(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
     measured = rate_bursts(list_bursts(cluster, ends) or _list_neighbouring_bursts(cluster, ends))
     flaps, has_outages = flapping.count_flaps(cluster, ends)
-    if not measured:
-        return Quality(flaps=flaps, has_outages=True) if flaps else None
-    return Quality(measured.loss, measured.limit, flaps, has_outages)
+    if measured:
+        return Quality(measured.loss, measured.limit, flaps, has_outages)
+    return Quality(flaps=flaps, has_outages=not _are_few_pings_lost(cluster, ends)) if flaps else None
+
+
+def _are_few_pings_lost(cluster: Cluster, ends: Mapping[str, str]) -> bool:
+    """Return whether the beacons show that a link fails for single pings, and loses few of them."""
+    links = _list_link_ends(cluster, ends)
+    rows = [node.flap_pings.get(peer.name, {}).get(str(number)) for node, peer, number in links]
+    counts = [row for row in rows if row and row["sent"]]
+    return flapping.are_single(counts) and estimate_loss(counts) < UNSTABLE_LOSS
 
 
 def rate_bursts(bursts: list[Burst]) -> Quality | None:
