@@ -23,6 +23,8 @@ from tests.lab.support.watching import acted, await_first_check, brought, forgot
 pytestmark = [pytest.mark.nightly, pytest.mark.waits, pytest.mark.main_release, pytest.mark.timeout(1200)]
 
 CALM_S = int(os.environ.get("CALM_S", "300"))
+#: at 20, the queue stays full for seconds and drops Totem's retransmits again and again. pve1 then goes over
+#: 20 s without a write, so a failover is right.
 MBIT = 100
 PORT = "v-pve1"
 SENDERS = ("pve2", "pve3")
