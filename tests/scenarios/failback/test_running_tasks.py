@@ -271,18 +271,36 @@ def test_failback_auto_is_left_to_a_highstate_after_the_backup_of_another_node(w
     assert list_name_networks(world) == {"vrack"}
 
 
-def test_a_highstate_spares_a_backup_that_begins_while_it_writes_the_hosts_file(world, monkeypatch):
+def start_backup_with_hosts_file(world, monkeypatch, seconds):
+    """Have a backup begin on the first node that writes its hosts file; return a list that gets it."""
     replace, tasks = Machine.replace, []
 
     def replace_and_begin_backup(machine, path, *args, **options):
         if path.endswith(HOSTS) and not tasks:
-            tasks.append(world.nodes.start_task(machine.name, seconds=10))
+            tasks.append(world.nodes.start_task(machine.name, seconds=seconds))
         replace(machine, path, *args, **options)
 
     monkeypatch.setattr(Machine, "replace", replace_and_begin_backup)
+    return tasks
+
+
+def test_a_highstate_spares_a_backup_that_begins_while_it_writes_the_hosts_file(world, monkeypatch):
+    tasks = start_backup_with_hosts_file(world, monkeypatch, seconds=10)
     world.pillar["failback"] = "auto"
     for name in world.running:
         world.highstate(name)
+    assert list_name_networks(world) == {"vrack"}
+    assert [bool(task.broken_at) for task in tasks] == [False]
+
+
+def test_a_highstate_reports_the_hosts_file_if_such_a_backup_outlasts_its_wait(world, monkeypatch):
+    tasks = start_backup_with_hosts_file(world, monkeypatch, seconds=1000)
+    world.pillar["failback"] = "auto"
+    result = world.highstate("pve1")["pve_node.primary"]
+    assert result["result"] is False and "hosts" in result["changes"] and "members" not in result["changes"]
+    world.nodes.sleep(1000)
+    for name in world.running:
+        assert all(row["result"] for row in world.highstate(name).values())
     assert list_name_networks(world) == {"vrack"}
     assert [bool(task.broken_at) for task in tasks] == [False]
 
