@@ -109,6 +109,7 @@ class Services:
             "disarmed": self.disarmed,
             "services": self.list_on_node(node),
             "stuck": self.list_stuck(node),
+            "kept_free": sorted(self.in_maintenance - {node}) if self.active else [],
             "unsettled": self.list_unsettled(node),
             "attempts": self.list_attempts(node),
             "staying": self.list_staying(node),

@@ -168,9 +168,12 @@ def assess_readiness(
     node = cluster.answered.get(name)
     minion = cluster.layout.nodes[name].minion
     if facts is None or node is None:
-        error = cluster.refusals[name].text if name in cluster.refusals else error
+        refusal = cluster.refusals.get(name)
+        error = refusal.text if refusal else error
         variant = "error" if error else ""
-        if salt_errors.classify_error(error) == "unavailable":
+        if refusal and refusal.code == "slow":
+            variant = "slow"
+        elif salt_errors.classify_error(error) == "unavailable":
             variant = "no-code"
         finding = found("reboot-silent", variant, node=name, error=error, words={"minion": minion})
         return RebootReadiness(name, (Check("node", finding["text"], finding),))

@@ -28,7 +28,7 @@ HA_SCHEMA = {
     "policy! disarmed": response_schemas.text,
     "maintenance!": response_schemas.flag,
     "services! unsettled states": {response_schemas.text: response_schemas.text},
-    "stuck barred unchecked failed": [response_schemas.text],
+    "stuck barred unchecked failed kept_free": [response_schemas.text],
     "obstacles": {response_schemas.text: [response_schemas.text]},
 }
 #: the shutdown policy with which HA moves its guests away.
@@ -76,6 +76,7 @@ class HaOnNode:
     barred: Sequence[str] | None  #: services for which HA may find no node that can take them
     unchecked: Sequence[str] | None  #: services whose migration check Proxmox VE did not answer
     failed: Sequence[str] | None  #: services in the state ``error``
+    kept_free: Sequence[str] | None  #: the other nodes in maintenance mode
 
 
 @dataclass(frozen=True)
@@ -201,7 +202,9 @@ class GuestChecks(NodeChecks):
     def _list_objections(self, ha: HaOnNode) -> Iterator[Check]:
         """Yield the reasons to expect that HA does not empty the node."""
         if ha.stuck:
-            yield self._fail("guests", "reboot-ha", "stuck", guests=list(ha.stuck))
+            others = [name for name in ha.kept_free or () if name in self.cluster.with_quorum]
+            variant = "no-target" if others else "stuck"
+            yield self._fail("guests", "reboot-ha", variant, {"others": others}, guests=list(ha.stuck))
             return
         for service, obstacles in (ha.obstacles or {}).items():
             variant = "container" if service.startswith("ct:") else ""

@@ -15,18 +15,20 @@ reboot-ha/freeze | HA is disarmed: nobody would shut down {guests}, and the rebo
 reboot-ha/ignore | HA is disarmed and has {guests} on {node}: the shutdown would not end before HA is armed
     -> salt {minion} ha_manager.arm; then: {salt-run:corosync.ready {node}}
 reboot-ha/error | HA has {guests:and} in the state error, and would neither move {guests:it|them} nor shut {guests:it|them} down
-    -> find the cause and shut the guest down; then, on {node}: ha-manager set {guests[0]} --state disabled
+    -> have HA shut {guests[0]} down, on {node}: ha-manager set {guests[0]} --state disabled
 reboot-ha/remains | {guests:and} still {guests:runs|run} on {node}, although HA was asked to empty it
-    -> salt {minion} ha_manager.status
+    -> repeat the command when {guests:it has|they have} stopped or left. To see HA's state: salt {minion} ha_manager.status
 reboot-ha/stuck | HA can move {guests} to no other node now: the shutdown of {node} would not end
-    -> wait until HA has a manager and another node online: salt {minion} ha_manager.status
+    -> wait until HA has a manager and another node online. If that takes over two minutes: {salt-run:corosync.status}
+reboot-ha/no-target | HA can move {guests} to no other node, because {others:and} {others:is|are} in maintenance mode
+    -> salt {minion} ha_manager.maintenance {others[0]} enable=False; then: {salt-run:corosync.ready {node}}
 reboot-unmovable | {guests} cannot migrate, because of {obstacles:and}. HA would try for ever
     -> remove the obstacle, or shut the guest down; then: {salt-run:corosync.ready {node}}
 reboot-unmovable/container | {guests} cannot migrate, because of {obstacles:and}. HA would stop the container and leave it down
 reboot-unmovable/rules | HA may find no node that can take {guests}, and then the shutdown of {node} would not end
     -> have HA empty {node} first, which shows it: {salt-run:corosync.reboot {node} maintenance=True}
 reboot-unmovable/maintenance | {node} is in HA's maintenance mode, but {guests:and} {guests:has|have} not left it
-    -> salt {minion} ha_manager.status
+    -> if that lasts a minute, allow another node in HA's rules, or shut {guests:it|them} down; then: {salt-run:corosync.ready {node}}
 reboot-unread/migration | Proxmox VE did not answer whether {guests:and} can migrate. If not, the shutdown of {node} would not end
     -> have HA empty {node} first, which shows it: {salt-run:corosync.reboot {node} maintenance=True}
 reboot-stays | {service} stays on {place}: HA does not move it back to {node}

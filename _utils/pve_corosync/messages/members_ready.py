@@ -6,6 +6,8 @@ reboot-silent | {node} does not answer
     -> look at its console; then: salt {minion} test.ping
 reboot-silent/error | {node} does not report its state: {error}
     -> salt {minion} service.restart salt-minion
+reboot-silent/slow | {node} is up, but does not report its state: {error}
+    -> repeat the command when its load has fallen: salt {minion} status.loadavg
 reboot-silent/no-code | {node} lacks the code of this project: {error}
     -> {sync:{minion}}
 reboot-unread | {node}: {part} could not be read: {error}
@@ -13,7 +15,7 @@ reboot-unread | {node}: {part} could not be read: {error}
 reboot-unread/member | {members:and} {members:is|are} a member and {members:does|do} not answer: not known whether {members:it keeps|they keep} quorum while {node} is down
     -> salt -L {target} test.ping
 reboot-unread/writes | not known whether {members:and} can write to /etc/pve: {error}
-    -> {salt-run:corosync.status}
+    -> repeat the command. If the error stays, on {members[0]}: journalctl -e -u pve-cluster -u salt-minion
 reboot-unread/start | {why}
 reboot-writes | writes to /etc/pve hang on {nodes:and}
     -> {salt-run:corosync.status}

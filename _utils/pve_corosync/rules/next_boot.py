@@ -37,8 +37,8 @@ CAUSES = ("card", "no-port", "no-slave", "down", "vids", "tag", "prefix", "refus
 AUTHKEY_CODES = ("authkey-missing", "authkey-differs")
 #: finding codes for names that do not resolve to a usable address.
 UNRESOLVED_CODES = ("name-unknown", "name-loopback")
-#: states of a unit that does not start at boot; an empty state means that the unit is missing.
-NOT_STARTED = {"": "missing", "disabled": "disabled", "masked": "masked"}
+#: the units whose package has another name.
+PACKAGES = {"networking": "ifupdown2"}
 
 
 @dataclass(frozen=True)
@@ -154,8 +154,10 @@ def _check_boot_config(cluster: Cluster, node: Node) -> Iterator[StartReason]:
     if unread:
         yield _make_reason(UNREAD, parts=unread, **context)
     for unit, state in units.items():
-        if state in NOT_STARTED:
-            yield _make_reason("unit", unit=unit, state=NOT_STARTED[state], **context)
+        if state in ("", "disabled", "masked"):
+            values = context | {"unit": unit, "package": PACKAGES.get(unit, unit)}
+            text, remedy = format_finding(f"start-unit-{state or 'missing'}", "", values)
+            yield StartReason("unit", text, remedy=remedy)
     if name not in (None, node.name):
         yield _make_reason("name", name=name, **context)
     if fates:

@@ -290,6 +290,7 @@ def test_what_ha_does_at_a_reboot(node, text, policy):
         "disarmed": "",
         "services": {"vm:100": "started"},
         "stuck": [],
+        "kept_free": [],
         "unsettled": {},
         "attempts": {},
         "staying": {},

@@ -19,6 +19,8 @@ from tests.support.simulator.simulated_cluster import ARMED, SimulatedCluster, p
 ROUND_S = 10
 #: rounds until HA gives up a guest that does not start: it restarts and relocates it once.
 START_ROUNDS = 4
+#: seconds for a guest to shut down.
+SHUTDOWN_S = 90
 
 
 @dataclass
@@ -33,6 +35,7 @@ class Guest:
     origin: str = ""
     target: str = ""
     attempts: int = 0
+    stops_at: float | None = None  #: the end of its shutdown
 
 
 class RebootingCluster(SimulatedCluster):
@@ -45,7 +48,9 @@ class RebootingCluster(SimulatedCluster):
         self.queue = []
         self.in_maintenance = set()  # by the manager's state; ``kept_free`` are the requests
         self.disarmed = False
+        self.disarm_mode = "freeze"
         self.next_round = ROUND_S
+        self.manager_ended_at = None
         self.storage_delay = 0.0  # seconds after a boot until the storage "tank" is active
         self.shuts_down_for = 0.0  # seconds for which minion and Corosync outlast the command to reboot
         self.shutdowns = {}  # node -> when it goes down
@@ -69,8 +74,9 @@ class RebootingCluster(SimulatedCluster):
         super().wake()
         while self.next_round <= self.clock:
             self.next_round += ROUND_S
-            self.manage()
-        disarm = {"mode": "freeze", "state": "disarmed"} if self.disarmed else None
+            if self.manager_ended_at is None:
+                self.manage()
+        disarm = {"mode": self.disarm_mode, "state": "disarmed"} if self.disarmed else None
         for name, daemon in self.sim.daemons.items():
             self.ha[name] = ARMED | {"armed": not self.disarmed}
             daemon.ha = {"configured": True, "armed": not self.disarmed, "disarm": disarm}
@@ -87,6 +93,16 @@ class RebootingCluster(SimulatedCluster):
         for name, guest in self.services.items():
             if guest.state not in ("error", "stopped"):
                 self.move(name, guest, online)
+            elif guest.stops_at and guest.stops_at <= self.clock:
+                guest.runs, guest.stops_at = False, None
+
+    def stop_guest(self, service, state="stopped"):
+        """``ha-manager set --state``. ``qm shutdown`` and the web interface ask HA for ``stopped``."""
+        guest = self.services[service]
+        assert guest.state != "error" or state == "disabled", (
+            "in error state, must be disabled and fixed first"
+        )
+        guest.state, guest.target, guest.stops_at = "stopped", "", self.clock + SHUTDOWN_S
 
     def move(self, name, guest, online):
         if not (guest.target or guest.runs):
@@ -125,18 +141,20 @@ class RebootingCluster(SimulatedCluster):
         """Return the content of ha/manager_status."""
         services = {}
         for name, guest in self.services.items():
-            is_frozen = self.disarmed and guest.state == "started"
+            is_frozen = self.disarmed and self.disarm_mode == "freeze" and guest.state == "started"
             row = {"state": "freeze" if is_frozen else guest.state, "node": guest.node}
             optional = {"target": guest.target, "maintenance_node": guest.origin, "running": int(guest.runs)}
             services[name] = row | {"uid": str(guest.attempts)} | {key: v for key, v in optional.items() if v}
         states = dict.fromkeys(self.nodes, "online") | dict.fromkeys(self.away, "unknown")
         status = {
-            "timestamp": self.clock,
+            "timestamp": self.clock if self.manager_ended_at is None else self.manager_ended_at,
             "node_status": states | dict.fromkeys(self.in_maintenance, "maintenance"),
             "node_request": {name: {"maintenance": 1} for name in self.kept_free},
             "service_status": services,
         }
-        return status | {"disarm": {"mode": "freeze", "state": "disarmed"}} if self.disarmed else status
+        return (
+            status | {"disarm": {"mode": self.disarm_mode, "state": "disarmed"}} if self.disarmed else status
+        )
 
     def ha_manager_maintenance(self, name, node, enable, timeout):
         if enable and self.disarmed and node not in self.kept_free:
@@ -171,7 +189,7 @@ class RebootingCluster(SimulatedCluster):
     def corosync_ready_facts(self, name, brief=False):
         facts = super().corosync_ready_facts(name, brief)
         for service, guest in {} if brief else self.list_guests(name).items():
-            if guest.obstacle:
+            if guest.obstacle and guest.state != "stopped":
                 facts["ha"].setdefault("obstacles", {})[service] = [guest.obstacle]
         return facts
 
