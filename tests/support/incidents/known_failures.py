@@ -115,4 +115,10 @@ KNOWN_FAILURES = {
         "and is named again",
         "Writes hang on both networks, and no simulated reload gets through that loss.",
     ),
+    "a node boots after a failover, and neither of the links can take it back": KnownFailure(
+        """guide, migration network/3/old: bulk fails between pve1 and pve2; private loses 40 %;
+        pve1 goes off; operator; pve1 boots""",
+        "quorum: none on pve1, though public connects all",
+        "The others have quorum, and status names the repair. It does not skip a node that answers.",
+    ),
 }
