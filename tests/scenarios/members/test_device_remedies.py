@@ -189,3 +189,21 @@ def test_a_refusal_of_the_planner_keeps_its_remedy(site):
     assert get_finding(site.refuse(DEVICE, "disk-full"), "disk-full")["remedy"]
     site.sim.daemons["pve2"].full = False
     arrive(site)
+
+
+def test_status_restores_the_quorum_that_a_cut_has_cost_during_the_run(member_site, monkeypatch):
+    site = member_site(2, protect=False, device=True)
+    site.pillar["device"] = False
+    forget = site.world.nodes.corosync_device_forget
+
+    def cut_and_forget(name):
+        site.sim.dead = {"private"}
+        return forget(name)
+
+    monkeypatch.setattr(site.world.nodes, "corosync_device_forget", cut_and_forget)
+    (report,) = site.world.type(DEVICE)
+    text = get_finding(report, "device-failed")["text"]
+    assert text == format_message("device-no-quorum", nodes=["pve1", "pve2"])
+    site.succeed(site.type(text.partition(": ")[2])["verdict"]["command"])
+    site.succeed(DEVICE)
+    assert len(site.quorate) == 2 and not site.list_leftovers()
