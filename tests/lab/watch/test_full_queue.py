@@ -1,6 +1,6 @@
 """An armed watch beside a backup: TCP streams fill a switch's queue on the ring, and echoes are filtered.
 
-CALM_S is how long the watch must keep still.
+Single lost pings take one link down again and again. CALM_S is how long the watch must keep still.
 """
 
 import collections
@@ -42,6 +42,11 @@ with socket.create_connection(("{address("pve1", "vrack")}", 5201)) as connectio
     for _ in range(10_000): connection.sendall(bytes(1 << 20))
 """
 NO_ECHOES = "table inet quiet { chain echoes { type filter hook input priority 0; icmp type 8 drop; }; }"
+#: a slower queue takes a ping or pong of knet about this often. Totem's packets are all larger.
+LOST_PINGS = (
+    f"add rule inet quiet echoes ip saddr {address('pve3', 'vrack')} udp dport 5405 udp length < 100"
+    " numgen inc mod 31 0 drop"
+)
 
 
 @pytest.fixture
@@ -90,18 +95,21 @@ def fill_queue(lab):
 def test_a_full_queue_moves_nothing_and_real_loss_beside_it_is_left(lab):
     before = files(lab)
     results = collections.Counter()
+    lab.exec("pve1", ["nft", "-f", "-"], stdin=LOST_PINGS, check=True)
     with fill_queue(lab), StabilityMonitor(lab) as monitor:
         begun = time.time()
         while time.time() < begun + CALM_S:
             report = run(lab, "corosync.watch_look")[1]  # more often than the beacon would ask
-            print(f"{time.time() - begun:.0f} s: {watch(lab)['said']['text']}")
-            results[report["result"]] += 1
+            said = watch(lab)["said"]
+            print(f"{time.time() - begun:.0f} s: {said['text']}")
+            results[said["code"] if report["result"] == "already" else report["result"]] += 1
             time.sleep(10)
         queue = json.loads(run_on_switch(lab, f"tc -s -j qdisc show dev {PORT}"))[0]
         gap_s = max(monitor.find_longest_gap(node, begun) for node in lab.nodes)
         print(f"{results}; {queue['drops']} of {queue['packets']} dropped; {gap_s:.1f} s without a write")
         assert (files(lab), watch(lab)["last"]) == (before, None)
         assert gap_s < SAFE_LOSS and results["watch-healthy"]
+        assert results["watch-backup-dead"], "the link has not failed often enough to count as unstable"
         assert queue["drops"] > queue["packets"] / 1000 and 8 * queue["bytes"] > 0.8 * CALM_S * MBIT * 10**6
 
         fault = time.time()
