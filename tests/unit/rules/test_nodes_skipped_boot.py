@@ -11,7 +11,7 @@ from tests.support.simulator.joining_cluster import Joining
 )
 def test_the_package_of_the_remaining_nodes_decides(version, can_hang):
     backend = Joining("quorum")
-    cluster = backend.gather()[0]
+    cluster = backend.gather()[0].without(["pve2"])  # a freshly installed one has no old file
     cluster = cluster.with_nodes(cluster.node("pve1").with_facts(package={"version": version, "release": ""}))
     item = next(skipped(cluster.toward(backend.request.layout, ["pve2"])))
     assert item["code"] == "node-skipped" and ("systemctl stop corosync" in item["remedy"]) == can_hang
