@@ -32,7 +32,10 @@ def find_entered(view: NetworkView) -> dict[str, Role]:
     is_linked = bool(view.linked.get(preferred.network))  # a run tests a new link before it adds it
     if is_linked and not preferred.optional and not _is_preferred(view, preferred.network):
         entered[preferred.network] = Role.PREFERRED
-    if not view.usage[layout.primary].names and not _is_ring_leaving_primary(view):
+    # a ring may leave a dead network at once; the guard on the nodes keeps the names from following
+    has_link = any(link.network == layout.primary for link in layout.links.values())
+    is_losing_link = bool(view.linked.get(layout.primary)) and not has_link
+    if not view.usage[layout.primary].names and not is_losing_link:
         entered[layout.primary] = Role.NAMES
     return entered | dict.fromkeys(list_regained_networks(view.cluster), Role.REGAINED)
 
@@ -67,19 +70,6 @@ def list_sources(view: NetworkView) -> list[str]:
         for name, usage in view.usage.items()
         if usage.names or (usage.has_movable_users and not abandoned.isdisjoint(usage.addresses.values()))
     ]
-
-
-def _is_ring_leaving_primary(view: NetworkView) -> bool:
-    """Return whether an edit takes the links off the primary network; the nodes' guard keeps the names away.
-
-    A change from a recorded layout is no edit: it would drop that record, and then fail at the names.
-    """
-    layout = view.cluster.layout
-    record = view.cluster.find_newest_note(layout.cluster_name)
-    if record and record.layout != layout.name:
-        return False
-    has_link = any(link.network == layout.primary for link in layout.links.values())
-    return bool(view.linked.get(layout.primary)) and not has_link
 
 
 def _is_preferred(view: NetworkView, network: str) -> bool:

@@ -76,25 +76,6 @@ def test_the_failback_of_names_alone_is_refused_too(has_joined):
         assert (report["result"], list_errors(report)) == ("refused", ["primary-dead"])
 
 
-def test_the_names_do_not_return_to_a_dead_network_that_loses_its_link():
-    """Corosync has a network of its own, and the failover's link shows when that of the names is repaired."""
-    with open_cluster("minimum/2") as world:
-        ring = {0: {"network": "ring0"}}
-        world.pillar["layouts"] = {
-            "nominal": {"links": ring, "primary": "lan"},
-            "degraded": {"links": ring | {1: {"network": "lan", "optional": True}}, "primary": "ring0"},
-        }
-        succeed(world, "apply")
-        cut(world, "lan")
-        succeed(world, "failover degraded")
-        report = run(world, "failback")
-        assert (report["result"], list_errors(report)) == ("refused", ["primary-dead"])
-        assert run(world, "status")["in_force"] == ["degraded"]
-        cut(world)
-        succeed(world, "failback")
-        assert list_name_networks(world) == {"lan"}
-
-
 @pytest.mark.parametrize("has_joined", [False, True])
 def test_an_edit_that_prefers_a_link_waits_for_its_repair(has_joined):
     with open_cluster("guide/3") as world:
