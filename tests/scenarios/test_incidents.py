@@ -33,6 +33,12 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a second failover is killed when it has changed the priorities": """home lab, cable as link 1/3/old:
+        cable drops packets above 1450 bytes; operator; the pillar wants degraded; move_names cable unapplied;
+        cable returns; lan loses 10 %; kill after change 1; operator; lan returns""",
+    "a rollback without a node stops while a dead link has the priority": """minimum/4/old:
+        leave_lossy_links is on; operator; lossy links are never found down; the pillar wants degraded;
+        operator; pve1 goes off; lan fails after change 2; ring0 drops packets above 1000 bytes; operator""",
     "a failback moves the names, and restores an unstable network": """recommended, replication apart/2/old:
         move_names ring1 unapplied; operator; cable loses 40 % on pve1; lan fails after change 1; operator;
         failback""",

@@ -13,9 +13,8 @@ from typing import Any, cast
 
 from pve_corosync import commands
 from pve_corosync.api.settings import build_facts_call, compute_facts_timeout
-from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.layouts import pinned_layout
-from pve_corosync.cluster.layouts.position import locate, ranks_other_link_first
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.findings import Finding, errors
@@ -290,9 +289,7 @@ def _finish(run: LayoutRun, rollback: Rollback, done: bool, is_interrupted: bool
     good = [row.step for row in run.rounds if row.phase != "files" and not row.failed]
     if good:
         call["reached"] = run.build_record(good[-1].version)
-        if not done and ranks_other_link_first(
-            conf_copies.read(good[-1].conf)[0].interfaces, run.request.layout
-        ):
+        if not done:
             call["reached"]["halfway"] = True
     run.report.pop("confirm", None)
     if is_interrupted and rollback.has_steps_to_undo and rollback.target:
@@ -323,13 +320,14 @@ def _arm_inherited_ha(run: LayoutRun) -> bool:
 
 
 def _note_active(run: LayoutRun, version: int) -> None:
-    """Have the nodes note a layout that is active already, if highstate would leave it, or if its plan, its
-    base or the pillar's layout has changed."""
+    """Have the nodes note a layout that is active already, if highstate would leave it, if its run had
+    stopped, or if its plan, its base or the pillar's layout has changed."""
     request = run.request
     known = run.previous_record.to_dict() if run.previous_record else {}
     record = run.build_record(version)
     changed = bool(request.purpose) and any(known.get(key) != record[key] for key in pinned_layout.WORK)
     changed = changed or (request.applies_edits and known.get("base") != record["base"])
+    changed = changed or bool(known.get("halfway"))
     changed = changed or pinned_layout.is_record_outdated(request.config, run.observed)
     if changed or locate(run.observed, request.config.layouts).enforced != request.layout.name:
         run.give_back(request.nodes, reached=record)

@@ -124,7 +124,7 @@ class LayoutRecord:
     lowest: list[int] | None = None
     #: the run has left the daemons' preferred link as it was, so that link is no evidence against the layout.
     keeps_links: bool | None = None
-    #: the run has stopped before the daemons preferred the layout's link, so the layout does not run.
+    #: the run has stopped before its end, so the layout runs only if the daemons prefer its link.
     halfway: bool | None = None
 
     def list_left(self, networks: Networks) -> list[str]:

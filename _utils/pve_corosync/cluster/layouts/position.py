@@ -6,7 +6,6 @@ The pillar's ``layout`` is a wish and no evidence: it only breaks a tie.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -103,12 +102,6 @@ def prefers_other_link(cluster: Cluster, layout: Layout) -> bool:
     return _list_preferred_links(cluster, layout).isdisjoint(preferred)
 
 
-def ranks_other_link_first(interfaces: Mapping[int, Mapping], layout: Layout) -> bool:
-    """Return whether a file's ``interface`` blocks prefer another link than the layout does."""
-    wanted = rank_links({number: link.options for number, link in layout.links.items()})
-    return rank_links({number: interfaces.get(number, {}) for number in layout.links})[:1] != wanted[:1]
-
-
 def _weigh(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> LayoutEvidence | None:
     """Return the evidence for a layout; None if it does not run."""
     matched = match_links(cluster, layout)
@@ -145,6 +138,8 @@ def _may_be_edited(cluster: Cluster, layout: Layout, record: LayoutRecord | None
     preferred = [layout.links[number] for number in _list_preferred_links(cluster, layout)]
     if any(layout.abandons(link) for link in preferred):
         return False
+    if record and record.derived and record.wanted == layout.name != record.layout:
+        return False  # a failover has set the priorities, and the next one may have died without a record
     if record and _has_left(record, layout):
         return any(link.network in record.list_left(layout.networks) for link in preferred)
     return True
