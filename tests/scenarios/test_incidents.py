@@ -33,6 +33,10 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a node that rolled back alone has two links on a sound network": """home lab, cable as link 0/4/old:
+        leave_lossy_links is on; operator; cable fails; Ctrl-C after change 2; operator;
+        pve4 loses lan, the network of its minion; operator; hasty operator; the master is cut off; highstate;
+        hasty operator; lan returns on pve4""",
     "a second failover is killed when it has changed the priorities": """home lab, cable as link 1/3/old:
         cable drops packets above 1450 bytes; operator; the pillar wants degraded; move_names cable unapplied;
         cable returns; lan loses 10 %; kill after change 1; operator; lan returns""",

@@ -130,7 +130,9 @@ def _judge_links(cluster: Cluster, node: Node, numbers: set[int]) -> str:
     peers = [peer for peer in node.links if cluster.may_run(peer)]
     if not peers:
         return "?" if len(node.nodelist) > 1 else "up"
-    lost = [peer for peer in peers if any(cluster.is_path_down(node.name, peer, n) for n in numbers)]
+    # after a broken-off run, a node may have a second link on the network, which its peers lack
+    unseen = [peer for peer in peers if not any(node.seen(peer, n) for n in numbers)]
+    lost = [peer for peer in unseen if any(cluster.is_path_down(node.name, peer, n) for n in numbers)]
     others = cluster.answered.values()
     is_reached = any(other.seen(peer, number) for peer in lost for other in others for number in numbers)
     return "DOWN" if lost == peers or is_reached else "up"
