@@ -33,6 +33,8 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "the names' network loses heavily behind closed test ports": """recommended, replication apart/3/bare:
+        lan closes the test ports; lan loses 40 %""",
     "a node that rolled back alone has two links on a sound network": """home lab, cable as link 0/4/old:
         leave_lossy_links is on; operator; cable fails; Ctrl-C after change 2; operator;
         pve4 loses lan, the network of its minion; operator; hasty operator; the master is cut off; highstate;

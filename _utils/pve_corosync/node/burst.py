@@ -35,7 +35,7 @@ PAUSE_S = 0.002
 LINGER_S = 0.1
 #: if this many packets at the end get no reply, the path was cut, or a filter limits the rate of echoes.
 TAIL = 24
-#: how often two replies must follow a lost one in the quick burst. A rate limit has no time to recover there.
+#: how often two replies must follow a lost one in an unpaced burst. A rate limit cannot recover there.
 RECOVERIES = 3
 
 #: Linux's socket options that Python does not name (socket(7), ip(7), ipv6(7)).
@@ -88,13 +88,20 @@ def measure(send: Callable[[Sequence[int], float], list[bool]], mtu: int) -> Bur
             return None
         limit = largest if largest < mtu else None
         answered = [is_back for size, is_back in zip(sizes, answered) if size <= largest]
-    recoveries = [*zip(answered, answered[1:], answered[2:])].count((False, True, True))
+    recoveries = _count_recoveries(answered)
     if not all(answered):
         answered = send([SMALL, SMALL, SMALL, limit or mtu] * FULL_GROUPS, PAUSE_S)
     if not any(answered[-TAIL:]):
         return None
     result: Burst = {"sent": len(answered), "lost": answered.count(False), "limit": limit, "mtu": mtu}
+    if 0 < recoveries < RECOVERIES and 2 * result["lost"] > result["sent"]:
+        # heavy loss leaves few replies in a row, so it takes more packets to tell it from a rate limit
+        recoveries = _count_recoveries(send([SMALL] * result["sent"], 0))
     return result | {"scattered": True} if recoveries >= RECOVERIES else result
+
+
+def _count_recoveries(answered: list[bool]) -> int:
+    return [*zip(answered, answered[1:], answered[2:])].count((False, True, True))
 
 
 class Echo:

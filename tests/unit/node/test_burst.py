@@ -64,6 +64,15 @@ def test_random_loss_is_distinguished_from_a_rate_limit(every):
     assert sum("scattered" in measure(lose(0.2, 100 * every + seed)) for seed in range(50)) >= 45
 
 
+@pytest.mark.parametrize(("share", "at_least"), [(0.4, 95), (0.5, 70)])
+def test_heavy_loss_is_not_taken_for_a_rate_limit(share, at_least):
+    assert sum("scattered" in (measure(lose(share, seed)) or ()) for seed in range(100)) >= at_least
+
+
+def test_a_rate_limit_that_recovers_while_the_sender_pauses_is_no_loss():
+    assert "scattered" not in measure(lambda number, size: number in (20, 21, 170, 171) or number % 9 == 5)
+
+
 def test_a_blip_is_no_loss():
     assert measure(lambda number, size: not 5 <= number < 30)["lost"] == 0
 
