@@ -33,6 +33,9 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a ring moves while its fallback loses packets to a skipped member": """guide/3/generated:
+        the pillar is protected; operator; lossy links are never found down; public loses 30 % on pve1;
+        the minion of pve1 stops; renumber private; apply skip=pve1""",
     "the names' network loses heavily behind closed test ports": """recommended, replication apart/3/bare:
         lan closes the test ports; lan loses 40 %""",
     "a node that rolled back alone has two links on a sound network": """home lab, cable as link 0/4/old:

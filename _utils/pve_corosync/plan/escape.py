@@ -11,6 +11,7 @@ import math
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.busy_daemon import is_presumed
 from pve_corosync.cluster.ha import SAFE_LOSS
 from pve_corosync.cluster.networks import quality, reach
@@ -68,8 +69,7 @@ def find_escape(topology: Topology) -> Escape:
     paths: dict[Pair, set[Addresses]] = {}
     disturbed = {}
     for network, unstable in networks.unstable.items():
-        own = networks.usage[network].addresses.items()
-        sets = {rows for rows in address_sets(topology.goal, *topology.current.values()) if own >= set(rows)}
+        sets = _find_address_sets(networks, network)
         leaving = [pair for pair in topology.pairs if _prefers_other_network(topology, pair, sets)]
         busy = [pair for pair in unstable if any(map(is_presumed, map(topology.cluster.node, pair)))]
         if pairs := [pair for pair in leaving if pair in (*networks.disturbing.get(network, ()), *busy)]:
@@ -81,6 +81,12 @@ def find_escape(topology: Topology) -> Escape:
         for pair in leaving:
             if pairs or pair in unstable or not _is_last_path(topology, pair, sets):
                 paths.setdefault(pair, set()).update(sets)
+    if topology.whole and not disturbed:  # no rollback gets through once writes stall on a skipped member
+        for network in absent_members.find_unstable(networks):
+            sets = _find_address_sets(networks, network)
+            for pair in (*topology.pairs, *topology.watched):
+                if _prefers_other_network(topology, pair, sets) and not _is_last_path(topology, pair, sets):
+                    paths.setdefault(pair, set()).update(sets)
     ends = [set(pair) for pairs in disturbed.values() for pair in pairs]
     suspects = sorted(set.intersection(*ends) or set.union(*ends)) if ends else []
     measured = (
@@ -96,12 +102,20 @@ def list_unstable_addresses(topology: Topology) -> set[str]:
     if not quality.has_losses(topology.cluster):
         return set()
     networks = reach.NetworkView(topology)
-    return {address for name in networks.unstable for address in networks.usage[name].addresses.values()}
+    unstable = networks.unstable | absent_members.find_unstable(networks)
+    return {address for name in unstable for address in networks.usage[name].addresses.values()}
+
+
+def _find_address_sets(networks: reach.NetworkView, network: str) -> set[Addresses]:
+    """Return the address sets of a network's links, whether they run or the layout has them."""
+    topology = networks.topology
+    own = networks.usage[network].addresses.items()
+    return {rows for rows in address_sets(topology.goal, *topology.current.values()) if own >= set(rows)}
 
 
 def _is_last_path(topology: Topology, pair: Pair, sets: set[Addresses]) -> bool:
     """Return whether only links on these address sets connect a pair."""
-    connected = {topology.current[pair[0]][number].addresses for number in topology.connected[pair]}
+    connected = {topology.get_links(pair)[number].addresses for number in topology.connected[pair]}
     return bool(connected) and connected <= sets
 
 
