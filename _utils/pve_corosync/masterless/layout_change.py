@@ -40,7 +40,6 @@ from pve_corosync.run.request_commands import format_command, format_master_comm
 from pve_corosync.run.rollback import Rollback, build_rollback_request
 from pve_corosync.run.split_brain import Merge
 from pve_corosync.run.steady_links import await_steady_links
-from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
 
@@ -106,7 +105,6 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
             run.observed, findings = run.backend.gather_when_idle()
             run.select_layout()
             findings = await_steady_links(run, findings)
-            run.observed = complete_facts(run.request, run.backend, run.observed, Purpose.CHANGE, findings)
             local_step = _plan_quorate_step(run, run.make_plan(findings))
             if not local_step:
                 result = _plan_and_execute(run, findings)

@@ -245,6 +245,9 @@ planning-again/etc-pve | /etc/pve answers again: planning the rest
 saving | split brain: {nodes:and} {nodes:saves|save} /etc/pve first
 files-refused | a node refused the new files
 steady/waiting | {networks:and} kept failing until just now: waiting up to {seconds} s to see that it has stopped
+steady/counting | no test packet gets through {networks:and}: waiting up to {seconds} s for its link to connect
+link-unproven | the link on {networks:and} has not connected within {seconds} s, and no test packet shows whether it loses packets
+    -> repair {networks:and}; to measure it, allow ping between the nodes
 files-accepted | all nodes accept the new files
 step-begins | step {number}/{count} {act}: {text} (waits for {waits}, at most {seconds:g} s)
 step-begins/some | step {number}/{count} {act} on {nodes}: {text} (waits for {waits}, at most {seconds:g} s)

@@ -69,6 +69,26 @@ def check_measurements(cluster: Cluster) -> Iterator[Finding]:
         yield found("network-unmeasured", networks=networks, ports=[PORTS[0], PORTS[-1]])
 
 
+def list_unproven_links(cluster: Cluster) -> list[tuple[Pair, int]]:
+    """Return the links that a planned move would use before they have counted their pongs, untested."""
+    if cluster.is_rolling_back or not any(node.slow_links for node in cluster.members.values()):
+        return []
+    view = reach.view_networks(cluster)
+    if view.needs_failover or view.failed:
+        return []
+    unproven = []
+    topology = view.topology
+    for pair, counting in topology.counting.items():
+        number = topology.find_preferred_link(pair)
+        if number is None or number not in counting or not _loses_timers(view, number):
+            continue
+        link = topology.goal[number]
+        ends = {name: link.addresses.of[name] for name in pair}
+        if topology.get_links(pair)[number] == link and not quality.measure_path(cluster, ends):
+            unproven.append((pair, number))
+    return unproven
+
+
 def check_skipped_members(cluster: Cluster) -> Iterator[Finding]:
     """No step gets through while a skipped node stays a member over an unstable link."""
     if not cluster.skip or not quality.has_losses(cluster):

@@ -36,7 +36,7 @@ from pve_corosync.run.run import Interrupted, Outage, texts_by_node
 from pve_corosync.run.split_brain import Merge
 from pve_corosync.run.steady_links import await_steady_links
 from pve_corosync.run.step_monitor import StepMonitor
-from pve_corosync.run.survey import Purpose, complete_facts
+from pve_corosync.run.survey import complete_facts
 from pve_corosync.run.task_wait import await_start
 from pve_corosync.verification import step_effects
 
@@ -109,7 +109,6 @@ def apply(
 def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Result:
     """Plan from what was seen last, carry the plan out, and prove the layout; return the result."""
     findings = await_steady_links(run, findings)
-    run.observed = complete_facts(run.request, run.backend, run.observed, Purpose.CHANGE, findings)
     plan = run.record_plan(findings)
     if not plan or (not run.touched and run.refused(check_before_change(run, run.observed))):
         run.report_disarmed_ha(run.observed)

@@ -275,3 +275,18 @@ SEEDS = [FIRST_SEED + number for number in range(60)]
 )
 def test_a_drawn_incident_with_the_key_keeps_every_rule(seed):
     assert play(draw_sequence(seed)) is None, f"python -m tests.support.incidents --screens {seed}"
+
+
+@pytest.mark.parametrize("skip", ["", "skip=pve2"])
+def test_announced_work_waits_for_a_link_whose_loss_filters_hide(site, skip):
+    site.sim.no_echo = site.sim.no_test_ports = {"ring0"}
+    site.sim.down_share = 0.7
+    site.sim.lose("ring0", 10, "pve2")
+    site.world.settle()
+    work = f"failover avoid-ring1 until=2h why=work {skip}"
+    report = site.type(f"salt-run corosync.{work}")
+    assert [item["code"] for item in errors(report["findings"])] == ["link-unproven"]
+    assert (report["result"], list_slow(site)) == ("refused", ["ring0"])
+    site.sim.losses = {}
+    site.world.settle()
+    assert run(site, work)["result"] == "reached"
