@@ -53,7 +53,10 @@ def watched(tmp_path, forking, tree):
         result = lab.exec(
             "master", ["salt", "--out=json", "--static", "pve*", "state.apply", "corosync.watch"]
         )
-        assert result.stdout.count('"result": true') == 2, result
+        by_minion = json.loads(result.stdout)
+        assert len(by_minion) == 2, result
+        for states in by_minion.values():
+            assert {state["result"] for state in states.values()} == {True}, result
         heard = lab.folder / "master/salt/var/cache/salt/master/pve-corosync/prod/watch.json"
         wait_for(heard.exists, 30, what="a check of the watch")
         yield lab
