@@ -33,6 +33,9 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a lossy link is down toward a member without a minion": """home lab/3/generated:
+        add_ring cable; leave_lossy_links is on; operator; lossy links are mostly found down;
+        the minion of pve2 stops; lan loses 10 %; operator""",
     "a ring moves while its fallback loses packets to a skipped member": """guide/3/generated:
         the pillar is protected; operator; lossy links are never found down; public loses 30 % on pve1;
         the minion of pve1 stops; renumber private; apply skip=pve1""",

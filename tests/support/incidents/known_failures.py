@@ -38,13 +38,6 @@ KNOWN_FAILURES = {
         "and is refused: absent-cut",
         "Status tries the plan for all nodes. A console plans alone, and may not renumber its last link.",
     ),
-    "a lossy link is down toward a member without a minion": KnownFailure(
-        """home lab/3/generated: add_ring cable; leave_lossy_links is on; operator;
-        lossy links are mostly found down; the minion of pve2 stops; lan loses 10 %; operator""",
-        "stability: hosts file of pve1-pve3 is on the unstable lan, though cable is sound",
-        "The failover's first step waits for the lossy link to the skipped member.",
-        seeds=(7_000_034,),
-    ),
     "one pair has lost a network, and the only other one is unstable": KnownFailure(
         """home lab, cable as link 0/3/generated: cable has jumbo frames;
         cable drops packets above 1500 bytes; operator; lan fails between pve2 and pve3""",
