@@ -32,6 +32,8 @@ class Preferences:
             return
         results = {report.get("result") for report in self.reports}
         self.is_halfway = self.is_disturbed or not results.isdisjoint(("waiting", "interrupted"))
+        if "skip=" in line and results == {"reached"} and sim.dead:
+            self.world.reached_without_node[max(self._list_versions())] = self.reports[-1].get("layout")
         if not is_planned or self.is_disturbed:
             return
         for name, peer in itertools.permutations(self.judge.list_movable(), 2):
@@ -62,6 +64,8 @@ def check_active_layouts(world, active):
     is_whole = len(daemons) == len(sim.daemons) and all(networks == linked[0] for networks in linked)
     # while a node is off, the watch moves the names at once, and the links only when that node is back
     unranked = [layout for layout, skipped in world.watch_runs[-1:] if skipped]
+    if is_whole:  # the ranks of a typed failover without a node also outlast that node's rejoin
+        unranked.append(world.reached_without_node.get(daemons[0].version))
     if is_whole and not any(_is_run_by(world, row, daemons[0]) for row in world.pillar["layouts"].values()):
         # a run has died before its record. That looks like an edit of the priorities, and status names those
         unranked.append(world.pillar["layout"])

@@ -290,6 +290,7 @@ class Scenario:
         self.jids = itertools.count(20261218000000000001)
         self.events = []  # (tag, data) of those that the master has sent
         self.calls = []  # (function, nodes, names of the arguments) of what it has published
+        self.reached_without_node = {}  # version -> the layout that a typed run with skip= has reached
         self.context = {}  # ``__context__`` of the runners
         self.master_fields = {}  # those of ``master.Master`` that a test replaces
         self.has_master = True
