@@ -33,6 +33,10 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a failover is resumed beside a backup, an hour after the repair": """home lab/3/generated:
+        add_ring cable; operator; the pillar wants degraded; operator; cable loses 20 %;
+        lan fails after change 1; operator; lan returns; cable returns; the pillar wants nominal;
+        an hour passes; a backup begins on pve1""",
     "a lossy link is down toward a member without a minion": """home lab/3/generated:
         add_ring cable; leave_lossy_links is on; operator; lossy links are mostly found down;
         the minion of pve2 stops; lan loses 10 %; operator""",

@@ -12,6 +12,7 @@ fails then (``cfs_write_file`` in PVE/Cluster.pm), so a planned move waits for a
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection, Mapping, Sequence
 from typing import TypedDict
 
@@ -29,6 +30,8 @@ MIGRATION, OTHER_TASK, PACKAGES = "migration", "task", "packages"
 TASKS_RUNNING = "tasks-running"
 #: seconds between two checks.
 POLL_S = 3.0
+#: seconds for which the fault of a failover counts, although no test shows it now: loss comes and goes.
+FAULT_S = 600
 
 
 class AwaitedTask(TypedDict):
@@ -52,12 +55,13 @@ def choose_kinds(is_planned: bool, force: Collection[str]) -> list[str]:
 
 
 def leaves_failed_network(cluster: Cluster) -> bool:
-    """Return whether a move leaves a network that is down or unstable, or was at the failover.
+    """Return whether a move leaves a network that is down or unstable, or was at a recent failover.
 
     :param cluster: seen from the layout of the move.
     """
     record = cluster.find_newest_note(cluster.layout.cluster_name)
-    if record and record.layout == cluster.layout.name and {*(record.causes or {}).values()} - {ASKED}:
+    is_recent = record and record.layout == cluster.layout.name and time.time() - record.since < FAULT_S
+    if record and is_recent and {*(record.causes or {}).values()} - {ASKED}:
         return True
     view = view_networks(cluster)
     left = {*view.left}.difference(list_regained_networks(cluster))
