@@ -33,6 +33,9 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a node quits on its old file while another has yet to boot": """guide/3/old:
+        pve3 goes off; private fails; the watch checks;
+        the power returns pve1=235 pve2=190 pve3=170 private=135 public=215""",
     "a failover is resumed beside a backup, an hour after the repair": """home lab/3/generated:
         add_ring cable; operator; the pillar wants degraded; operator; cable loses 20 %;
         lan fails after change 1; operator; lan returns; cable returns; the pillar wants nominal;

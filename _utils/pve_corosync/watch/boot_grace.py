@@ -183,12 +183,23 @@ def _describe_missing(diagnosis: Diagnosis) -> str:
 
 def _have_writes_stopped(diagnosis: Diagnosis) -> bool:
     """Return whether a node has had quorum since its boot, and cannot write now or in some seconds."""
+    if _is_quorum_only_apparent(diagnosis):
+        return False
     stalled = {name for pairs in diagnosis.networks.disturbing.values() for pair in pairs for name in pair}
     return any(
         node.had_quorum and (name in stalled or not node.quorate or _is_losing_member(node))
         for name, node in diagnosis.observed.answered.items()
         if node.runs or node.armed
     )
+
+
+def _is_quorum_only_apparent(diagnosis: Diagnosis) -> bool:
+    """Return whether a node has yet to boot, and a daemon that quit at once may explain a past quorum."""
+    cluster = diagnosis.observed
+    nodes = cluster.answered.values()
+    if any(node.quorate or node.armed for node in nodes) or cluster.nodelist.keys() <= {*cluster.answered}:
+        return False
+    return any(node.quit_on_old_file for node in nodes)
 
 
 def _is_losing_member(node: Node) -> bool:
