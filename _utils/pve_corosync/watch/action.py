@@ -176,7 +176,8 @@ class WatchAction:
                 if self.seen.runs not in (None, cluster_store.list_journals(managed.folder)):
                     raise RunError(found("watch-run-under-way", "master"))  # the links may be others now
                 about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
-                return TimerRun(request, managed).execute((self.seen.observed, self.seen.findings), **about)
+                known = (self.seen.with_dead_locks, self.seen.findings)
+                return TimerRun(request, managed).execute(known, **about)
 
         findings = self._ha_refuses(request, self.seen.observed, state)
         ran: Report = {"retcode": exit_codes.FAILED} if findings else salt_master.reported("apply", run, {})
@@ -279,7 +280,7 @@ class WatchAction:
             with managed.lock(has_outage=lambda: self.seen.facts.may_displace or managed.has_outage()):
                 known = None  # after a run that began since, this one asks again
                 if cluster_store.list_journals(managed.folder) == self.seen.runs:
-                    known = (self.seen.observed, self.seen.findings)
+                    known = (self.seen.with_dead_locks, self.seen.findings)
                 nobody = ProgressScreen(lambda text: None, managed.elapsed)
                 about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
                 if self.may_choose and request.layout.name != self.home and not request.keeps_links:

@@ -165,6 +165,7 @@ class Answers:
     change_mark: float  #: ``WatchStore.read_change_mark`` at that time
     facts: WatchedCluster  #: what is decided on
     observed: Cluster
+    with_dead_locks: Cluster  #: only for a run, which must take them over
     findings: list[Finding]
     runs: list[str] | None  #: the journals that were there; None if a run was changing things
     failover: Failover  #: the one that status would name, if the watch may choose
