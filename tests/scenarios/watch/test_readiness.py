@@ -194,3 +194,18 @@ def test_status_says_that_the_run_under_way_is_that_of_the_watch():
         verdict = reports[0]["verdict"]
         assert verdict["kind"] == "busy" and world.messages[verdict["text"]][0] == "watch/running"
         assert "watch" in stage.call_args_list[0].kwargs["by"], "the finding run-busy names it"
+
+
+def test_a_blocker_ends_during_a_backup():
+    with open_watched_cluster("guide/3", home="auto", healthy_for=60) as line:
+        line.cut_network("private")
+        line.watch(40)
+        line.world.nodes.start_task("pve2", seconds=20_000)
+        line.bring_up("private")
+        line.watch(200)
+        line.world.stopped_minions.add("pve3")
+        line.watch(700)
+        assert list_blocked(line.world)
+        line.world.stopped_minions.clear()
+        line.watch(900)
+        assert not list_blocked(line.world)

@@ -233,3 +233,16 @@ def test_a_rejoin_that_fails_is_reported_and_tried_again_ever_more_rarely():
         assert not line.outsiders
         for function in ("journal", "report"):
             assert line.world.run(f"corosync.{function}")["retcode"] == 0
+
+
+@pytest.mark.parametrize(
+    "is_off", [False, pytest.param(True, marks=pytest.mark.nightly)], ids=["its rejoin fails", "it is off"]
+)
+def test_root_gets_a_mail_when_a_pair_has_lacked_a_node_for_an_hour(is_off):
+    with open_with_restored_node("recommended/2", "pve2") as line:
+        line.world.nodes.mails.clear()
+        line.world.nodes.stage_says["pve2"] = "the disk is read-only"
+        if is_off:
+            line.world.power_off("pve2")
+        line.watch(4200)
+        assert "pve1" in line.outsiders and len(line.world.nodes.mails) == 1
