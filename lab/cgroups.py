@@ -13,6 +13,8 @@ from pathlib import Path
 
 from lab.shell import LabError, note, wait_for
 
+#: the variable by which tests/run learns what the labs of a suite have cost.
+CPU_LOG = "LAB_CPU_LOG"
 #: seconds between two lines about a program that takes minutes.
 TELL_EVERY = 20
 #: lines that are shown of the output of a program that has failed.
@@ -67,6 +69,14 @@ def run_long(stage: str, argv: list[str], log: Path, cgroup: Path) -> None:
         output = TERMINAL.sub("", log.read_text(encoding="utf-8", errors="replace"))
         note("\n".join(output.strip().splitlines()[-SHOWN_LINES:]))
         raise LabError(f"{stage} failed with exit code {child.returncode}; the whole output is in {log}")
+
+
+def log_cpu_seconds(cgroup: Path) -> None:
+    """Add the CPU seconds of a cgroup as a line to the file that :data:`CPU_LOG` names, if any."""
+    words = _lines(cgroup / "cpu.stat")
+    if CPU_LOG in os.environ and "usage_usec" in words:
+        with suppress(OSError), open(os.environ[CPU_LOG], "a", encoding="ascii") as log:
+            print(int(words[words.index("usage_usec") + 1]) / 1e6, file=log)
 
 
 def kill(cgroup: Path) -> None:

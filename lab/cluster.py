@@ -178,6 +178,7 @@ class Lab:
                 folder.rmdir()
         if self.record.folder.exists():
             shutil.rmtree(self.record.folder)
+        cgroups.log_cpu_seconds(cgroup)
         cgroups.kill(cgroup)  # and the keeper, now that it has nothing to do
 
     def status(self):

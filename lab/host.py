@@ -27,9 +27,7 @@ REPO = Path(__file__).resolve().parent.parent
 def require_root():
     """Refuse early: every act of the lab needs root."""
     if os.geteuid() != 0:
-        raise LabError(
-            "the lab mounts file systems and makes network namespaces, which needs root: put sudo in front"
-        )
+        raise LabError("the lab mounts file systems and makes network namespaces, which needs root")
 
 
 def prepare():

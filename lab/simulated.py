@@ -20,7 +20,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from lab import requirements, seed
+from lab import requirements, seed, venvs
 from lab.host import REPO
 from lab.marks import Keeper
 from lab.naming import SHORT, Naming
@@ -33,8 +33,6 @@ from lab.state import MASTER, node_names
 
 #: the Debian release whose Salt is installed; the project itself takes any Salt from 3006 on.
 SUITE = "trixie"
-#: Salt needs it for times such as "tomorrow" only, and it would have to be built with a compiler.
-LEFT_OUT = "timelib"
 #: what the nodes share of /etc/pve.
 FOLDERS, FILES = ("priv", "ha", "firewall"), ("corosync.conf", "datacenter.cfg")
 #: a checkout may hold what Python compiled.
@@ -339,12 +337,6 @@ def python_with_salt() -> str:
     """Return a Python that has Salt: this one, or that of a virtual environment, which is made once."""
     if importlib.util.find_spec("salt"):
         return sys.executable
-    if not importlib.util.find_spec("ensurepip"):  # Debian has it in a package of its own
-        if os.geteuid() or not shutil.which("apt-get"):
-            raise LabError("there is no Salt, and nothing to install it with: apt-get install python3-venv")
-        note("installing python3-venv")
-        run(["apt-get", "-qq", "update"], timeout=300)
-        run(["apt-get", "-qq", "-y", "--no-install-recommends", "install", "python3-venv"], timeout=300)
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
     folder = cache / "pve-corosync" / f"salt-{sys.version_info.major}.{sys.version_info.minor}"
     python, ready = folder / "bin/python", folder / "ready"
@@ -352,12 +344,6 @@ def python_with_salt() -> str:
     key = requirements.build_cache_key(SUITE)
     if not ready.exists() or ready.read_text() != key:
         note(f"installing {salt} in {folder}. This happens once, and takes a minute or two")
-        run([sys.executable, "-m", "venv", "--clear", folder], timeout=60)
-        variables = [f"{name}={value}" for name, value in requirements.build_pip_variables().items()]
-        pip = ["env", *variables, python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-        run([*pip, "--no-deps", salt], timeout=300)
-        result = run([python, "-c", "import importlib.metadata as m; print(*m.requires('salt'), sep='\\n')"])
-        needs = [line for line in result.stdout.splitlines() if LEFT_OUT not in line]
-        run([*pip, *needs], timeout=300)
+        venvs.build(folder, SUITE)
         ready.write_text(key)
     return str(python)

@@ -71,6 +71,8 @@ def pytest_configure():
     """Let Ctrl-C work as on a terminal, and give all messages other words if WORDS=other is set."""
     # a shell script starts its background jobs with SIGINT ignored, and their children inherit that
     signal.signal(signal.SIGINT, signal.default_int_handler)
+    if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:  # by nohup; unlike that, a handler is not inherited
+        signal.signal(signal.SIGHUP, lambda *_: None)
     gc.set_threshold(GC_THRESHOLD)
     if os.environ.get("WORDS") == "other":
         from tests.support import other_words

@@ -50,7 +50,7 @@ def test_a_machine_that_can_run_no_lab_says_why(machine, monkeypatch, tmp_path):
     with pytest.raises(LabError, match="may not mount.*CAP_SYS_ADMIN"):
         host.prepare()
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
-    with pytest.raises(LabError, match="needs root: put sudo"):
+    with pytest.raises(LabError, match="needs root"):
         host.prepare()
 
 
