@@ -22,6 +22,7 @@ from pve_corosync.report import Report
 from pve_corosync.run import certificate_phase, name_phase, rehearsal, replication_phase, service_phase
 from pve_corosync.run.link_change import remove_backup_link
 from pve_corosync.run.outage_monitor import run_single_phase
+from pve_corosync.run.phase_layout import select_phase_layout
 
 __virtualname__ = "corosync"
 
@@ -105,7 +106,8 @@ def move_primary(
     the names.
 
     layout
-        The name of a layout. Default: ``corosync:layout`` in the pillar.
+        The name of a layout. Default: the pillar's, if its links run and its networks are up; otherwise
+        the active one.
 
     test
         Show what would be done, and change nothing.
@@ -157,8 +159,8 @@ def update_certs(
     restored if the renewal fails. API clients that pin a certificate need its new fingerprint.
 
     layout
-        The layout whose primary addresses the certificates must cover. Default: ``corosync:layout`` in
-        the pillar.
+        The layout whose primary addresses the certificates must cover. Default: the pillar's, or the
+        active one if a failover has moved the names.
 
     renew
         True renews every certificate. By default, a certificate is renewed if it is damaged or expired,
@@ -253,7 +255,8 @@ def replicate(
     unreachable address is reported after 5 s.
 
     layout
-        The layout whose primary addresses the jobs must use. Default: ``corosync:layout`` in the pillar.
+        The layout whose primary addresses the jobs must use. Default: the pillar's, or the active one if a
+        failover has moved the names.
 
     timeout
         Seconds to wait for one job, at most 3600. A slower job keeps running, and does not count as
@@ -283,13 +286,17 @@ def replicate(
     return _run(replication_phase.replicate, progress, layout, skip, force, cluster, timeout=timeout)
 
 
-def _run(work: Callable[..., Report], progress: bool, *wanted: Any, **how: Any) -> Report:
+def _run(work: Callable[..., Report], progress: bool, layout: str | None, *wanted: Any, **how: Any) -> Report:
     """Do what follows the links of the layout that is asked for."""
-    managed, request = managed_cluster.load_with_request(salt_master.of(globals()), *wanted)
-    if how.get("test") or work in (rehearsal.probe, rehearsal.probe_failovers):
-        with managed.lock(progress, gives_way=True):
+    managed, request = managed_cluster.load_with_request(salt_master.of(globals()), layout, *wanted)
+    is_probe = work in (rehearsal.probe, rehearsal.probe_failovers)
+    is_preview = is_probe or bool(how.get("test"))
+    moves_names = work is name_phase.move_primary
+    with managed.lock(progress, gives_way=is_preview, has_outage=None if is_preview else managed.has_outage):
+        if not layout and not is_probe:
+            request = select_phase_layout(request, managed, moves_names)
+        if is_preview:
             return work(request, managed, **how)
-    with managed.lock(progress, has_outage=managed.has_outage):
         report = run_single_phase(work, request, managed, **how)
-        has_moved_names = work is name_phase.move_primary and report["result"] in ("done", "already")
+        has_moved_names = moves_names and report["result"] in ("done", "already")
         return remove_backup_link(request, managed, report) if has_moved_names else report

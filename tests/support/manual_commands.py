@@ -32,3 +32,9 @@ def read_commands(page):
                 line += " " + next(lines).strip()
             commands += [span for span in re.findall(r"`([^`]+)`", line) if re.match(PROGRAMS, span)]
     return {heading: list(dict.fromkeys(found)) for heading, found in sections.items() if found}
+
+
+def read_guide_steps():
+    """Return this project's commands in the table that sets them beside the procedure by hand."""
+    lines = read_commands("docs/commands.md")["By hand, and here"]
+    return [line for line in lines if line.startswith("salt")]

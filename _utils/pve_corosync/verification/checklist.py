@@ -327,7 +327,8 @@ def _options(world: World, node: Node) -> Iterable[str]:
         block = node.conf.interfaces.get(number, {})
         have = {key: value for key, value in block.items() if key in link_options.PILLAR_NAMES}
         if not any(has_options(have, link, number in numbers) for numbers in world.yielding):
-            yield f"link {number} has {have or 'no options'}"
+            options = ", ".join(f"{key} {value}" for key, value in have.items())
+            yield f"link {number} has {options or 'no options'}"
     totem = world.layout.totem
     if PacketSize(world.cluster, world.layout).is_excused():
         totem = totem | {KNET_MTU: world.cluster.view.totem.get(KNET_MTU)}
