@@ -13,6 +13,7 @@ from typing import Literal
 
 from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.layouts.position import locate
+from pve_corosync.cluster.quorum_loss import predict_loss
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_search import CUT_OFF, Failover, Reason, find_skippable
@@ -73,6 +74,17 @@ def _advise_all(diagnosis: Diagnosis) -> Advice:
             failover = failover_choice.choose_move(diagnosis, down)
         return Advice("traffic", down, failover)
     return Advice("", down)
+
+
+def find_stalling_minority(diagnosis: Diagnosis) -> list[str]:
+    """Return the nodes without which the others keep quorum, on paths that were measured as sound."""
+    view = diagnosis.networks
+    minority = _cover_pairs([*itertools.chain(*view.disturbing.values())], {*diagnosis.nodes})
+    loss = predict_loss(view.cluster, *map(view.cluster.node, minority))
+    if not loss or loss.losers or len(loss.others) < 2:
+        return []
+    paths = itertools.product(view.disturbing, itertools.combinations(loss.others, 2))
+    return minority if all(view.is_up(*path) and view.measure(*path) for path in paths) else []
 
 
 def _explain_loss(diagnosis: Diagnosis, node: str) -> Reason:

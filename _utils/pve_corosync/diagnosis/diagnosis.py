@@ -248,12 +248,14 @@ class Diagnosis:
         ]
 
     def _describe_cut(self, networks: list[str], pairs: tuple[Pair, ...]) -> str:
-        """Describe networks that are down between the same nodes, and name the cards without a carrier."""
+        """Describe networks that are down between the same nodes, with lost carriers and blocked ports."""
         down = self._describe_down_pairs(networks, pairs)
         cards = []
         for network in networks:
             if nodes := self.networks.list_unplugged(network):
                 cards.append(format_message("down/cards", network=network, nodes=nodes))
+            elif ports := self.networks.list_blocked_ports(network):
+                cards.append(format_message("down/port", network=network, ports=ports))
         return format_message("down/carrier", down=down, cards="; ".join(cards)) if cards else down
 
     def _describe_down_pairs(self, networks: list[str], pairs: tuple[Pair, ...]) -> str:

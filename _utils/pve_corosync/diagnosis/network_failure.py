@@ -16,7 +16,7 @@ from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.messages import format_message
 from pve_corosync.rules import knet
-from pve_corosync.rules.networks import describe_instability
+from pve_corosync.rules.networks import describe_instability, describe_repair
 
 KIND = "dead-link"
 #: Corosync sends on an unstable network.
@@ -43,7 +43,8 @@ def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
     headline = diagnosis.format_message(key, place=diagnosis.describe_active_layout(), cause=cause)
     absent = absent_members.list_members(view, stalling)
     if absent and not absent_members.has_substitute(view, stalling):
-        return Conclusion(UNSTABLE, f"{headline} {format_message('unstable/repair', networks=networks)}")
+        text = format_message("unstable/repair", repair=describe_repair(view, networks))
+        return Conclusion(UNSTABLE, f"{headline} {text}")
     if skipped := [name for name in absent if name in diagnosis.skip]:
         text = diagnosis.format_message("unstable/skipped", nodes=skipped)
         return Conclusion(UNSTABLE, f"{headline} {text}")
@@ -102,7 +103,9 @@ def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:
         return repair and replace(repair, notes=[*others, *repair.notes])
     notes = _describe_unanswered(diagnosis)
     fields = _describe_failure(diagnosis, diagnosis.failed_networks)
-    if links := _list_down_links(diagnosis):
+    if all(map(diagnosis.networks.list_blocked_ports, busy)):
+        text = diagnosis.format_message("dead-link/port", **fields)
+    elif links := _list_down_links(diagnosis):
         notes.append(format_message("dead-link/repair", networks=fields["networks"], links=links))
         text = diagnosis.format_message("dead-link/move", **fields, users=_list_services(diagnosis, busy))
     else:
@@ -162,11 +165,14 @@ def _describe_unanswered(diagnosis: Diagnosis) -> list[str]:
 def _describe_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> str:
     """Return the sentences that say what is down, and what to repair."""
     fields = _describe_failure(diagnosis, down)
-    if users := _list_services(diagnosis, diagnosis.networks.select_cut(down)):
+    view = diagnosis.networks
+    cut = [name for name in view.select_cut(down) if not view.list_blocked_ports(name)]
+    if users := _list_services(diagnosis, cut):
         fields["cause"] = format_message("unreachable-network/cause", down=fields["cause"], users=users)
     if links := _list_down_links(diagnosis):
         return diagnosis.format_message("dead-link", **fields, links=links)
-    return diagnosis.format_message("unreachable-network", **fields)
+    repair = describe_repair(view, [*down])
+    return diagnosis.format_message("unreachable-network", **fields, repair=repair[0].upper() + repair[1:])
 
 
 def _describe_failure(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from pve_corosync.cluster.networks import reach
 from pve_corosync.cluster.networks.network_usage import Usage, find_unlocated_storages, find_usage
 from pve_corosync.cluster.networks.shared_link import find_shared_link
 from pve_corosync.messages import format_message
+from pve_corosync.rules.networks import list_cures
 
 
 def describe_outage(cluster: Cluster, down: Collection[str]) -> list[str]:
@@ -17,9 +18,11 @@ def describe_outage(cluster: Cluster, down: Collection[str]) -> list[str]:
     if not down:
         return []
     lines = []
-    for name, usage in find_usage(cluster).items():
-        if name in down and usage.has_fixed_users:
-            lines.append(format_message("users-down", network=name, users=list_fixed_users(usage)))
+    view = reach.view_networks(cluster)
+    for name, usage in view.usage.items():
+        if name in down and usage.has_fixed_users and not view.list_blocked_ports(name):
+            key = "users-down/unstable" if name in view.unstable and name not in view.cut else "users-down"
+            lines.append(format_message(key, network=name, users=list_fixed_users(usage)))
     return lines + _describe_doubts(cluster)
 
 
@@ -32,6 +35,9 @@ def describe_risks(cluster: Cluster) -> list[str]:
             lines.append(
                 format_message("users-risk/both" if usage.has_movable_users else "users-risk/fixed", **fields)
             )
+            if usage.links and len(cluster.layout.links) == 1:
+                users = list_fixed_users(replace(usage, arbiter=False))
+                lines.append(format_message("load/only-link", network=name, users=users))
         elif usage.has_movable_users and not usage.links:
             lines.append(format_message("users-risk", network=name, users=list_services(usage)))
     return lines + _describe_doubts(cluster)
@@ -74,8 +80,10 @@ def describe_shared_link(cluster: Cluster) -> list[str]:
 
     :param cluster: seen from the active layout, or from that of a preview.
     """
-    shared = find_shared_link(cluster)
-    return [format_message("users-share", network=shared.network, users=shared.users)] if shared else []
+    if not (shared := find_shared_link(cluster)):
+        return []
+    warning = format_message("users-share", network=shared.network, users=shared.users)
+    return [warning, format_message("load/cure", cures=list_cures(shared.users))]
 
 
 def list_users(usage: Usage) -> list[str]:

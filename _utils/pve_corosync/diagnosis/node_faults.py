@@ -55,6 +55,8 @@ def find_slow_writes(cluster: Cluster) -> NodeFault | None:
     shares = [f"{node.io_pressure:.0f} % on {node.name}" for node in nodes if node.io_pressure is not None]
     pressure = format_message("slow-writes/pressure", shares=shares) if shares else ""
     text = format_message("slow-writes", nodes=[node.name for node in nodes], pressure=pressure)
+    if len(nodes) == 1:
+        text = format_message("slow-writes/port", text=text, node=nodes[0].name)
     return _build_fault(cluster, nodes, text, SHOW_DISKS)
 
 

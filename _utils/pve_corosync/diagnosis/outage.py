@@ -11,7 +11,7 @@ from pve_corosync.cluster import absent_members, quorum_loss
 from pve_corosync.cluster.cluster import components
 from pve_corosync.cluster.node import Presence
 from pve_corosync.diagnosis import detached_nodes, rejoin
-from pve_corosync.diagnosis.advice import advise_failover
+from pve_corosync.diagnosis.advice import advise_failover, find_stalling_minority
 from pve_corosync.diagnosis.diagnosis import (
     Command,
     Conclusion,
@@ -24,6 +24,7 @@ from pve_corosync.diagnosis.failover_search import Failover, Reason
 from pve_corosync.findings import Finding, errors
 from pve_corosync.messages import MESSAGES, format_message
 from pve_corosync.rules import votes
+from pve_corosync.rules.networks import describe_repair
 
 #: reasons that only a repair of the network, or of an unreachable node, removes.
 CONNECTIVITY_REASONS = ("corosync-stopped", "goal-cannot-carry", "node-silent", "nothing-to-add")
@@ -79,7 +80,8 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
     """Return the advice and the command that restore quorum."""
     advice = advise_failover(diagnosis)
     if advice.irreplaceable:
-        return format_message("unstable/repair", networks=list(advice.irreplaceable)), Command()
+        repair = describe_repair(diagnosis.networks, advice.irreplaceable)
+        return format_message("unstable/repair", repair=repair), Command(notes=_offer_stop(diagnosis))
     failover = advice.failover
     is_live = failover.strategy == "live"
     if not failover.layout or (diagnosis.hung and (not is_live or advice.need == "traffic")):
@@ -126,6 +128,18 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
             on_master = commands.to_layout(failover.layout, diagnosis.wanted, not is_live, skip=failover.skip)
             notes += Command(on_master).format_note("failover/master")
     return f"{text}:", replace(command, notes=notes)
+
+
+def _offer_stop(diagnosis: Diagnosis) -> list[str]:
+    """Return the note on how a sound majority gets to write again. It costs too much for a command."""
+    nodes = find_stalling_minority(diagnosis)
+    others = [name for name in diagnosis.with_quorum if name not in nodes]
+    if not nodes or all(diagnosis.observed.node(name).write_hangs is False for name in others):
+        return []
+    armed = [name for name in nodes if diagnosis.nodes[name].armed]
+    price = format_message("unstable/stop/ha", nodes=armed) if armed else ""
+    stop = diagnosis.node_command(nodes, "service.stop corosync")
+    return stop.format_note("unstable/stop", nodes=nodes, others=others, price=price)
 
 
 def advise_consoles(diagnosis: Diagnosis, silent: list[str]) -> tuple[str, Command]:

@@ -8,12 +8,14 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks.reach import view_networks
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.conf.startup_settings import list_enabled_options
 from pve_corosync.diagnosis.link_bonds import check_bonds
 from pve_corosync.findings import Finding, found
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.protection import find_free_number, list_second_links
+from pve_corosync.rules.networks import put_load_first
 from pve_corosync.rules.nodes import in_clear
 from pve_corosync.tools.package_versions import OLD_FILE_FIX, is_older
 
@@ -103,7 +105,8 @@ def _check_link_quality(cluster: Cluster) -> Iterator[Finding]:
             yield found("link-bad", nodes=sorted(pair), latency_ms=slow[pair], **data)
         elif max(downs.values(), default=0) > MAX_DOWNS:
             pair = max(downs, key=lambda pair: downs[pair])
-            yield found("link-bad", "unstable", nodes=sorted(pair), downs=downs[pair], **data)
+            item = found("link-bad", "unstable", nodes=sorted(pair), downs=downs[pair], **data)
+            yield put_load_first(view_networks(cluster), item)
 
 
 def _check_latency_precision(cluster: Cluster) -> Iterator[Finding]:

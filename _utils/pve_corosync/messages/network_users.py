@@ -12,6 +12,7 @@ user/storage | the storage {storage}
 user/iscsi-storage | the storage {storage} (unless it has a second path)
 user/arbiter | the arbiter
 users-down | WARNING: {users:and} {users:uses|use} {network}, which is down. No failover can move {users:it|them}: repair {network}.
+users-down/unstable | WARNING: {users:and} {users:uses|use} {network}, which is unstable. No failover can move {users:it|them}.
 users-stay | WARNING: {users:and} {users:stays|stay} on {network}, and will be unreachable while it is down.
 users-share | WARNING: {users:and} {users:shares|share} {network} with Corosync's last link.
 users-unknown | The network of the shared {storages:storage|storages} {storages:and} is not known. `pvesm status` on a node shows whether {storages:it works|they work}.
@@ -26,6 +27,6 @@ storage-inactive | the storage {storage} is not active on {nodes:and}
     -> on {nodes[0]}: pvesm status --storage {storage}
 storage-unknown | not known whether the storages of {nodes:and} are active: {why}
     -> on {nodes[0]}: pvesm status; a mount that hangs blocks it
-unreachable-network | {cluster} has quorum{place}, but {cause}. Repair {networks:and}.
+unreachable-network | {cluster} has quorum{place}, but {cause}. {repair}.
 unreachable-network/cause | {down}, which stops {users:and}
 """  # noqa: E501

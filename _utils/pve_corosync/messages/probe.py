@@ -40,7 +40,7 @@ rehearse | try the files and ssh
 rehearsed | layout {layouts[0]} passed: {tested:;}
 rehearsed/several | the failovers to {layouts:and} passed: {tested:;}
 rehearsed/ports | UDP {ports:and} {ports:is|are} open
-rehearsed/no-ports | no port was tested
+rehearsed/no-ports | links that are connected already need no port test
 rehearsed/files | Corosync accepts {count} {count:file|files}
 rehearsed/ssh | ssh connects over {networks:and}
 port-on | {port} on {network}

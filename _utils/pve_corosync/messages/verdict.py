@@ -10,6 +10,8 @@ down | {networks:and} {networks:is|are} down between {nodes:and}
 down/node | {networks:and} {networks:is|are} down on {node}
 down/from | {networks:and} {networks:is|are} down between {node} and the other nodes
 down/cards | {network} has no carrier on {nodes:and}
+down/port | {network} passes test packets, so a firewall may block UDP port {ports}
+down/open-port | allow UDP port {ports} on {network} in every firewall between the nodes; the link comes back by itself
 down/carrier | {down} ({cards})
 down/pairs | {networks:and} {networks:is|are} down between {pairs}
 unstable/loss | {network} loses about {percent} % of its packets{place}
@@ -26,6 +28,7 @@ pauses/one | Corosync on {node} stood still for {longest:.0f} s
 refused-writes | pmxcfs refuses writes to /etc/pve on {nodes:and}
 refused-writes/full | pmxcfs refuses writes to /etc/pve on {nodes:and}, whose disk is full or read-only
 slow-writes | writes to /etc/pve hang on {nodes:and}: a disk is slow, or pmxcfs is stuck{pressure}
+slow-writes/port | {text}; or the switch port of {node} is full
 slow-writes/pressure |  (waiting for disks: {shares})
 other-version | {nodes:and} {nodes:runs|run} version {version} of corosync.conf, the others version {theirs}
 installed | {nodes:and} {nodes:is|are} freshly installed
@@ -141,7 +144,7 @@ paused | {cluster} {quorum}, but {fault}. A pause takes links down and stalls wr
 read-only/refused | {cluster} has quorum, but {fault}. Unless quorum has only just returned, it needs a restart, as after a full disk. Guests keep running:
 read-only/full | {cluster} has quorum, but {fault}. Make room first:
 read-only/then | Then restart pmxcfs, which does not recover by itself:
-read-only/nodes | {cluster} has quorum, but {fault}. This shows which:
+read-only/nodes | {cluster} has quorum, but {fault}. Check disk and pmxcfs:
 read-only/stalls | {cluster} has quorum, but writes to /etc/pve hang on {nodes:and}. Corosync can stay stuck after packet loss, and then repeats "Retransmit List". Read the logs:
 read-only/off | {cluster} has quorum, but /etc/pve is not mounted on {nodes:and}. Start its service:
 
@@ -150,13 +153,16 @@ unstable | {cluster} has quorum{place}, but writes stall: {cause}.
 unstable/may-stall | {cluster} has quorum{place}, but Corosync sends on an unstable network: {cause}.
 unstable/skipped | Remove {nodes:and} from skip, since a failover must move {nodes:its|their} Corosync too.
 unstable/consoles | {nodes:and} {nodes:does|do} not answer, and a failover must move {nodes:its|their} Corosync too. Type on every console:
-unstable/repair | No other network is better: repair {networks:and}.
+unstable/repair | No other network is better: {repair}.
+unstable/stop | {others:and} can write again if you stop Corosync on {nodes:and}, which then {nodes:has|have} no quorum.{price}
+unstable/stop/ha |  HA THEN RESETS {nodes:and}, with {nodes:its|their} guests; after the boot, stop Corosync again.
 dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
 counting | {cluster} has quorum. Link {link} ({network}) answers again, and Corosync takes it back within {seconds} s.
 dead-link/risk | ; some nodes have only one link left
 dead-link/home | {sentence} Then fail back:
 dead-link/until-then | {sentence} Until then, fail over:
 dead-link/move | {cluster} has quorum{place}, but {cause}, which stops {users:and}{risk}. Fail over:
+dead-link/port | {cluster} has quorum{place}, but {cause}{risk}. Open the port, or fail over:
 dead-link/console | {cluster} has quorum{place}, but {cause}, which stops {users:and}. Fail over from the console of {node}:
 dead-link/ask | {cluster} has quorum{place}, but {cause}, which stops {users:and}. Repair {networks:and}, or check from the console of {node}:
 dead-link/repair | Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.

@@ -49,7 +49,25 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
         if is_entered or would_stall or _drops_last_sound_link(view, network):
             yield found(CODE, "entered", words=words, **data)
         elif network in view.unstable:
-            yield found(CODE, severity="warning", words=words, **data)
+            yield put_load_first(view, found(CODE, severity="warning", words=words, **data))
+
+
+def put_load_first(view: reach.NetworkView, item: Finding) -> Finding:
+    """Return a finding on a bad network, whose remedy begins with load if that may be the cause."""
+    network = item["data"]["network"]
+    if cures := list_cures(view.list_bulk_users(network)):
+        return item | {"remedy": format_message("load/first", network=network, cures=cures, **item)}
+    return item
+
+
+def list_cures(bulk_users: Collection[str]) -> list[str]:
+    return [format_message(f"cure/{user}") for user in bulk_users]
+
+
+def describe_repair(view: reach.NetworkView, networks: Collection[str]) -> str:
+    """Return what ends the faults of some networks, as part of a sentence."""
+    loaded = [name for name in networks if name in view.unstable and view.list_bulk_users(name)]
+    return format_message("load/or-repair" if loaded else "load/repair", loaded=loaded, networks=networks)
 
 
 def check_measurements(cluster: Cluster) -> Iterator[Finding]:

@@ -43,6 +43,11 @@ class Usage:
         return self.ceph or bool(self.storages) or self.arbiter
 
     @property
+    def bulk_users(self) -> list[str]:
+        """The users that can fill it, by the names of their fields."""
+        return [user for user in ("ceph", "storages", "migration", "replication") if getattr(self, user)]
+
+    @property
     def connects_nodes(self) -> bool:
         """Whether a user needs the nodes to reach each other on it; a server may have a cable to each."""
         return bool(self.links) or self.has_movable_users or self.ceph

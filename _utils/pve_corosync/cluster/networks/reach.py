@@ -25,10 +25,12 @@ from pve_corosync.cluster.networks.quality import (
     blame_down_link,
     combine,
     is_disturbing,
+    list_bursts,
     list_disturbing_paths,
     measure_path,
 )
 from pve_corosync.cluster.topology import Topology
+from pve_corosync.pillar.link_options import port
 
 
 class NetworkState(enum.Enum):
@@ -106,6 +108,22 @@ class NetworkView:
         return sorted(
             name for name, node in members.items() if paths.is_unplugged(node, addresses.get(name, ""))
         )
+
+    def list_blocked_ports(self, network: str) -> list[int]:
+        """Return the UDP ports of a network's links, if test packets pass wherever these are down."""
+        ports = set()
+        for pair in self.cut.get(network, ()):
+            if len(list_bursts(self.cluster, self.get_ends(network, pair))) < len(pair):
+                return []
+            options = self.cluster.node(pair[0]).interfaces
+            ports |= {port(number, options.get(number, {})) for number in self.usage[network].links}
+        return sorted(ports)
+
+    def list_bulk_users(self, network: str) -> list[str]:
+        """Return the users whose load could explain a network's fault. It explains no cut or size limit."""
+        if network not in self.usage or network in self.cut or self.quality(network).limit:
+            return []
+        return self.usage[network].bulk_users
 
     def is_unstable_at(self, network: str, node: str) -> bool:
         """Return whether a node loses packets on a network, and not merely to a peer with a bad cable."""
