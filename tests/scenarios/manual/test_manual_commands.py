@@ -48,15 +48,15 @@ RUN_ELSEWHERE = {
     "salt pve1 ha_manager.disarm": ("tests/lab/failover/test_ha.py", "disarmed(cluster)"),
     "salt pve1 ha_manager.arm": ("tests/lab/failover/test_ha.py", "disarmed(cluster, False)"),
     "salt pve1 pvesr.end_receives 100": ("tests/lab/failover/test_transfers.py", '"pvesr.end_receives"'),
-    "salt pve2 state.apply": ("tests/lab/setup/test_recommended.py", '"Rebuild a node"'),
-    "sudo lab/demo": ("tests/lab/failover/test_story.py", "Story"),
+    "salt 'pve2*' state.apply": ("tests/lab/setup/test_recommended.py", '"Rebuild a node"'),
+    "lab/demo": ("tests/lab/failover/test_story.py", "Story"),
 } | dict.fromkeys(
     read_commands("docs/install.md")["Four commands"][:3],
     ("tests/lab/support/installed.py", '"Four commands"'),
 )
 #: ``{command: why no test runs it}``
 NOT_RUN = {
-    "sudo tests/run": "it runs these tests",
+    "tests/run": "it runs these tests",
     "mv /etc/pve/nodes/pve2/qemu-server/100.conf /etc/pve/nodes/pve1/qemu-server/": "Proxmox VE's own step",
     "qm start 100": "Proxmox VE's own step",
     "pvecm expected 1": "the page forbids it",
