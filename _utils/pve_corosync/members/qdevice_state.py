@@ -17,7 +17,7 @@ from pve_corosync.members.nodelist_entry import find_read_only
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout, QuorumDevice
 from pve_corosync.rules import next_boot
-from pve_corosync.rules.votes import format_manual_repair, has_arbiter
+from pve_corosync.rules.votes import format_manual_repair, format_tie_breaker, has_arbiter
 
 #: a valid certificate name, also used in a file name: ``corosync-qnetd-certutil -n``.
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
@@ -44,8 +44,7 @@ def find_uncertified(services: dict[str, dict], authority: str, cluster: str) ->
 
 def find_stale_services(services: dict[str, dict], layout: Layout, wanted: QuorumDevice) -> list[str]:
     """Return the nodes whose service is stopped or disabled, or runs with other settings than wanted."""
-    prefer = wanted.prefer
-    tie_breaker = str(layout.nodes[prefer].nodeid) if prefer else "lowest"
+    tie_breaker = format_tie_breaker(layout, wanted)
     return [
         name
         for name, row in services.items()
@@ -128,6 +127,9 @@ def _check_manual_setup(view: Topology, layout: Layout, wanted: QuorumDevice) ->
     nodes = lacking or [*view.members]
     if not cluster.view.qdevice:
         return [found("device-refused", "minion", words={"host": wanted.host, "nodes": nodes})]
+    if not lacking and addresses.canonical(cluster.view.device.get("net.host", "")) == wanted.host:
+        value = format_tie_breaker(layout, wanted)  # pvecm cannot set it
+        return [found("device-refused", "prefer", words={"value": value, "nodes": nodes})]
     setup = format_manual_repair(cluster, nodes, wanted.host)
     return [found("device-refused", "minion-repair", words={"setup": setup})]
 

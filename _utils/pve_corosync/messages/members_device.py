@@ -31,6 +31,8 @@ device-refused/minion | corosync:device:minion is missing: the arbiter's machine
     -> add the id of its Salt minion to the pillar. If it has none, on the arbiter: apt install corosync-qnetd; on {nodes:and}: apt install corosync-qdevice; then on {nodes[0]}: pvecm qdevice setup {host}
 device-refused/minion-repair | corosync:device:minion is missing: the arbiter's machine has to sign certificates
     -> add the id of its Salt minion to the pillar. If it has none, {setup}
+device-refused/prefer | the quorum device prefers another node than the pillar does. Without corosync:device:minion, you must change that by hand
+    -> set `tie_breaker: {value}` in the section quorum.device.net of /etc/pve/corosync.conf, with a higher config_version; then on {nodes:and}: systemctl restart corosync-qdevice
 device-network | the arbiter {host} is on {network}, the network of the links: both would fail at the same time
     -> give corosync:device:host an address on another network
 device-network/existing | the arbiter {host} is on {network}, the network of the links: it helps if a node fails, but not if {network} does
@@ -67,6 +69,7 @@ device-no-quorum | no quorum on {nodes}: {salt-run:corosync.status}
 device-no-vote | the arbiter {host} gives no vote to {nodes}
 device-no-vote/after | the arbiter {host} gives no vote to {nodes} after {seconds} s: on {nodes[0]}: corosync-qdevice-tool -s; on the arbiter: journalctl -u corosync-qnetd
 arbiter-silent | {minion}, the arbiter's minion, does not answer: salt {minion} test.ping
+arbiter-unknown | the master knows {count} minions with the address {host}
 arbiter-failed | {minion}: {what}: {error}
 exit-code | exit code {code}
 """  # noqa: E501

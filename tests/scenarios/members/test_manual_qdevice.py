@@ -1,6 +1,10 @@
 """Proxmox VE's own commands, which screens print for an arbiter without a minion, lead to a QDevice."""
 
+import re
+
 import pytest
+from pve_corosync import conf
+from pve_corosync.plan.plan import Step
 
 from tests.support.remedies.following import find_finding, follow_remedy
 from tests.support.remedies.pvecm_qdevice import follow_manual_setup
@@ -23,6 +27,27 @@ def test_the_first_qdevice_is_set_up(open_cluster):
     follow_by_hand(premises, DEVICE, "device-refused/minion")
     assert premises.world.run("corosync.device")["result"] == "already"
     assert premises.world.run("corosync.device", test=True)["result"] == "test"
+
+
+@pytest.mark.parametrize("preferred", ["pve1", pytest.param("pve2", marks=pytest.mark.nightly)])
+def test_the_preferred_node_is_set_in_the_file_because_pvecm_cannot(open_cluster, preferred):
+    premises = open_cluster("2")
+    sim = premises.sim
+    premises.pillar["device"] = {"host": premises.device["host"], "prefer": preferred}
+    setup = find_finding(lambda: premises.world.run("corosync.device"), "device-refused/minion")
+    follow_manual_setup(premises, setup["remedy"])
+
+    def edit_file(item):
+        file = conf.parse(sim.daemons["pve1"].cluster)
+        file.set("quorum.device.net.tie_breaker", re.search(r"tie_breaker: (\d+)", item["remedy"])[1])
+        file.set_version(file.version + 1)
+        sim.take(Step("cluster", file.version, file.text, ""))
+        for name in re.findall(r"pve\d", item["remedy"]):
+            sim.start_qdevice(name)
+
+    follow_remedy(premises, DEVICE, "device-refused/prefer", edit_file)
+    premises.set_dead("private")
+    assert premises.list_quorate() == [preferred]
 
 
 def test_the_qdevice_moves_to_another_arbiter(open_cluster):

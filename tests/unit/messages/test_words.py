@@ -145,6 +145,8 @@ def test_findings_on_a_qdevice_match_the_golden_file(written):
         found[name] = devices.carry_out(devices.cluster(wanted))["findings"]
     backend = devices.cluster()
     devices.carry_out(backend)
+    preferring = {"host": devices.HOST, "prefer": "pve2"}
+    found["prefer without a minion"] = devices.carry_out(backend, preferring)["findings"]
     backend.nodes["pve2"] = dict(devices.NOTHING)
     found["repair without a minion"] = devices.carry_out(backend, {"host": devices.HOST})["findings"]
     devices.edited(backend, devices.HOST, shared["host"])
