@@ -166,6 +166,10 @@ class MasterRunBackend(base.BaseBackend):
         journals = map(cluster_store.read_journal, cluster_store.list_journals(self.folder))
         return find_leftovers(journals, self.jid, time.time())
 
+    def find_minions_at(self, address: str) -> set[str]:
+        """Return the minions that have an IP address, by their cached grains."""
+        return self.master.accepted(address, "ipcidr")
+
     def list_active_runs(self) -> list[str]:
         """Return the run that holds the lock of this cluster, if it is another one."""
         jid = cluster_store.find_lock_holder(self.folder)

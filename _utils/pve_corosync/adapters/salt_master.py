@@ -132,7 +132,8 @@ def _accepted(opts: dict, target: str | list[str], kind: str) -> set[str]:
     second.
     """
     keys = salt.utils.minions.CkMinions(opts)
-    return set(keys.check_minions(target, tgt_type=kind)["minions"]) & set(keys._pki_minions())
+    greedy = kind != "ipcidr"  # an address would also match each minion whose grains are not cached
+    return set(keys.check_minions(target, tgt_type=kind, greedy=greedy)["minions"]) & set(keys._pki_minions())
 
 
 def _reached(opts: dict, minions: list[str]) -> set[str]:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Any, cast
 
+from pve_corosync import addresses
 from pve_corosync.cluster import response_schemas
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.responses import extract_error, shorten_error
 from pve_corosync.findings import Finding, found
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped
@@ -45,9 +47,10 @@ class Arbiter:
             raise Stopped(format_message("arbiter-failed", minion=self.minion, what=function, error=error))
         return value
 
-    def _run_program(self, *argv: str) -> str:
+    def _run_program(self, *argv: str, wait: float = WAIT) -> str:
         """Run a program on the arbiter and return its standard output."""
-        result = self._call("cmd.run_all", {"cmd": list(argv), "python_shell": False, "ignore_retcode": True})
+        kwarg = {"cmd": list(argv), "python_shell": False, "ignore_retcode": True}
+        result = self._call("cmd.run_all", kwarg, wait)
         if result["retcode"]:
             error = (
                 result["stderr"] or result["stdout"] or format_message("exit-code", code=result["retcode"])
@@ -88,6 +91,12 @@ class Arbiter:
             return [found("device-arbiter", "namesake", nodes=[], words=params)]
         return []
 
+    def list_clients(self, cluster: str) -> list[int]:
+        """Return the nodeids that are connected. The wait is short, because the cluster may lack quorum."""
+        wait = self.run.settings["gather_timeout"]
+        text = self._run_program("corosync-qnetd-tool", "-l", "-c", cluster, wait=wait)
+        return qdevice.list_client_ids(text)
+
     def read_ca_certificate(self) -> str:
         """Return the arbiter's CA certificate, as PEM."""
         text = self._run_program("certutil", "-L", "-d", f"sql:{STORE}", "-n", "QNet CA", "-a")
@@ -103,3 +112,24 @@ class Arbiter:
             return "".join(signed.split())
         finally:
             self._call("file.remove", {"path": path})
+
+
+def check_leaving_node(run: Procedure, node: str, cluster: Cluster) -> Finding:
+    """Return an error if the arbiter still sees the node, and else the warning that it must stay off."""
+    host = cluster.view.device.get("net.host", "")
+    name = run.request.layout.cluster_name
+    try:
+        clients = _find_arbiter(run, host).list_clients(name)
+    except Stopped as error:
+        return found("remove-keep-off", "unasked", node=node, words={"error": error})
+    if cluster.nodelist.get(node, {}).get("nodeid") in clients:
+        return found("remove-alive", "arbiter", node=node, words={"host": host})
+    return found("remove-keep-off", node=node)
+
+
+def _find_arbiter(run: Procedure, host: str) -> Arbiter:
+    """Return the arbiter in use by its address: with ``device: false``, the pillar names no minion."""
+    minions = run.backend.find_minions_at(host) if addresses.parse(host) else set()
+    if len(minions) != 1:
+        raise Stopped(format_message("arbiter-unknown", host=host, count=len(minions)))
+    return Arbiter(run, QuorumDevice(host, minions.pop(), None))

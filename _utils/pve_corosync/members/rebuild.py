@@ -10,7 +10,7 @@ from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.members import join_harm, qdevice
+from pve_corosync.members import join_firewall, join_harm, qdevice
 from pve_corosync.members.guest_survey import read_inventory
 from pve_corosync.members.join import (
     Join,
@@ -110,7 +110,8 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
         _remove_old_entry(run, join)
         _admit_addresses(run, join, cluster)
         _exchange_ssh_keys(run, join)
-        _join(run, join, format_message("join", **params))
+        with join_firewall.admit_masters(run, node, join.member):
+            _join(run, join, format_message("join", **params))
     result = _put_in_service(run, node, "rebuilt", new_keys=True)
 
     run.add_findings(*find_old_keys(run, node, join.member, joined=True))

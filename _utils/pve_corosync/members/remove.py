@@ -19,7 +19,7 @@ from pve_corosync.cluster import conf_copies, device_votes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.members import qdevice
+from pve_corosync.members import arbiter, qdevice
 from pve_corosync.members.nodelist_entry import (
     check_same_config,
     find_device_users,
@@ -69,6 +69,8 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
         cluster = run.observe_cluster()  # the others had answered before the one that is off was given up
     others = _list_remaining(request, node, cluster)
     if is_out(layout, node, cluster):  # an earlier removal was cut off, or someone typed pvecm delnode
+        if (cluster.view.qdevice or _drops_device(request)) and not _is_reinstalled(node, cluster):
+            run.add_findings(found("remove-keep-off", node=node))
         if test:
             return run.ends("test", format_message("take-out/already", node=node))
         return _name_what_is_left(run, node, others, others[0], cluster, "already")
@@ -87,6 +89,9 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
             findings += _only_cut_off(run, node, member, addresses)
         jobs = run.query_node(member, "pvesr.list")
         findings += in_use(node, run.query_node(member, "pvecm.guests"), jobs, no_quorum)
+    is_alive = any(item["code"] == "remove-alive" for item in findings)
+    if cluster.view.qdevice and member and not is_alive and not _is_reinstalled(node, cluster):
+        findings.append(arbiter.check_leaving_node(run, node, cluster))
     if run.refused([yielding(item, force) for item in findings]):
         return "refused"
     absent = _list_absent(node, cluster)

@@ -28,6 +28,8 @@ rebuild-qdevice | the cluster has a quorum device, but the rebuilt node has neit
     -> after the rebuild, {setup}; or, if the arbiter has a Salt minion, set corosync:device:minion, then: {salt-run:corosync.device}
 rebuild-qdevice/open | {nodes} does not use the quorum device yet: {error}
     -> {salt-run:corosync.device}
+rebuild-firewall | the join turns on the cluster's firewall on {node}, which may cut off its minion for five minutes. The rule for the master could not be added: {error}
+    -> if {node} stops answering, wait, or restart salt-minion at its console; then: {salt-run:corosync.rebuild {node}}
 rebuild-guests | gone from /etc/pve/nodes while {node} joined: {paths}
     -> look in the task log whether somebody has removed {paths:that guest|those guests}. If not, the disks may still exist: restore only the configuration from a backup
 rebuild-replication | the replicas on {node} are gone with its old disk; the next run of {jobs} sends them again: {seen}
@@ -70,6 +72,12 @@ remove-in-pillar | the pillar still has {node}
     -> remove it from corosync:nodes, then: salt '*' saltutil.refresh_pillar; {salt-run:corosync.verify}
 remove-alive/ssh | {node} answers on {address}: it is only cut off, and its guests may run
     -> repair its network; or power it off at its console, if you do not need it any more
+remove-alive/arbiter | {node} is connected to the arbiter {host}: it is only cut off, and its guests may run
+    -> repair its network; or power it off at its console, if you do not need it any more
+remove-keep-off | if {node} runs after its removal, an arbiter can give it a quorum of its own, and guests could run twice
+    -> keep {node} off: never boot its old disk on the network again
+remove-keep-off/unasked | the arbiter could not be asked whether {node} still runs ({error}). If it does, both sides can have quorum after its removal
+    -> check its power at its console now, and keep {node} off: never boot its old disk on the network again
 remove-no-quorum | no quorum on {nodes:and}: the vote of {node} is missing
     -> start {node} again; if it is gone for good and stays off, see runbook.md in the manual
 remove-no-quorum/forced |
@@ -94,6 +102,7 @@ checks/diskless | the cluster works, but guests lack their disks
 join/guests-gone | {node} has joined, but a guest has vanished meanwhile
 join/not-true | {node} is a member, but some checks failed
 admit/firewall | open the firewall for {node}
+admit/masters | accept the Salt master in the host.fw of {node}
 admit | authorize the ssh key of {node} on {member}
 know | add the host key of {host} on {node}
 members-have | Proxmox VE knows {node} as {address}

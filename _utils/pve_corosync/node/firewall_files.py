@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from pve_corosync import conf
 from pve_corosync.cluster.facts import CLUSTER_FW, VMLIST
-from pve_corosync.node import cluster_file, etc_pve_client, files, subprocesses
+from pve_corosync.node import cluster_file, etc_pve, etc_pve_client, files, subprocesses
 from pve_corosync.tools import firewall
 
 Edit = Callable[[bytes], bytes]
@@ -23,9 +23,9 @@ WRITE_TIMEOUT = 30.0
 LOAD_TIMEOUT = 25.0
 
 
-def get_host_fw() -> str:
-    """Return the name of this node's host.fw in ``/etc/pve``."""
-    return f"nodes/{files.host()}/host.fw"
+def get_host_fw(node: str = "") -> str:
+    """Return the name of a node's host.fw in ``/etc/pve``; by default, of this node's."""
+    return f"nodes/{node or files.host()}/host.fw"
 
 
 def read_host_options() -> dict[str, bool]:
@@ -80,18 +80,23 @@ def update_cluster_fw(edit: Edit, test: bool) -> str:
     return diffs[-1] if has_written or test else ""
 
 
-def update_host_fw(edit: Edit, test: bool) -> str:
-    """Edit this node's host.fw if that changes its meaning; return the diff. An empty file is removed."""
-    name = get_host_fw()
+def update_host_fw(edit: Edit, test: bool, node: str = "") -> str:
+    """Edit a node's host.fw if that changes its meaning; return the diff. An empty file is removed."""
+    name = get_host_fw(node)
     old = _read(name)
     new = edit(old or b"")
     if firewall.same(old or b"", new):
         return ""
     if not test:
         if old is not None:
-            files.back_up("host.fw", old)
-        etc_pve_client.replace(WRITE_TIMEOUT, name, old, new or None, f"firewall-host-{files.host()}")
+            files.back_up(f"{node}-host.fw" if node else "host.fw", old)
+        etc_pve_client.replace(WRITE_TIMEOUT, name, old, new or None, f"firewall-host-{node or files.host()}")
     return conf.diff_changed_lines(old or b"", new, name)
+
+
+def remove_empty_folder(node: str) -> None:
+    """Remove a node's folder if it is empty: it would pass for a node."""
+    subprocesses.run(["rmdir", files.path(f"{etc_pve.BASE}/nodes/{node}")], WRITE_TIMEOUT)
 
 
 def wait_until_loaded() -> str:

@@ -116,6 +116,9 @@ class MasterBackend(RunBackend, Protocol):
     def call_outside_minion(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
         """Call a function on a minion outside the cluster; return its return event, or None."""
 
+    def find_minions_at(self, address: str) -> set[str]:
+        """Return the minions that have an IP address, by their cached grains."""
+
     def list_active_runs(self) -> list[str]:
         """Return the IDs of other active runs on this cluster."""
 

@@ -28,6 +28,11 @@ def has_clients(text: str) -> bool:
     return "Client address:" in text
 
 
+def list_client_ids(text: str) -> list[int]:
+    """Return the nodeids that ``corosync-qnetd-tool -l`` lists (corosync-qdevice, qnetd-ipc-cmd.c)."""
+    return [int(nodeid) for nodeid in re.findall(r"(?m)^ +Node ID (\d{1,10}):", text)]
+
+
 def parse_common_name(text: str) -> str:
     """Return the subject's name of the certificate that ``certutil -L`` describes; "" if there is none."""
     return _find_group(r'Subject: "CN=(.*)"', text)

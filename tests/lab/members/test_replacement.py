@@ -13,9 +13,10 @@ from pve_corosync.cluster.ha import FENCE_AFTER
 
 from lab import seed
 from lab.cluster import Lab, wait_for
+from lab.runbook import commands
 from tests.lab.support import arbiter
+from tests.lab.support.installed import reinstall_with_minion, type_line
 from tests.lab.support.phases import codes, run
-from tests.lab.support.reinstalled import reinstall
 from tests.lab.support.seen import QuorumMonitor, list_outages
 
 pytestmark = pytest.mark.nightly
@@ -42,22 +43,39 @@ def get_remedy(report, code):
     return next(item["remedy"] for item in report["findings"] if item["code"] == code)
 
 
+def wait_for_rules(lab, node):
+    table = ["nft", "list", "table", "ip", "pvefw"]
+    wait_for(lambda: lab.exec(node, table).returncode == 0, 60, every=2, what=f"the firewall of {node}")
+
+
+def turn_on_firewall(lab, nodes):
+    lab.write(nodes[0], "/etc/pve/firewall/cluster.fw", "[OPTIONS]\nenable: 1\n")
+    for node in nodes:
+        wait_for_rules(lab, node)
+        lab.exec(node, ["lab-reset", "minion"], check=True)
+    lab.wait_minions()
+
+
 @pytest.fixture
 def pair(lab_prefix):
-    """pve1 and pve2 with a QDevice; pve3 is freshly installed, and in no pillar."""
+    """pve1 and pve2 with a QDevice and the firewall; pve3 is new, lacks our code, and is in no pillar."""
     with Lab(f"{lab_prefix}-replace", nodes=3) as lab:
         arbiter.start(lab)
-        reinstall(lab, "pve3")
+        reinstall_with_minion(lab, "pve3")
         wait_for(lambda: "pve3" not in lab.members("pve1"), 30, what="pve3 to leave")
         lab.exec("pve1", ["pvecm", "delnode", "pve3"], check=True)
         wait_for(lambda: "pve3" not in lab.read("pve2", "/etc/corosync/corosync.conf"), 30, what="the file")
-        write_pillar(lab, ["pve1", "pve2"], arbiter.DEVICE)
+        lab.exec("pve1", ["rm", "-r", "/etc/pve/nodes/pve3"], check=True)
+        turn_on_firewall(lab, ["pve1", "pve2"])
+        write_pillar(lab, ["pve1", "pve2"], arbiter.DEVICE | {"prefer": "pve1"})
         follow(lab, "salt-run corosync.device")
         yield lab
 
 
 def test_a_dead_node_is_replaced_and_the_survivor_keeps_quorum(pair):
-    lab, begun = pair, time.time()
+    lab = pair
+    refuse_beside_a_node_that_only_the_arbiter_sees(lab)
+    begun = time.time()
     lab.crash("pve2")
     wait_for(lambda: lab.members("pve1") == ["pve1"] and lab.writable("pve1"), 60, what="pve1 to go on")
 
@@ -77,8 +95,13 @@ def test_a_dead_node_is_replaced_and_the_survivor_keeps_quorum(pair):
     assert sum(before_join) < 1, "Corosync drops the vote a moment before it lowers the quorum"
 
     write_pillar(lab, ["pve1", "pve3"], arbiter.DEVICE)
-    lab.salt("-L", "pve1,pve3", "state.apply", "corosync.firewall", check=True)
-    report = follow(lab, "salt-run corosync.rebuild pve3")
+    type_line(lab, f"salt-key -y -d {lab.minion('pve2')}")
+    *first, rebuild, highstate = (line.replace("pve4", "pve3") for line in commands("Add a node", "nodes.md"))
+    for line in first:
+        type_line(lab, lab.retarget(line))
+    report = follow(lab, rebuild)
+    wait_for_rules(lab, "pve3")
+    type_line(lab, lab.retarget(highstate))
     with QuorumMonitor(lab) as setup:
         follow(lab, get_remedy(report, "device-differs"))
     outages = list_outages(lab, "pve1", begun)
@@ -90,6 +113,20 @@ def test_a_dead_node_is_replaced_and_the_survivor_keeps_quorum(pair):
     lab.crash("pve1")
     wait_for(lambda: lab.members("pve3") == ["pve3"] and lab.writable("pve3"), 60, what="pve3 to go on")
     remove_beside_a_dead_arbiter(lab, "pve1", "pve3")
+
+
+def refuse_beside_a_node_that_only_the_arbiter_sees(lab):
+    rules = "iifname lo accept; tcp sport 5403 accept;"
+    table = (
+        f"table inet cut {{ chain input {{ type filter hook input priority -50; policy drop; {rules} }}; }}"
+    )
+    table += "\nadd chain inet cut output { type filter hook output priority 0; }"
+    table += "\nadd rule inet cut output udp dport 5405-5412 drop\n"
+    lab.exec("pve2", ["nft", "-f", "-"], stdin=table, check=True)
+    wait_for(lambda: lab.members("pve1") == ["pve1"] and lab.writable("pve1"), 60, what="pve1 to go on")
+    arbiter.wanted(lab, False, ["pve1"])
+    assert "remove-alive" in codes(run(lab, "corosync.remove", "pve2")[1])
+    arbiter.wanted(lab, arbiter.DEVICE, ["pve1"])
 
 
 def remove_beside_a_dead_arbiter(lab, dead, survivor):

@@ -36,7 +36,7 @@ def test_a_joining_node_that_is_off_is_looked_for(open_cluster):
 def test_a_dead_member_is_skipped(open_cluster):
     premises = open_cluster("4")
     premises.lose("pve2")
-    premises.install("pve6")
+    premises.install("pve6", is_synced=True)
     follow_remedy(premises, "salt-run corosync.rebuild pve6", "rebuild-silent/skip")
 
 
@@ -76,7 +76,7 @@ def test_files_that_differ_are_made_equal(fresh, line, key):
 
 def test_a_nodeid_that_is_taken_is_corrected(open_cluster):
     premises = open_cluster()
-    premises.install("pve6")
+    premises.install("pve6", is_synced=True)
     nodes = premises.pillar["nodes"]
     ids = {name: nodes[name]["nodeid"] for name in ("pve1", "pve6")}
     nodes["pve1"]["nodeid"], nodes["pve6"]["nodeid"] = ids["pve6"], ids["pve1"]
@@ -139,7 +139,7 @@ def test_a_rebuilt_node_gets_the_qdevice_once_the_pillar_names_the_arbiters_mini
 
 def test_the_qdevice_is_removed_before_a_node_is_added(open_cluster):
     premises = open_cluster("2Q")
-    premises.install("pve6")
+    premises.install("pve6", is_synced=True)
     follow_remedy(premises, "salt-run corosync.rebuild pve6", "add-qdevice")
 
 

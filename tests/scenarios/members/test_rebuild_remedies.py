@@ -34,7 +34,7 @@ def test_a_mistyped_name_is_replaced_by_an_allowed_one(fresh):
 
 def test_a_new_node_is_added_to_the_pillar(open_cluster):
     premises = open_cluster()
-    premises.install("pve6")
+    premises.install("pve6", is_synced=True)
     entry = premises.pillar["nodes"].pop("pve6")
 
     def add(item):

@@ -15,6 +15,8 @@ IDENTITY = {
     "keys": ["SHA256:new"],
     "host_keys": ["SHA256:host"],
 }
+#: seconds after which a minion's TCP keepalive replaces a connection whose packets are dropped.
+KEEPALIVE_S = 300
 
 
 def reinstall(world, name):
@@ -70,4 +72,6 @@ def _join(world, name, host, links, nodeid=None, votes=None):
     daemon.key, daemon.cluster = member.key, file.text
     daemon.start(file.text)
     world.settle()
+    if not sim.admits_master(name):  # the cluster's firewall is now on here, too
+        world.cut_off_until[name] = world.nodes.clock + KEEPALIVE_S
     return {"version": file.version, "seconds": 1}

@@ -77,6 +77,7 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         self.faulty_since = {}  # of read_beacon
         self.pongs = {}  # of count_pongs
         self.first_release = set()  # the nodes that run it
+        self.unsynced = set()  # the nodes that lack this project's code
         self.checked_at = {}  # node -> when the watch asked it last
         self.pillars = None  # the world's ``NodePillars``
 
@@ -171,7 +172,11 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         self.sim.settle()
         return error
 
-    def saltutil_refresh_pillar(self, name, wait):
+    def saltutil_sync_all(self, name):
+        self.unsynced.discard(name)
+        return {}
+
+    def saltutil_refresh_pillar(self, name, wait=False):
         return self.pillars.refresh(name)
 
     def service_stop(self, name, unit):
@@ -264,7 +269,8 @@ class Master(master.Master):
         world = self.world
         if arbiters := [row for row in world.sim.arbiters.values() if row.minion in ids]:
             world.nodes.sleep(CALL_S)
-            return {row.minion: row.respond(fun, kwarg) for row in arbiters if row.is_up}
+            running = [row for row in arbiters if row.is_up]
+            return {row.minion: row.respond(fun, kwarg, world.sim.list_clients(row)) for row in running}
         names = [world.node_of[minion] for minion in ids if world.is_connected(world.node_of[minion])]
         if not world.is_killed:
             world.nodes.await_job(names, fun, kwarg, lambda: self.on_wait(ids))
@@ -295,6 +301,7 @@ class Scenario:
         self.master_fields = {}  # those of ``master.Master`` that a test replaces
         self.has_master = True
         self.stopped_minions = set()
+        self.cut_off_until = {}  # node -> when its minion replaces a connection that the firewall drops
         self.minion_networks = {}  # node -> the network that its minion needs
         self.messages = {}  # the text of a verdict -> its key, its data, and the nodes that were skipped
         self.is_killed = False
@@ -339,6 +346,8 @@ class Scenario:
 
     def is_connected(self, name):
         """Return whether the master reaches the minion of a node."""
+        if name in self.cut_off_until and self.nodes.clock < self.cut_off_until[name]:
+            return False
         network = self.minion_networks.get(name)
         is_cut = all((network, name, peer) in self.sim.dead for peer in self.sim.daemons if peer != name)
         has_power = name in self.running or bool(self.sim.planned.get(name))
@@ -415,7 +424,9 @@ class Scenario:
     # ---- Salt
 
     def list_accepted(self, target, kind):
-        """Return the minions that a target selects; any but a list selects the nodes."""
+        """Return the minions that a target selects; any but a list or an address selects the nodes."""
+        if kind == "ipcidr":
+            return {row.minion for host, row in self.sim.arbiters.items() if host == target and row.minion}
         if kind != "list":
             return {*self.node_of}
         return {*self.node_of, *(row.minion for row in self.sim.arbiters.values())} & {*target}
@@ -440,6 +451,8 @@ class Scenario:
         return events
 
     def _respond(self, name, function, kwarg):
+        if name in self.nodes.unsynced and function in load_folder("_modules")[1]:
+            return {"return": f"'{function}' is not available.", "retcode": 254, "success": False}
         minion = self._get_minion(name)
         is_scripted = (function, name) in self.nodes.returns or name in self.sim.planned
         if function == "corosync.fleet_facts" and not is_scripted:  # it calls ``facts``, not through Salt
@@ -457,8 +470,12 @@ class Scenario:
         return Minion(self.nodes, name, self.pillars.get_own(name), not self.is_connected(name), minion_id)
 
     def highstate(self, name, *states):
-        """Apply SLS files on a node; by default those of its top file."""
+        """Apply SLS files on a node; by default those of its top file. Only that syncs the code first."""
         self._begin_command(on_node=True)
+        if states and name in self.nodes.unsynced:
+            comment = f"State was not found in SLS '{states[0]}'"
+            return {states[0]: {"name": states[0], "result": False, "changes": {}, "comment": comment}}
+        self.nodes.unsynced.discard(name)
         minion = self._get_minion(name)
         if name in self.pillars.cached and not minion.is_local:  # a state run gets a pillar of its own
             minion.pillar = self.pillars.compile(name)

@@ -67,7 +67,8 @@ class Premises:
         keys = ("off", "runs", "mounted", "local", "cluster", "published", "hosts", "boot", "qdevice")
         daemons = [[getattr(daemon, key) for key in keys] for daemon in self.sim.daemons.values()]
         guests = self.guests.homes, self.guests.jobs
-        return repr([self.pillar, daemons, self.sim.dead, guests, self.world.nodes.certified])
+        nodes = self.world.nodes
+        return repr([self.pillar, daemons, self.sim.dead, guests, nodes.certified, nodes.unsynced])
 
     # ---- what happens to it
 
@@ -80,7 +81,7 @@ class Premises:
         reinstallation.reinstall(self.world, name)
         self.gone.discard(name)
 
-    def install(self, name):
+    def install(self, name, is_synced=False):
         """Install a new machine with its minion, and add it to the pillar."""
         number = int(name.removeprefix("pve"))
         networks = self.pillar["nodes"]["pve1"]["addresses"]
@@ -93,6 +94,8 @@ class Premises:
         self.world.node_of[minion] = name
         self.world.nodes.certified[name] = addresses[RING]
         self.reinstall(name)
+        if not is_synced:
+            self.world.nodes.unsynced.add(name)
         self.pillar["nodes"][name] = {"nodeid": daemon.nodeid, "minion": minion, "addresses": addresses}
 
     def forget(self, name):

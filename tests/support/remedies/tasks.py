@@ -4,6 +4,7 @@ import copy
 from collections.abc import Callable
 from typing import NamedTuple
 
+from lab.runbook import commands
 from tests.support.remedies.premises import RING
 from tests.support.remedies.terminal import UNINSTALL
 
@@ -56,9 +57,8 @@ def remove_device_first(operator):
 
 def join_node(operator, name):
     """nodes.md, "Add a node"."""
-    operator.obey("salt 'pve*' state.apply corosync.firewall")
-    operator.obey(f"salt-run corosync.rebuild {name}")
-    operator.obey(f"salt {name} state.apply")
+    for line in commands("Add a node", "nodes.md"):
+        operator.obey(line.replace("pve4", name))
 
 
 def add_guests(operator):

@@ -94,6 +94,9 @@ class Joining(SimulatedCluster):
         assert (keys, host_keys) == (["SHA256:new"], ["SHA256:host"])
         return super().pvecm_old_keys(name, names, keys, host_keys)
 
+    def pve_firewall_state(self, name):
+        return {"backend": "nftables", "cluster_fw": None}
+
     def pvecm_admit(self, name, public):
         return True
 

@@ -15,6 +15,7 @@ def leaving(*faults, nodes=THREE, dead=()):
     backend.sim.harm(nodes[-1], *(faults or ["it is off"]))
     backend.guests = {"pve1/lxc/1.conf": "a"}
     backend.call_outside_minion = lambda *call: None
+    backend.find_minions_at = lambda address: set()
     for name in nodes:
         own = {"node": name, "cluster": "prod", "pillar": pillar(nodes), "since": None}
         backend.returns["corosync.fleet_facts", name] = own

@@ -21,6 +21,8 @@ UNIT_LINK = f"/etc/systemd/system/multi-user.target.wants/{UNIT}"
 #: what nft has loaded since the boot. A boot empties this folder, and the unit then loads TABLE_FILE.
 LOADED = "/run/pve-corosync/kernel/table"
 SSH_PORT = 22
+MASTER = "203.0.113.100"
+PUBLISH_PORT = "4505"
 
 
 class Table:
@@ -132,6 +134,20 @@ class Firewalls:
         files, own = self.daemons[name].etc_pve, self.daemons[name].published
         rules = _list_pve_rules(files[CLUSTER_FW], files.get(f"nodes/{name}/host.fw") or "", own)
         return ruleset.is_accepted(rules, "IN", source, destination or own, SSH_PORT)
+
+    def admits_master(self, name):
+        """Return whether a node receives its jobs over a connection that is older than pve-firewall's rules.
+
+        Connection tracking does not know that connection, so it needs a rule of its own (measured).
+        """
+        files, own = self.daemons[name].etc_pve, self.daemons[name].published
+        rules = _list_pve_rules(files.get(CLUSTER_FW) or "", files.get(f"nodes/{name}/host.fw") or "", own)
+        for rule in rules:
+            is_for_jobs = rule.sport == PUBLISH_PORT or not rule.protocol
+            is_from_master = ipaddress.ip_address(MASTER) in ipaddress.ip_network(rule.source)
+            if rule.direction == "IN" and is_for_jobs and is_from_master:
+                return rule.action == "ACCEPT"
+        return True
 
     def admits_peer_ssh(self, net, one, two):
         """Return whether the second node accepts SSH from the first one on a network."""

@@ -17,6 +17,8 @@ PORT = 5403
 PEM = "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----"
 #: the base64 of a signing request, and of a certificate.
 BLOB = "QQ=="
+#: how ``corosync-qnetd-tool -l`` begins each client (corosync-qdevice, qnetd-ipc-cmd.c).
+CLIENT = "    Node ID {0}:\n        Client address:\t\t::ffff:192.0.2.{0}:50038\n"
 SECTION = """  device {
     model: net
     net {
@@ -54,12 +56,13 @@ class Arbiter:
         """Install the operating system anew: the package and its CA are gone."""
         self.authority = ""
 
-    def respond(self, function, kwarg):
-        """Return the return event of one of Salt's own functions."""
+    def respond(self, function, kwarg, nodeids=()):
+        """Return the return event of one of Salt's own functions. :param nodeids: of its clients."""
         if function == "pkg.install":
             self.install()
         program = kwarg.get("cmd", [""])[0]
-        output = {"certutil": self.authority, "corosync-qnetd-tool": self.clients}.get(program, "")
+        clients = self.clients + "".join(map(CLIENT.format, nodeids))
+        output = {"certutil": self.authority, "corosync-qnetd-tool": clients}.get(program, "")
         error = "Can't connect to QNetd socket" * (program == "corosync-qnetd-tool" and not self.is_running)
         values = {
             "cmd.has_exec": bool(self.authority),
@@ -120,6 +123,11 @@ class DeviceVotes:
         if not arbiter or not self.is_registered(name):
             return False
         return arbiter.is_serving and arbiter.authority == service["authority"]
+
+    def list_clients(self, arbiter):
+        """Return the nodeids of the nodes that are connected to an arbiter."""
+        served = [daemon for name, daemon in self.daemons.items() if self.is_served(name)]
+        return [daemon.nodeid for daemon in served if self.arbiters[daemon.qdevice["arbiter"]] is arbiter]
 
     def count_device_votes(self, group):
         """The arbiter votes for the largest group of its clients; of equal ones for the lowest nodeid."""
