@@ -121,6 +121,7 @@ RUNS = {
     "b0a412d9-transfers": {"20261218000000000001": ("degraded", "reached")},
     "7ea02e5b-rejoin": {"20261218000000000003": ("nominal", "done")},
     "7ea02e5b-tasks": {"20261218000000000001": ("degraded", "failed")},
+    "d35676fc-tasks": {"20261218000000000001": ("degraded", "refused")},
 }
 #: the releases that have stored a guard, a stable period and journals on the nodes.
 SINCE_0_7_0 = ["e0095b53", "6e979758"]

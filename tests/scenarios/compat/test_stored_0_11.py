@@ -1,8 +1,6 @@
 """What 0.11.0 was the first to store keeps its effect: the watch's notes, and a failover by priorities."""
 
 import json
-import pathlib
-import shutil
 import time
 
 import pytest
@@ -15,20 +13,15 @@ from pve_corosync.watch.store import REPEAT_AFTER_S
 from tests.support.incidents import rules
 from tests.support.simulator.importer import Importer
 from tests.support.simulator.timeline import Timeline
+from tests.support.stored import STORED, is_part_of, restore_master
 
 pytestmark = pytest.mark.slow
 
-STORED = pathlib.Path(__file__).resolve().parents[2] / "compat/stored"
 CLUSTER_FW = "firewall/cluster.fw"
 
 
 def read_stored(path):
     return (STORED / f"7ea02e5b-{path}").read_text()
-
-
-def restore_master(world, folder):
-    state = pathlib.Path(world.cache, "pve-corosync")
-    shutil.copytree(STORED / f"7ea02e5b-{folder}-master", state, dirs_exist_ok=True)
 
 
 def cut(world, network):
@@ -46,13 +39,6 @@ def list_networks(world):
     return set(rules.find_routes(world.sim, world.running).values())
 
 
-def is_part_of(part, whole):
-    """Return whether a record has every value of an older one."""
-    if not isinstance(part, dict):
-        return part == whole
-    return all(is_part_of(value, whole[key]) for key, value in part.items())
-
-
 @pytest.mark.parametrize("folder", ["outage", "skipped"])
 def test_every_field_of_the_watchs_state_is_read(folder):
     stored = json.loads(read_stored(f"{folder}-master/prod/watch.json"))
@@ -68,7 +54,7 @@ def test_the_watch_ends_a_stored_outage_without_a_grace_after_ha_has_reset_the_n
     world = design_world("guide/3/generated")
     world.pillar["watch"] = {"failover": "auto"}
     world.nodes.sleep(json.loads(read_stored("outage-master/prod/watch.json"))["outage"]["seen"] - world.now)
-    restore_master(world, "outage")
+    restore_master(world, "7ea02e5b-outage")
     cut(world, "private")
     line = Timeline(world)
     line.cut_power(dark_s=90)
@@ -82,7 +68,7 @@ def test_the_watch_brings_back_the_node_that_it_has_stored_as_skipped(design_wor
     world.power_off("pve3")
     cut(world, "private")
     assert world.run("corosync.failover", skip="pve3")["retcode"] == 0
-    restore_master(world, "skipped")
+    restore_master(world, "7ea02e5b-skipped")
     world.nodes.sleep(60)
     line = Timeline(world)
     line.bring_up("pve3")
@@ -93,7 +79,7 @@ def test_the_watch_brings_back_the_node_that_it_has_stored_as_skipped(design_wor
 def test_the_failover_that_has_given_up_on_a_task_is_finished_by_the_same_command(design_world):
     world = design_world("guide/2/generated")
     assert world.run("corosync.apply", "degraded")["result"] == "reached"
-    restore_master(world, "tasks")
+    restore_master(world, "7ea02e5b-tasks")
     assert (world.run("corosync.failover")["retcode"], list_networks(world)) == (0, {"public"})
 
 
@@ -103,7 +89,7 @@ def test_a_reported_import_is_not_reported_again_at_once(plain_world):
     node = Importer(world)
     node.recover_guest()
     node.is_orphan = False
-    restore_master(world, "import")
+    restore_master(world, "7ea02e5b-import")
     assert "watch-import" not in node.check()[1]
     world.nodes.sleep(REPEAT_AFTER_S + 10)
     assert "watch-import" in node.check()[1]
