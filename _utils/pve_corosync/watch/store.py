@@ -27,6 +27,7 @@ log = logging.getLogger(__name__)
 
 STATE = "watch.json"
 PAUSE = "watch-pause.json"
+MAX_PAUSE_S = 7 * DAY_S
 IMPORTS = "watch-imports.json"
 LOCK = "watch.lock"
 NOTES = "watch"
@@ -115,17 +116,23 @@ class WatchStore:
 
     def load(self) -> State:
         """Return the state of the last check, or a new state if the file is missing or unreadable."""
-        pause = stored_records.read(self._path(PAUSE), _PAUSE_SHAPE) or {"until": 0.0}
         saved = stored_records.read(self._path(STATE), _STATE_SHAPE) or {}
         known = {key: value for key, value in saved.items() if value is not None}
-        return State.from_dict(known | {"paused_until": float(pause["until"])})
+        return State.from_dict(known | {"paused_until": self._read_pause()})
+
+    def _read_pause(self) -> float:
+        """Return the end of the pause. It is 0 if only a wrong date can put it so far ahead."""
+        pause = stored_records.read(self._path(PAUSE), _PAUSE_SHAPE) or {"until": 0.0}
+        return float(pause["until"]) if pause["until"] < time.time() + MAX_PAUSE_S + DAY_S else 0.0
 
     def save(self, state: State) -> None:
         """Save the state; it is on disk when this returns."""
         files.write_json(self._path(STATE), state.to_dict())
+        if 0 < self._read_pause() <= time.time():  # or a clock that goes back would revive it
+            files.remove(self._path(PAUSE))
 
     def pause(self, until: float) -> None:
-        """Pause the watch until a time; a time in the past resumes it."""
+        """Pause the watch until a time; 0 resumes it."""
         files.write_json(self._path(PAUSE), {"until": until})
 
     def read_import_note(self) -> dict | None:
