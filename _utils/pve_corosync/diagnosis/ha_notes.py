@@ -13,17 +13,17 @@ from pve_corosync.report import PastRun
 from pve_corosync.results import UNDER_WAY
 
 
-def describe_reset(nodes: Mapping[str, Node]) -> list[str]:
+def describe_reset(nodes: Mapping[str, Node], now: float) -> list[str]:
     """Return the line on the nodes that HA is about to reset, if there are any."""
     to_be_reset = {name: node for name, node in nodes.items() if node.armed and node.lost_quorum}
     if not to_be_reset:
         return []
     # Without quorum, a node's copy of the manager's status stays as it was within a round of the loss.
-    ages = [
-        node.time - node.ha["written"]
-        for node in to_be_reset.values()
-        if node.time and node.ha.get("written")
-    ]
+    ages = []
+    for node in to_be_reset.values():
+        if node.time and node.ha.get("written"):
+            waited = now - node.time  # for an offline node; beyond these bounds, the clocks differ
+            ages.append(node.time - node.ha["written"] + (waited if 0 < waited < FENCE_AFTER else 0))
     if ages and 0 <= max(ages) < FENCE_AFTER:
         return [format_message("ha/reset", nodes=list(to_be_reset), seconds=FENCE_AFTER - max(ages))]
     return [format_message("ha/reset/untimed", nodes=list(to_be_reset), seconds=FENCE_AFTER)]

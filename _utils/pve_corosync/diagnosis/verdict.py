@@ -88,7 +88,7 @@ def judge(case: Diagnosis) -> Verdict:
     """Return the verdict on a diagnosis."""
     conclusion = next(filter(None, (rule(case) for rule in RULES)), None) or health.conclude(case)
     kind, command = conclusion.kind, conclusion.command
-    notes = ha_notes.describe_reset(case.nodes) or ha_notes.describe_stall(case.observed)
+    notes = ha_notes.describe_reset(case.nodes, case.now) or ha_notes.describe_stall(case.observed)
     notes += [*command.notes, *conclusion.notes]
     faults = [fact for fact, is_fault in health.list_objections(case) if is_fault] if kind in WELL else []
     notes += [format_message("besides", what=fact) for fact in faults if case.active_layouts]
@@ -245,6 +245,8 @@ def silence(case: Diagnosis) -> Conclusion | None:
         notes.append(format_message("silent/without", nodes=case.unreachable, how=how))
     if running := sorted({*case.unanswered} & {*case.topology.unseen_members} - {*case.keyless}):
         notes.append(format_message("silent/member-ssh" if case.on_node else "silent/member", nodes=running))
+    if case.offline and not case.on_node:
+        notes.append(format_message("take-out/offer", node=case.offline[0]))
     if case.offline:
         notes += case.list_side_notes()
     key = "silent/off" if case.offline == case.unreachable else "silent"

@@ -117,6 +117,7 @@ take-out | remove {node} from the cluster
 take-out/nodelist | remove {node:and} from the nodelist
 take-out/device | remove {node:and} and the quorum device from corosync.conf
 take-out/votes | remove quorum.expected_votes: the nodelist has the votes
+take-out/offer | If {node} is gone for good: {salt-run:corosync.remove {node}}
 take-out/test | {node} would be removed by pvecm delnode on {member}
 take-out/files | {node} would be removed from the files of the other nodes
 take-out/both | {node} and the quorum device would be removed in one step

@@ -36,6 +36,12 @@ def test_a_reset_is_the_first_line_after_the_command(written, key, seconds):
     assert first == format_message(key, nodes=NODES, seconds=seconds)
 
 
+@pytest.mark.parametrize(("now", "seconds"), [(1017, 33), (400, 50), (4600, 50)])
+def test_the_time_to_a_reset_counts_the_wait_of_status_but_no_wrong_clock(now, seconds):
+    notes = verdict.verdict(observe({"written": 990}, dead=["vrack"]), LAYOUTS, "nominal", now=now)["also"]
+    assert notes[0] == format_message("ha/reset", nodes=NODES, seconds=seconds)
+
+
 def test_writes_that_stall_in_spite_of_quorum_announce_a_reset():
     line = format_message("ha/reset/stalls", nodes=NODES, seconds=60)
     assert list_lines({}, loss=30)[0] == line
