@@ -24,6 +24,8 @@ guest-lock-stale/qm |
     -> on {node}: qm unlock {guest}
 guest-lock-stale/pct |
     -> on {node}: pct unlock {guest}
+guest-lock-stale/qm-clone | guest {guest} on {node} is an unfinished copy: it has the lock `clone`, but no task runs there
+    -> delete it and clone again; on {node}: qm destroy {guest} --skiplock
 guest-lock-stale/qm-snapshot |
     -> on {node}: qm unlock {guest}; then delete the snapshot that has a `snapstate` in its file: qm delsnapshot {guest} NAME --force
 guest-lock-stale/pct-snapshot |

@@ -18,6 +18,8 @@ def check_guest_tasks(cluster: Cluster) -> list[Finding]:
         for guest, row in (leftovers.get("stale_locks") or {}).items():
             lock = row["lock"]
             case = f"{row['program']}-snapshot" if lock.startswith("snapshot") else row["program"]
+            if (case, lock) == ("qm", "clone"):  # it is the copy that has the lock (PVE/API2/Qemu.pm)
+                case = "qm-clone"
             findings.append(found("guest-lock-stale", case, node=name, guest=guest, lock=lock))
         if packages := node.exit.get("unfinished_packages"):
             findings.append(report_unfinished_packages(name, packages))

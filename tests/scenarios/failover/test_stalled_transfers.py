@@ -211,6 +211,14 @@ def test_status_warns_of_stale_locks_and_of_an_unfinished_upgrade(site):
     assert report["retcode"] == 0 and site.type(FAILOVER)["retcode"] == 0
 
 
+def test_an_unfinished_clone_is_not_unlocked(site):
+    left = {"locked": {}, "stale_locks": {"100": {"lock": "clone", "program": "qm"}}, "unstarted": []}
+    report_exit = site.backend.corosync_exit_facts
+    site.backend.corosync_exit_facts = lambda name, primary: report_exit(name, primary) | {"guests": left}
+    remedy = select(site.status(), "guest-lock-stale")[0]["remedy"]
+    assert remedy.endswith("qm destroy 100 --skiplock") and "qm unlock" not in remedy
+
+
 def test_a_receive_under_its_guest_has_one_command(site):
     strand_send(site, cause="orphaned")["pve1"].clear()
     report_facts = site.backend.report_facts
