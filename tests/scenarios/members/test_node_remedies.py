@@ -118,7 +118,7 @@ def test_the_old_entry_is_removed_to_get_quorum_before_the_join(open_cluster):
 def test_a_rebuilt_node_gets_the_qdevice_once_the_arbiter_is_back(open_cluster):
     premises = open_cluster("2Q")
     premises.reinstall("pve2")
-    premises.arbiter.respond, respond = (lambda function, kwarg: {"retcode": 1}), premises.arbiter.respond
+    premises.arbiter.respond, respond = (lambda *call: {"retcode": 1}), premises.arbiter.respond
     line = "salt-run corosync.rebuild pve2"
     follow_remedy(
         premises, line, "rebuild-qdevice/open", lambda item: vars(premises.arbiter).update(respond=respond)
