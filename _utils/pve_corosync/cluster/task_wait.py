@@ -19,6 +19,7 @@ from typing import TypedDict
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import list_regained_networks
 from pve_corosync.cluster.layouts.layout_record import ASKED
+from pve_corosync.cluster.networks.load import can_failback_wait
 from pve_corosync.cluster.networks.reach import view_networks
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -64,6 +65,8 @@ def leaves_failed_network(cluster: Cluster) -> bool:
     if record and is_recent and {*(record.causes or {}).values()} - {ASKED}:
         return True
     view = view_networks(cluster)
+    if can_failback_wait(view):
+        return False
     left = {*view.left}.difference(list_regained_networks(cluster))
     faulty = view.cut.keys() | view.unstable.keys() - view.tolerated
     return any(name in left or view.usage[name].has_movable_users for name in faulty)

@@ -10,6 +10,7 @@ from typing import Any
 from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.cluster import Pair
 from pve_corosync.cluster.layouts.active_layout import list_replaced_networks
+from pve_corosync.cluster.networks import load
 from pve_corosync.commands import Console, call
 from pve_corosync.diagnosis import failover_choice, network_users, outage
 from pve_corosync.diagnosis.advice import advise_failover
@@ -30,7 +31,7 @@ def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
     view = diagnosis.networks
     stalling = absent_members.find_stalling(view)
     networks = [*(view.disturbing | stalling)]
-    if not networks:
+    if not networks or (load.is_only_full(view) and not stalling):
         return None
     others = {
         name: pairs
@@ -94,7 +95,7 @@ def diagnose_absent_member(diagnosis: Diagnosis) -> Conclusion | None:
 def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose names, migration or replication on a network that is down, with the failover that helps."""
     busy = [name for name in diagnosis.failed_networks if failover_choice.has_traffic_on(diagnosis, [name])]
-    if not busy:
+    if not busy or load.is_only_full(diagnosis.networks):
         return None
     failover = advise_failover(diagnosis).failover
     if not failover.layout:
@@ -122,13 +123,26 @@ def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
     # storage stays on an unstable network, and so do names and data traffic if no other is better
     used = {name for name, usage in view.usage.items() if usage.has_movable_users or usage.storages}
     endured = {name: pairs for name, pairs in view.harmful.items() if name in used} | view.bypassed
-    down = awaited | endured | diagnosis.failed_networks
-    if not down or (not (endured or diagnosis.failed_networks) and _has_other_obstacle(diagnosis)):
+    full = load.list_full(view)
+    missed = {name: row for name, row in (endured | diagnosis.failed_networks).items() if name not in full}
+    down = awaited | missed
+    if not down or (not missed and _has_other_obstacle(diagnosis)):
         return None
     repair = _advise_repair(diagnosis, down)
     if repair.after_repair and diagnosis.offline and not failover_choice.has_traffic_on(diagnosis, down):
         return None  # a node that is off comes first, and the failback would be refused without it
     return repair
+
+
+def diagnose_full_network(diagnosis: Diagnosis) -> Conclusion | None:
+    """Diagnose loss that load explains, while writes work."""
+    view = diagnosis.networks
+    full = {name: view.unstable[name] for name in load.list_full(view)}
+    if not full:
+        return None
+    key = "load/congested" if view.disturbing else "load/transfers"
+    fields = _describe_failure(diagnosis, full)
+    return diagnosis.conclude(KIND, key, Command(), _describe_unanswered(diagnosis), **fields)
 
 
 def diagnose_counting_link(diagnosis: Diagnosis) -> Conclusion | None:

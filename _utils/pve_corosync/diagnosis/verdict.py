@@ -540,6 +540,12 @@ def away(case: Diagnosis) -> Conclusion | None:
     return Conclusion("away", text, case.layout_command(case.wanted), after_repair=unseen)
 
 
+def diagnose_load(case: Diagnosis) -> Conclusion | None:
+    """A network is only full. A congested substitute hides no failback."""
+    full = network_failure.diagnose_full_network(case)
+    return (away(case) or full) if full and case.networks.disturbing and not case.unreachable else full
+
+
 #: the worst first: the first one that finds something makes the verdict.
 RULES = (
     upgrade,
@@ -570,6 +576,7 @@ RULES = (
     missed_failover.diagnose_missed_failover,
     unapplied_edit,
     network_failure.diagnose_failed_network,
+    diagnose_load,
     silence,
     next_start,
     unfinished_run.diagnose_backup_link,

@@ -51,11 +51,11 @@ def build_status(minion: LocalMinion, pillar: Any = None, skip: Collection[str] 
         report |= {"wanted": wanted, "in_force": in_force}
         report["networks"] = state_rows.list_network_states(observed.toward(request.layout, skip))
         findings += [_name_console_command(item, request.console) for item in differences]
+        if observed.node(facts["node"]).quorate:  # it may take seconds
+            observed = add_stalls(local, observed)
         conclusion = local_step.diagnose_pending_nodes(request, observed) or verdict.of_request(
             request, observed, findings, on_node=request.console
         )
-        if observed.node(facts["node"]).quorate:  # it may take seconds
-            observed = add_stalls(local, observed)
         receives = check_receives(observed, request.console)
         conclusion = put_receives_first(conclusion, receives, request.console)
         if request.config.watch:

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.position import locate
-from pve_corosync.cluster.networks import reach
+from pve_corosync.cluster.networks import load, reach
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import lossy_links
@@ -92,7 +92,8 @@ def _can_undo(request: Request, copy: dict, key: str) -> bool:
 def is_urgent(request: Request, observed: Cluster) -> bool:
     """Return whether a run is needed in an outage or for the last link, or finishes a failover."""
     cluster = observed.toward(request.layout, request.skip)
-    if reach.view_networks(cluster).needs_failover or _lifts_timers(cluster):
+    view = reach.view_networks(cluster)
+    if (view.needs_failover and not load.can_failback_wait(view)) or _lifts_timers(cluster):
         return True
     return _has_failover_begun(request, observed)
 

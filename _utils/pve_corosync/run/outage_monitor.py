@@ -14,6 +14,7 @@ from typing import Any
 
 from pve_corosync.cluster import writes
 from pve_corosync.cluster.busy_daemon import is_presumption_refuted
+from pve_corosync.cluster.networks.load import is_congested
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
 from pve_corosync.findings import found
@@ -64,6 +65,8 @@ def find_outage(request: Request, observation: Observation) -> Outage | None:
     if not diagnosis.is_split() or not (diagnosis.networks.disturbing or _is_cut(diagnosis)):
         return None
     view = diagnosis.networks
+    if is_congested(view):
+        return None
     cut = view.select_cut(diagnosis.topology.dead())
     # what a failover has left was down before the run
     new = {name: pairs for name, pairs in (cut | view.disturbing).items() if name not in view.left}

@@ -15,12 +15,12 @@ from pve_corosync.verification.stalls import report_ended, report_tasks
 WAIT_S = 90.0
 
 
-def add_stalls(backend: RunBackend, cluster: Cluster) -> Cluster:
+def add_stalls(backend: RunBackend, cluster: Cluster, wait_s: float = 0) -> Cluster:
     """Return the cluster with the fact ``stalls``. A node without a transfer costs no call."""
     nodes = [name for name, node in cluster.answered.items() if node.transfers]
     if not nodes:
         return cluster
-    answers = backend.call_nodes(nodes, "pvesr.stalled", {}, backend.settings["exit_timeout"])
+    answers = backend.call_nodes(nodes, "pvesr.stalled", {}, wait_s or backend.settings["exit_timeout"])
     for name, answer in phases.values(nodes, answers)[0].items():
         stalls = response_schemas.checked(answer, [response_schemas.STALL])[0]
         cluster = cluster.with_nodes(cluster.node(name).with_facts(stalls=stalls))

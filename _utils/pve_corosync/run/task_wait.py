@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from pve_corosync.cluster import response_schemas, task_wait
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks.load import can_failback_wait
 from pve_corosync.cluster.networks.reach import view_networks
 from pve_corosync.cluster.task_wait import Work
 from pve_corosync.findings import Finding, errors, found
@@ -173,7 +174,8 @@ def _may_have_to_wait(request: Request, observed: Cluster) -> bool:
     cluster = request.view(observed)
     if not phases.movers(cluster) or not all(node.quorate for node in cluster.members.values()):
         return False
-    return not view_networks(cluster).is_outage and not task_wait.leaves_failed_network(cluster)
+    view = view_networks(cluster)
+    return can_failback_wait(view) or not (view.is_outage or task_wait.leaves_failed_network(cluster))
 
 
 def _ask_for_tasks(backend: RunBackend, nodes: Sequence[str], kinds: Sequence[str]) -> dict[str, object]:

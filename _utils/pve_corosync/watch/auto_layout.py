@@ -6,6 +6,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import load
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
@@ -24,7 +25,8 @@ def can_choose_layout(policy: WatchPolicy, layouts: Collection[str]) -> bool:
 
 def choose_failover(request: Request, observed: Cluster) -> Failover:
     """Return the failover that status would name; one without a layout if it needs a restart."""
-    failover = advise_failover(diagnose_request(request, observed)).failover
+    diagnosis = diagnose_request(request, observed)
+    failover = Failover() if load.is_only_full(diagnosis.networks) else advise_failover(diagnosis).failover
     return failover if failover.strategy == "live" else Failover()
 
 

@@ -1,29 +1,29 @@
-"""A link that only loses single packets, as in a queue that a backup fills. Pure.
-
-With Corosync's default timers, one lost ping takes a link down for two seconds. At 1 % loss it thus counts as
-one that keeps failing (``cluster.networks.flapping``). While writes work, that is worth no failover.
-"""
+"""What the watch reports while a network is full (``cluster.networks.load``). Pure."""
 
 from __future__ import annotations
 
-from pve_corosync.cluster.networks.flapping import are_single
+from dataclasses import replace
+
+from pve_corosync.cluster.networks import load
+from pve_corosync.findings import found
+from pve_corosync.watch import traits
+from pve_corosync.watch.decisions import Decision
 from pve_corosync.watch.watched_cluster import WatchedCluster
 
-#: no event says that writes have begun to hang, so they are tested this often.
+#: no event says that writes have begun to hang, or that a transfer has ended, so it checks this often.
 CHECK_S = 10
 
 
-def is_only_congested(seen: WatchedCluster) -> bool:
-    """Return whether all nodes write, and single lost pings explain why Corosync's link keeps failing."""
-    view, nodes = seen.view, seen.diagnosis.nodes.values()
-    if not view.disturbing or not all(node.writable and node.write_hangs is False for node in nodes):
-        return False
-    loses_test_packets = False
-    for network, pairs in view.disturbing.items():
-        for pair in {*pairs, *seen.diagnosis.separated_pairs}:
-            quality = view.measure(network, pair)
-            if not quality or not quality.may_be_congested:
-                return False
-            loses_test_packets |= quality.loss > 0
-    counts = [row for node in nodes for links in node.flap_pings.values() for row in links.values()]
-    return are_single(counts) or (bool(counts) and loses_test_packets)
+def report_load(decision: Decision, seen: WatchedCluster) -> Decision:
+    """Return the decision beside a full network. A failback from a loaded one would break its transfers."""
+    loaded = load.list_loaded(seen.view)
+    is_held = bool(loaded) and decision.do == "home"
+    if not (loaded or load.is_congested(seen.view)) or (decision.acts and not is_held):
+        return decision
+    cause = seen.describe({name: seen.view.unstable[name] for name in loaded or seen.view.disturbing})
+    why = found("watch-backup-dead", "loaded" if loaded else "congested", words={"cause": cause})
+    if is_held:
+        return Decision("wait", why, again_in=CHECK_S)
+    if decision.has(traits.CALM) and decision.why["code"] != "watch-home-ready":
+        decision = replace(decision, why=why)
+    return replace(decision, do="wait", again_in=min(decision.again_in or CHECK_S, CHECK_S))

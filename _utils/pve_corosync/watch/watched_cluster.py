@@ -12,7 +12,7 @@ from pve_corosync.cluster import ha, response_schemas
 from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.layouts.active_layout import list_regained_networks
 from pve_corosync.cluster.layouts.layout_record import LayoutRecord
-from pve_corosync.cluster.networks import quality, stability
+from pve_corosync.cluster.networks import load, quality, stability
 from pve_corosync.cluster.networks.network_usage import Usage
 from pve_corosync.cluster.networks.reach import NetworkView
 from pve_corosync.cluster.responses import extract_error
@@ -83,15 +83,17 @@ class WatchedCluster:
     def list_usages(self, networks: Collection[str]) -> list[Usage]:
         return [usage for name, usage in self.view.usage.items() if name in networks]
 
-    def find_fault(self, layout: Layout | None, may_choose: bool, is_congested: bool = False) -> Fault:
-        """Return what is wrong.
+    def list_stopped(self, networks: Collection[str]) -> list[Usage]:
+        return self.list_usages([name for name in networks if not self.view.list_blocked_ports(name)])
+
+    def find_fault(self, layout: Layout | None, may_choose: bool) -> Fault:
+        """Return what is wrong. What load explains is no fault.
 
         :param layout: the active one. :param may_choose: else only the network of link and names is primary.
-        :param is_congested: ``congestion.is_only_congested``; what that explains is no fault.
         """
         view, apart = self.view, self.diagnosis.separated_pairs
         cut = view.select_cut(view.topology.dead())
-        if (apart or view.disturbing) and not is_congested:
+        if (apart or view.disturbing) and not load.is_congested(view):
             cut = {name: pairs for name, pairs in cut.items() if apart.intersection(pairs)}
             return Fault("quorum", cut | view.disturbing)
         if not layout:
@@ -99,10 +101,8 @@ class WatchedCluster:
         needed = {link.network for link in layout.links.values() if not link.optional}
         needed.update(name for name, usage in view.usage.items() if list_users(usage))
         down = {name: pairs for name, pairs in view.unstable.items() if name in needed} | view.failed
-        for name in view.disturbing:
-            qualities = {pair: view.measure(name, pair) for pair in down.pop(name, ())}
-            if pairs := [pair for pair, row in qualities.items() if not (row and row.is_slight)]:
-                down[name] = pairs
+        for name in load.list_full(view):
+            down.pop(name, None)
         usages = self.list_usages(down.keys() - view.tolerated)
         primary = [usage for usage in usages if usage.network == layout.primary and usage.links]
         if urgent := primary or [usage for usage in usages if may_choose and usage.has_movable_users]:

@@ -168,5 +168,5 @@ class PeerSsh:
     def parse(self, name, minion):
         if not name:
             raise self.FactsError("no output")
-        unread = dict.fromkeys(("bursts", "flaps", "has_work"))
+        unread = dict.fromkeys(("bursts", "flaps", "has_work", "transfers"))
         return self.machine.backend.report_facts(name) | {"minion": minion} | unread

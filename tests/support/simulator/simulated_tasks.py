@@ -5,6 +5,9 @@ import functools
 import math
 
 KINDS = {"qmigrate": "migration", "startall": "startall"}
+#: the types that move data. A replication is no task of Proxmox VE, so nothing waits for it.
+REPLICATION = "replication"
+TRANSFERS = {"qmigrate": "migration", "vzdump": "backup", REPLICATION: "send"}
 
 
 @dataclasses.dataclass
@@ -15,10 +18,15 @@ class Task:
     ends: float
     #: the address that its node had before a restart of pve-cluster that has broken it.
     broken_at: str = ""
+    hangs: bool = False
 
     @property
     def upid(self):
         return f"UPID:{self.node}:00001267:0A:6B000000:{self.type}:100:root@pam:"
+
+    def describe_transfer(self):
+        row = {"kind": TRANSFERS[self.type], "pid": 4711, "guest": "100", "job": "", "volume": "", "task": ""}
+        return row | ({"job": "100-0"} if self.type == REPLICATION else {"task": self.upid})
 
 
 class TaskFunctions:
@@ -36,6 +44,27 @@ class TaskFunctions:
         tasks = [task for task in self.started_tasks if task.node == name and self.clock < task.ends]
         return [task for task in tasks if task.boot == self.sim.daemons[name].boot]
 
+    def report_work(self, name):
+        """Return the facts on a node's tasks and transfers."""
+        tasks = self.list_running_tasks(name)
+        facts = {
+            "has_work": any(task.type != REPLICATION for task in tasks),
+            "transfers": [task.describe_transfer() for task in tasks if task.type in TRANSFERS],
+        }
+        return {key: value for key, value in facts.items() if value}
+
+    def pvesr_stalled(self, name):
+        stall = {"peer": "", "address": "192.0.2.1", "seconds": 30, "cause": "unanswered"}
+        return [task.describe_transfer() | stall for task in self.list_running_tasks(name) if task.hangs]
+
+    def pvesr_end_stalled(self, name, nodes=None):
+        stalls = self.pvesr_stalled(name)
+        for task in self.list_running_tasks(name):
+            if task.hangs and task.type == REPLICATION:
+                task.ends = self.clock
+        ended = [row for row in stalls if row["job"]]
+        return {"ended": ended, "left": [row for row in stalls if row not in ended], "retried": []}
+
     def break_tasks(self, name):
         """Call this right before a node's pve-cluster restarts."""
         for task in self.list_running_tasks(name):
@@ -44,5 +73,6 @@ class TaskFunctions:
     def pve_node_awaited_tasks(self, name, kinds):
         rows = []
         for task in self.list_running_tasks(name):
-            rows.append({"kind": KINDS.get(task.type, "task"), "guest": "100", "task": task.upid})
+            if task.type != REPLICATION:
+                rows.append({"kind": KINDS.get(task.type, "task"), "guest": "100", "task": task.upid})
         return [row for row in rows if row["kind"] in kinds]
