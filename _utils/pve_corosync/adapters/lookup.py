@@ -4,8 +4,8 @@ A pillar costs the master between 0.06 s and more than a second, and a fleet has
 says where to look first, and one pillar of the cluster proves it right. The index is a hint and is never
 believed: where it is wrong, or does not know the cluster, all pillars are looked at, and it is corrected.
 
-While a pillar is broken, the nodes' last good copy stands in. A second file has the members of each cluster,
-from the last pillar that compiled here, so that no other minion can supply that copy.
+While a pillar is broken, the last good copy stands in: the master's, or a node's newer one. A second file has
+the members of each cluster, from the last pillar that compiled here, so that no other minion can supply it.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ import urllib.parse
 from collections.abc import Iterable
 from typing import Any
 
+from pve_corosync.adapters import kept_pillar
 from pve_corosync.adapters.master import Master
 from pve_corosync.api.errors import RunError
 from pve_corosync.findings import Finding, found
@@ -170,7 +171,7 @@ class _Lookup:
         self.findings: list[Finding] = []
         self.members = get(master.state_dir(), MEMBERS)
         self.copies = ReportedCopies(self.last, self._list_recorded_members())
-        #: ``{minion: who has sent the last good copy of its pillar}``, where one was needed
+        #: ``{minion: who has sent the last good copy of its pillar}``, where one was needed; "" is the master
         self.senders: dict[str, str] = {}
 
     def _list_recorded_members(self) -> dict[str, list[str]]:
@@ -312,7 +313,7 @@ class _Lookup:
         return last_good.build_stand_in(compiled, row["pillar"], is_complete=False)
 
     def _find_last(self, minion: str) -> dict | None:
-        """Return the newest answer of ``Master.last_pillars`` with a valid pillar that has a minion.
+        """Return the newest valid copy that has a minion: the master's, or one of ``Master.last_pillars``.
 
         Only the answers of its cluster's members count.
         All nodes of its cluster are asked at once, by the index; one may have missed the last change.
@@ -323,10 +324,17 @@ class _Lookup:
             alike = [other for other in self.keys if self.known.get(other) == self.known.get(minion)]
             self.asked |= set(alike)
             self.last |= self.master.last_pillars(alike)
-        if not (sender := self.copies.find_newest(minion)):
+        folder = os.path.join(self.master.state_dir(), folder_name(self.known.get(minion) or ""))
+        kept = kept_pillar.load(folder)
+        own = kept.get("pillar")
+        if minion not in reader.map_minions(own).values() or parse_pillar(own).errors:
+            kept = {}
+        newer = [name for name, row in self.last.items() if kept_pillar.is_outdated(kept, name, row)]
+        sender = self.copies.find_newest(minion, newer)
+        if not (sender or kept):
             return None
-        self.senders[minion] = sender
-        return self.last[sender]
+        self.senders[minion] = sender or ""
+        return self.last[sender] if sender else kept
 
     def by_nodes(self) -> Claims:
         """Return the clusters of minions without a good pillar, by what their nodes run or by the index."""

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.adapters import base, lookup, terminal
+from pve_corosync.adapters import base, kept_pillar, lookup, terminal
 from pve_corosync.adapters.master import Master
 from pve_corosync.adapters.master_backend import MasterRunBackend
 from pve_corosync.adapters.pillar_compiler import PillarCompiler
@@ -17,6 +17,7 @@ from pve_corosync.api.settings import build_facts_call, parse_settings
 from pve_corosync.cluster import compat, sync_state
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import rebase_config
+from pve_corosync.cluster.pillar_match import describes_members
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.findings import Finding, errors, found
@@ -24,6 +25,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.node import files, hardware
 from pve_corosync.pillar import last_good, reader
 from pve_corosync.pillar.config import ClusterConfig, ParsedPillar, parse_pillar
+from pve_corosync.pillar.digest import compute_digest
 from pve_corosync.plan.broken_pillar import has_pillar_error
 from pve_corosync.plan.request import Request, build_request
 from pve_corosync.render.progress import format_wait
@@ -68,6 +70,9 @@ class ManagedCluster(MasterRunBackend):
         self.accepted = master.accepted(list(self.minions.values()), "list")
         self.boot = files.boot_id()  #: of this machine
         super().__init__(master, name)  # the run begins now
+        self._digests: dict[str, str] = {}  #: of the minions' pillars that are no newer than ours
+        if reader.map_minions(kept_pillar.load(self.folder).get("pillar")) == self.minions:
+            self._keep_pillar(Cluster())  # it has fitted before, and not every command asks the nodes
 
     @property
     def machine_ids(self) -> list[str]:
@@ -138,7 +143,25 @@ class ManagedCluster(MasterRunBackend):
         self.reported = {name: node.facts.keys() for name, node in nodes.items()}
         if not has_pillar_error(self.findings):  # a refresh would take the nodes' good copy from their memory
             findings += sync_state.check_pillar(self.minions, nodes, self.pillar, self.skip)
+        if nodes:
+            self._keep_pillar(cluster)
         return cluster, findings + self.findings
+
+    def _keep_pillar(self, observed: Cluster) -> None:
+        """Keep the pillar for a rescue, if it has just compiled, is valid and describes these nodes."""
+        config = self.parsed_pillar.config
+        if not config or has_pillar_error(self.findings):
+            return
+        own = compute_digest(self.pillar)
+        is_first = not self._digests
+        news = {}
+        for name, node in observed.answered.items():
+            if is_first or node.pillar == own:  # any other change during a run is a later edit
+                news[self.minions[name]] = own if node.pillar is None else node.pillar
+        is_due = is_first or news.items() - self._digests.items()
+        if is_due and describes_members(config.get_layout(), observed):
+            self._digests |= news
+            kept_pillar.save(self.folder, self.pillar, news)
 
     def call_nodes(
         self,

@@ -2,7 +2,7 @@
 
 A pillar can need a secret store or a DNS server on the very network that has failed, and Salt compiles it
 without a time limit. So it is compiled in the background. While it is late, it counts as broken, and the
-members' last good copy stands in (``adapters.lookup``).
+last good copy stands in (``adapters.lookup``).
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.findings import found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import last_good, reader
+from pve_corosync.pillar.digest import compute_digest
 
 Loaded = TypeVar("Loaded")
 Result = TypeVar("Result")
@@ -52,6 +53,17 @@ class PillarCompiler:
     def has_arrived(self) -> bool:
         """Whether the pillar that the present attempt lacks has been compiled meanwhile."""
         return self.is_late and self._tasks[self._latest].wait(0)
+
+    def is_outdated(self, copy: object) -> bool:
+        """Return whether the late pillar has arrived meanwhile, with another key ``corosync`` than a copy."""
+        if not self.has_arrived:
+            return False
+        try:
+            pillar = self._tasks[self._latest].get_result() or {}
+        except Exception:  # whatever an external pillar raises, the rescue goes on with the copy
+            return False
+        is_lost = pillar.get("_errors") and "corosync" not in pillar
+        return not is_lost and compute_digest(pillar.get("corosync")) != compute_digest(copy)
 
     def run(
         self,

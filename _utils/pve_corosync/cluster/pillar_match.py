@@ -71,6 +71,13 @@ def find_mismatches(cluster: Cluster) -> list[Mismatch]:
     return [*filter(None, identities), *addresses]
 
 
+def describes_members(layout: Layout, observed: Cluster) -> bool:
+    """Return whether a pillar has this cluster, with all the members that any one node runs with."""
+    nodes = observed.answered.values()
+    unlisted = [len(node.nodelist.keys() - layout.nodes.keys()) for node in nodes if node.runs]
+    return not min(unlisted, default=0) and not any(_check_identity(layout, node) for node in nodes)
+
+
 def find_wrong_addresses(layout: Layout, observed: Cluster) -> list[WrongAddress]:
     """Return the pillar's addresses in whose place a member has another one.
 

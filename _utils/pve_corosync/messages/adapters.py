@@ -47,7 +47,7 @@ pillar-render | the pillar of {minions} does not compile: {error}{used}
 pillar-render/unrelated | the pillar of {minions} does not compile, but its key `corosync` is unchanged: {error}
 pillar-render/late | the pillar of {minions} is slow to compile{used}
     -> check the servers that it reads from: time salt-run pillar.show_pillar {minions[0]}
-using-pillar-copy | the pillar is slow, so this run uses the nodes' copy. A newer edit counts only after: {refresh}
+using-pillar-copy | the pillar is slow, so this run uses its last good copy. A newer edit counts only after: {refresh}
 waiting-for-pillar | waiting for the pillar, which is slow to compile
 pillar-render/no-grains | the pillar of {minions} may need grains; the master has none, and {minions:and} did not answer: {error}
     -> salt {minions[0]} test.ping; then run this command again

@@ -19,12 +19,13 @@ class ReportedCopies:
     answers: Mapping[str, dict]  #: ``{minion: its answer to corosync.fleet_facts}``
     members: Mapping[str, Collection[str]]  #: ``{cluster: its minions}``, by the master's records
 
-    def find_newest(self, minion: str) -> str | None:
-        """Return the sender of the newest valid copy that counts and has a minion as a node."""
+    def find_newest(self, minion: str, among: Collection[str]) -> str | None:
+        """Return which of some senders has the newest valid copy that counts and has a minion as a node."""
         senders = [sender for sender in self.answers if minion in self._list_minions(sender)]
         senders = [sender for sender in senders if self._is_member(sender)]
         clusters = self._find_recorded(minion) or ({self._get_cluster(minion)} if minion in senders else None)
         senders = [sender for sender in senders if not clusters or self._get_cluster(sender) in clusters]
+        senders = [sender for sender in senders if sender in among]
         return max(senders, key=lambda sender: self.answers[sender]["since"] or 0, default=None)
 
     def is_confirmed(self, sender: str) -> bool:
