@@ -10,6 +10,7 @@ from ha_lib.common import (
     MOVES,
     NODE,
     PVE,
+    Failure,
     Status,
     Stop,
     Watchdog,
@@ -23,6 +24,12 @@ from ha_lib.common import (
     resources,
     waiting_commands,
 )
+
+#: seconds after a node's death (NodeStatus.pm; pmxcfs).
+FENCE_DELAY = 60
+LOCK_EXPIRES = 120
+#: since when this master has missed each node.
+absent_since = {}
 
 
 def take_mastership():
@@ -140,6 +147,31 @@ def next_state(name, row, status, modes):
             ask_for_migration(name, row, origin)
 
 
+def fence(name, row, request, states):
+    """Fence the service of a dead node, and recover it once that node's lock has expired.
+
+    :raises Failure: the guest's file has been moved (next_state_recovery, steal_service).
+    """
+    node = row["node"]
+    if row["state"] in ("freeze", "error") or (row["state"], request) == ("stopped", "disabled"):
+        return
+    seconds = time.monotonic() - absent_since[node] if node in absent_since else 0
+    if seconds >= FENCE_DELAY:
+        row.clear()
+        row.update(state="fence", node=node)
+    online = sorted(other for other, state in states.items() if state == "online")
+    if row["state"] != "fence" or not online or 0 < seconds < LOCK_EXPIRES:
+        return
+    kind, _, vmid = name.partition(":")
+    file = f"{'lxc' if kind == 'ct' else 'qemu-server'}/{vmid}.conf"
+    try:
+        (PVE / "nodes" / node / file).rename(PVE / "nodes" / online[0] / file)
+    except OSError as error:
+        raise Failure(f"Configuration file 'nodes/{node}/{file}' does not exist") from error
+    record(f"crm recovers {name} from {node} to {online[0]}")
+    row.update(node=online[0], state="started" if request in ("started", "enabled") else "stopped")
+
+
 def manage(status):
     """Do what a master does in one round, by Manager.pm and NodeStatus.pm."""
     known = status.setdefault("service_status", {})
@@ -154,6 +186,11 @@ def manage(status):
         else "unknown"
         for node, mode in modes.items()
     }
+    for node, state in states.items():
+        if state == "unknown":
+            absent_since.setdefault(node, time.monotonic())
+        else:
+            absent_since.pop(node, None)
     carry_out_commands(status)
     disarm = status.get("disarm")
     if not disarm:
@@ -162,6 +199,7 @@ def manage(status):
         for name, state in config.items():
             wanted = "started" if state in ("started", "enabled") else "stopped"
             follow_request(name, known.setdefault(name, {"state": wanted, "node": home(name)}), state)
+            fence(name, known[name], state, states)
     moving = [name for name, row in known.items() if row["state"] in MOVES.values()]
     if disarm and not moving:
         if disarm["mode"] == "freeze":
@@ -183,7 +221,11 @@ def crm_round(watchdog, kept):
     status.pop("timestamp", None)
     status["master_node"] = NODE
     was_disarmed = status.get("disarm", {}).get("state") == "disarmed"
-    manage(status)
+    try:
+        manage(status)
+    except Failure as error:  # it keeps its lock and its watchdog, and writes no status
+        print(f"got unexpected error - {error}", flush=True)
+        return
     is_disarmed = status.get("disarm", {}).get("state") == "disarmed"
     if status["service_status"] and not (was_disarmed or is_disarmed):  # it opens one round after arm-ha
         watchdog.hold()
@@ -202,6 +244,7 @@ def crm():
             crm_round(watchdog, kept)
         else:
             watchdog.release()  # not master any more: as when it loses the lock
+            absent_since.clear()
         watchdog.feed(quorate())
         time.sleep(paced(10))
     watchdog.release()

@@ -3,9 +3,12 @@
 ``simulator/guest_cluster.py`` has the whole of storages and HA, but no master.
 """
 
-from pve_corosync.cluster import guest_inventory
+import json
 
-from tests.support.simulator.guest_cluster import disk, format_sections
+from pve_corosync.cluster import guest_inventory, ha_services
+
+from tests.support.simulator.guest_cluster import ROUND_S, disk, format_sections
+from tests.support.simulator.simulated_fencing import Fencing
 
 REPLICA_AGE_S = 300
 
@@ -17,10 +20,23 @@ class Guests:
         self.homes = {}  # {VMID: node}
         self.copies = {}  # {VMID: the nodes that have its disk}
         self.jobs = {}  # {job: its options in replication.cfg}
+        self.resources = {}  # {HA service: its options}
+        self.status = {}  # {HA service: the manager's row}
+        self.last_round = world.now
+        self.fencing = Fencing(
+            lambda node: node in self.list_online(),
+            locate=lambda service: self.homes[service.removeprefix("vm:")],
+            select_node=lambda service: max(self.list_online()),  # it does not look for a replica
+            move=lambda service, node: self.homes.update({service.removeprefix("vm:"): node}),
+        )
         functions = [name for name in vars(Guests) if name.startswith("pve")]  # it answers for the nodes
         vars(world.nodes).update({name: getattr(self, name) for name in functions})
 
-    def add(self, vmid, node, replica):
+    def add(self, vmid, node, replica, has_ha=False):
+        if has_ha:
+            self.resources[f"vm:{vmid}"] = {"state": "started"}
+            self.status[f"vm:{vmid}"] = {"node": node, "state": "started", "running": 1}
+            self.last_round = self.world.now
         self.homes[vmid] = node
         self.copies[vmid] = {node, replica}
         self.jobs[f"{vmid}-0"] = {"source": node, "target": replica}
@@ -36,11 +52,46 @@ class Guests:
         else:
             self.jobs[job]["remove_job"] = "local" if option == "--keep" else "full"
 
+    def list_online(self):
+        return [name for name in self.world.running if self.world.sim.has_quorum(name)]
+
+    def run_manager(self):
+        """Catch up on the rounds of HA's manager."""
+        while self.resources and self.last_round + ROUND_S <= self.world.now:
+            self.last_round += ROUND_S
+            if not (
+                self.list_online() and self.fencing.run_round(self.status, self.resources, self.last_round)
+            ):
+                continue
+            for service, options in self.resources.items():
+                row = self.status.setdefault(service, {"state": "stopped"})
+                if options["state"] == "ignored":
+                    del self.status[service]
+                elif row["state"] == "stopped" or (
+                    row["state"] == "started" and row["node"] in self.list_online()
+                ):
+                    is_started = options["state"] == "started"
+                    row["node"] = self.fencing.locate(service)
+                    row.update(state="started" if is_started else "stopped", running=int(is_started))
+
+    def wait(self, seconds):
+        self.world.nodes.sleep(seconds)
+        self.run_manager()
+
+    def is_recovered(self, vmid, node):
+        """Return whether a guest ends up on a node, with HA at work for it if it was before."""
+        self.wait(300)
+        service = f"vm:{vmid}"
+        if service in self.resources and not self.status.get(service, {}).get("running"):
+            return False
+        return self.homes[vmid] == node and not self.fencing.aborted_rounds
+
     def run_scheduler(self):
         """Reverse the jobs of guests that have moved, and carry out removals.
 
         A full removal begins on the target, over SSH (pve-guest-common, Replication.pm, ``replicate``).
         """
+        self.run_manager()
         for name, job in [*self.jobs.items()]:
             vmid = name.partition("-")[0]
             home = self.homes[vmid]
@@ -58,6 +109,11 @@ class Guests:
         self.move(guest, name)
         return True
 
+    def pve_guests_request_state(self, name, guest, state):
+        self.run_manager()
+        self.resources[f"vm:{guest}"]["state"] = state
+        return True
+
     def pvesr_end_receives(self, name, guests):
         return {"ended": []}
 
@@ -71,6 +127,9 @@ class Guests:
         texts = dict.fromkeys(guest_inventory.FILES, "")
         texts["storage.cfg"] = "zfspool: tank\n\tpool tank\n"
         texts["replication.cfg"] = format_sections(self.jobs, "local: ")
+        self.run_manager()
+        texts[ha_services.RESOURCES] = format_sections(self.resources)
+        texts[ha_services.MANAGER] = json.dumps({"service_status": self.status})
         configs = {}
         for vmid, home in self.homes.items():
             if node or vmid == guest:

@@ -221,5 +221,16 @@ class Operator:
         if guests.homes[vmid] in self.premises.gone:
             guests.move(vmid, node or min(guests.copies[vmid] - self.premises.gone))
 
+    def request_state(self, vmid, state):
+        self.premises.guests.pve_guests_request_state("pve1", vmid, state)
+
+    def wait_for_release(self, service):
+        self.premises.guests.wait(10)
+        if service in self.premises.guests.status:
+            raise Stuck("loop")
+
+    def wait_for_ha(self):
+        self.premises.guests.wait(180)
+
     def delete_job(self, job, option):
         self.premises.guests.delete_job(job, option)

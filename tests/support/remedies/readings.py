@@ -23,6 +23,7 @@ PHRASES = {
     "add corosync:device to the pillar": "set_device",
     "remove X from skip": "unskip",
     "remove corosync:nodes:X from the pillar": "forget",
+    "within about three minutes": "wait_for_ha",
 }
 #: it is about the nodes that the text has named.
 SKIP = "to the list corosync:skip"
@@ -30,6 +31,8 @@ SKIP = "to the list corosync:skip"
 PROGRAMS = {
     r"mv /etc/pve/nodes/pve\d/qemu-server/(\d+)\.conf /etc/pve/nodes/(pve\d)?": "move_guest",
     r"pvesr delete ([\d-]+) ?(--\w+)?": "delete_job",
+    r"ha-manager set vm:(\d+) --state (\w+)": "request_state",
+    r"while grep -qw (vm:\d+) /etc/pve/ha/manager_status": "wait_for_release",
 }
 
 

@@ -18,6 +18,7 @@ from pve_corosync.tools.guests import KINDS
 from pve_corosync.tools.section_config import parse_sections
 
 from tests.support.simulator.joining_cluster import Joining
+from tests.support.simulator.simulated_fencing import Fencing
 
 STORAGES = (
     "zfspool: tank\n\tpool tank/data\n\n"
@@ -70,6 +71,12 @@ class GuestCluster(Joining):
         self.running = set()  # (VMID, node)
         self.blocked = {}  # {VMID: end of the start that waits for a disk}
         self.last_round = 0
+        self.fencing = Fencing(
+            self.is_member,
+            locate=lambda service: self.configs[service.partition(":")[2]][0],
+            select_node=lambda service: self.select_node(service, self.status[service]),
+            move=self.steal,
+        )
         self.progress = []
         self.more_facts = {}  # {node: facts}
         facts = self.sim.facts
@@ -288,7 +295,13 @@ class GuestCluster(Joining):
         if (vmid, source) in self.running:
             self.running ^= {(vmid, source), (vmid, target)}
 
+    def steal(self, service, node):
+        self.configs[service.partition(":")[2]][0] = node
+
     def run_manager(self):
+        has_quorum = any(map(self.is_member, self.numbers))
+        if not (has_quorum and self.fencing.run_round(self.status, self.resources, self.last_round)):
+            return
         self.in_maintenance -= {name for name, end in self.maintenance_ends.items() if end <= self.last_round}
         for service, options in self.resources.items():
             vmid, request = service.partition(":")[2], options["state"]

@@ -52,6 +52,45 @@ def type_command(cluster, line, node=""):
     return programs[program](cluster, words)
 
 
+def list_pasted(remedy):
+    """Return the commands that a remedy has on lines of their own."""
+    return [line.strip() for line in remedy.splitlines() if line.startswith("  ")]
+
+
+def paste(cluster, remedy, node=""):
+    """Run those lines without a pause, as the shell of a node does."""
+    is_skipped = False
+    for line in list_pasted(remedy):
+        has_failed = is_skipped or bool(_run_in_shell(cluster, line.removesuffix(" &&"), node))
+        is_skipped = has_failed and line.endswith(" &&")
+
+
+def _run_in_shell(cluster, line, node):
+    if loop := re.fullmatch(r"(while|until) (.+); do sleep (\d+); done", line):
+        for _ in range(200):
+            if bool(_run_in_shell(cluster, loop[2], node)) == (loop[1] == "while"):
+                return ""
+            cluster.wait(int(loop[3]))
+        raise AssertionError(f"it does not end: {line}")
+    match shlex.split(line.replace("$(hostname)", node)):
+        case ["grep", "-qw", service, "/etc/pve/ha/manager_status"]:
+            return "" if service in cluster.status else "no match"
+        case ["mv", old, new]:
+            source, folder, vmid = re.fullmatch(r"/etc/pve/nodes/(\w+)/(.+)/(\d+)\.conf", old).groups()
+            assert new == old.replace(source, node)
+            if cluster.configs[vmid][:2] != [source, folder]:
+                return "No such file or directory"
+            cluster.configs[vmid][0] = node
+            return ""
+        case ["salt-call", "--local", *call]:
+            return _run_on_minion(cluster, [node, *call])
+        case ["salt", "-L", minions, *call]:
+            return "".join(_run_on_minion(cluster, [minion, *call]) for minion in minions.split(","))
+        case ["qm" | "pct", *_]:
+            return _run_on_minion(cluster, [node, "cmd.run", line])
+    return type_command(cluster, line, node)
+
+
 def _run_runner(cluster, words):
     function, *arguments = words
     options = dict(word.split("=") for word in arguments if "=" in word)
