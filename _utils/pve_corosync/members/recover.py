@@ -28,6 +28,7 @@ from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members.guest_survey import read_inventory
 from pve_corosync.members.nodelist_entry import check_quorum_without, is_listed
 from pve_corosync.members.procedure import Procedure, Stopped, procedure
+from pve_corosync.members.stranded_guests import advise_on_guest, list_ha_targets
 from pve_corosync.messages import format_message
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy
@@ -79,8 +80,12 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
             findings += _check_prediction(inventory, vmid)
         if run.refused(findings):
             return "refused"
-    elif _is_gone(node, cluster) and not service.is_managed:
-        run.refused([found("recover-refused", "gone-shared", guest=vmid, words=_describe_move(vmid, guest))])
+    elif _is_gone(node, cluster):
+        advice = advise_on_guest(survey, cluster, vmid)
+        if list_ha_targets(survey, cluster, vmid):
+            run.report["node"] = node
+            return run.ends("test" if test else "already", advice)
+        run.refused([found("recover-refused", "gone", guest=vmid, words={"node": node, "advice": advice})])
         return "refused"
     run.report["node"] = node
     words = (list_words(loss) if loss else {}) | {"guest": vmid, "holder": node, "state": service.earlier}
@@ -149,7 +154,7 @@ def _check_recovery(
     if not is_gone:
         return findings
     # The operator types this move: a node that is only cut off looks the same, and its guests run.
-    words |= _describe_move(loss.guest, guest, holder.name)
+    words["advice"] = advise_on_guest(survey, cluster, loss.guest, loss)
     if reason == "none":
         return [found("recover-refused", "gone-no-copy", guest=loss.guest, words=words)]
     variant = "gone-doubt" if errors(findings, force) else "gone"
@@ -174,13 +179,6 @@ def _list_doubts(loss: DiskLoss, force: Collection[str]) -> list[Finding]:
 def _is_gone(node: str, cluster: Cluster) -> bool:
     """Return whether a node does not answer, and no link reaches it or the cluster has removed it."""
     return node not in cluster.answered and not (cluster.may_run(node) and is_listed(cluster, node))
-
-
-def _describe_move(vmid: str, guest: GuestRecord, holder: str = "") -> dict[str, str]:
-    """Return the values for the command that moves a guest's configuration, and starts the guest."""
-    file = f"{guest['folder']}/{vmid}.conf"
-    paths = {"file": file, "old": f"{guest['node']}/{file}", "new": f"{holder}/{file}"}
-    return paths | {"node": guest["node"], "program": PROGRAMS[guest["folder"]]}
 
 
 def _check_failback(

@@ -12,14 +12,18 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
+from pathlib import PurePath
 from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster import conf_copies, device_votes
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.disk_survey import GuestSurvey
+from pve_corosync.cluster.guest_inventory import Inventory
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members import arbiter, qdevice
+from pve_corosync.members.guest_survey import read_inventory
 from pve_corosync.members.nodelist_entry import (
     check_same_config,
     find_device_users,
@@ -32,6 +36,7 @@ from pve_corosync.members.nodelist_entry import (
 )
 from pve_corosync.members.old_keys import find_old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
+from pve_corosync.members.stranded_guests import advise_on_guest
 from pve_corosync.members.unlisted_node import locate_node
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
@@ -87,8 +92,7 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
         # once the others have left the arbiter, it votes for a node that is only cut off
         if no_quorum or (with_device and not _is_reinstalled(node, cluster)):
             findings += _only_cut_off(run, node, member, addresses)
-        jobs = run.query_node(member, "pvesr.list")
-        findings += in_use(node, run.query_node(member, "pvecm.guests"), jobs, no_quorum)
+        findings += _check_guests(run, cluster, node, member, no_quorum)
     is_alive = any(item["code"] == "remove-alive" for item in findings)
     if cluster.view.qdevice and member and not is_alive and not _is_reinstalled(node, cluster):
         findings.append(arbiter.check_leaving_node(run, node, cluster))
@@ -299,20 +303,30 @@ def _alive(node: str, cluster: Cluster, others: dict[str, Node]) -> list[Finding
     return [found("remove-answers", node=node, words={"minion": minion})]
 
 
-def in_use(node: str, guests: dict, jobs: dict, lost: bool = False) -> list[Finding]:
+def _check_guests(run: Procedure, cluster: Cluster, node: str, member: str, lost: bool) -> list[Finding]:
     """Return a finding if the cluster still has guests on the node, or replicates to it.
 
-    :param guests: ``{path below /etc/pve/nodes: sha256}``. :param jobs: of ``pvesr.list``.
     :param lost: without quorum none of it can be moved before the node is out: these are warnings then.
     """
     severity = "warning" if lost else None
-    own = sorted(path for path in guests if path.startswith(f"{node}/"))
-    to_it = sorted(name for name, row in jobs.items() if row["target"] == node)
+    jobs = run.query_node(member, "pvesr.list")
+    paths = {PurePath(path).stem: path for path in sorted(run.query_node(member, "pvecm.guests"))}
+    own = {vmid: path for vmid, path in paths.items() if path.startswith(f"{node}/")}
+    to_it = []
+    for name, job in sorted(jobs.items()):
+        # within a minute, the scheduler reverses the job of a guest that was recovered on its target
+        if job["target"] in (node, paths.get(name.partition("-")[0], "").partition("/")[0]):
+            to_it.append(name)
     findings = []
     if own:
-        words = {"node": node, "guest": own[0].split("/", 1)[1]}
-        words["vmid"] = own[0].rpartition("/")[2].removesuffix(".conf")
-        findings.append(found("remove-guests", severity=severity, paths=own, words=words))
+        try:
+            inventory = read_inventory(run, member, node=node)
+        except Stopped:  # it only serves the advice
+            inventory = Inventory(guests={}, pools={}, is_disarmed=False)
+        advice = [advise_on_guest(GuestSurvey(inventory, {}), cluster, vmid, may_move=False) for vmid in own]
+        words: dict[str, Any] = {"node": node, "advice": "\n".join(["", *advice])}
+        case = "lost" if lost else ""
+        findings.append(found("remove-guests", case, severity=severity, paths=[*own.values()], words=words))
     if to_it:
         words = {"node": node, "commands": [format_message("delete-job", job=name) for name in to_it]}
         findings.append(found("remove-replication", severity=severity, jobs=to_it, words=words))

@@ -64,7 +64,9 @@ remove-alive/member | {node} is still a member: power it off before you remove i
 remove-answers | {node} answers: it must never start Corosync with its old files again
     -> power it off: salt {minion} system.poweroff
 remove-guests | /etc/pve/nodes still has guests of {node}: {paths}. Do not delete their replication jobs
-    -> if another node has a copy of their disks, there: salt-call --local pvesr.end_receives {vmid} && mv /etc/pve/nodes/{paths[0]} /etc/pve/nodes/$(hostname)/{guest}; to keep them: {add:force=remove-guests}
+    -> repeat this command once they have moved; to keep them there: {add:force=remove-guests}{advice}
+remove-guests/lost |
+    -> {node} must stay off.{advice}
 remove-replication | replication jobs go to {node}: {jobs}
     -> {commands:;}; that takes up to a minute, and deletes no disk. To keep the jobs (they will fail): {add:force=remove-replication}
 delete-job | pvesr delete {job} --keep

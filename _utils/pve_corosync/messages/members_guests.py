@@ -98,9 +98,14 @@ recover-refused/quorum | no node has quorum, so no guest can move
 recover-refused/silent | guest {guest} may still have its disks on {node}, and run there: {error}
     -> make the minion of {node} answer: {salt-run:corosync.status}
 recover-refused/gone | {node} is offline. If it is only cut off, guest {guest} still runs there
-    -> if {node} is gone for good and stays off, move the guest to {copy}; on {holder}: salt-call --local pvesr.end_receives {guest} && mv /etc/pve/nodes/{old} /etc/pve/nodes/{new} && {program} start {guest}. Otherwise, start {node}
-recover-refused/gone-shared | {node} is offline. If it is only cut off, guest {guest} still runs there
-    -> start {node}. If it is gone for good and stays off, on a node with quorum and the guest's shared storages: mv /etc/pve/nodes/{old} /etc/pve/nodes/$(hostname)/{file}; then: {program} start {guest}
+    -> start {node}, or make sure that it is off and stays off. {advice}
+stranded/ha | HA recovers guest {guest} on {targets:or} by itself, within about three minutes of quorum without its node. Do not move its file
+stranded/receives | {text}. To end a replication that was cut off, type now:
+stranded/recover | For guest {guest}, type:
+stranded/disarmed | HA is disarmed. Arm it, and repeat this command:
+stranded/copy | To move the guest to {copy}, paste this on {holder}:
+stranded/shared | To move the guest, paste this on a node with quorum and its shared storages:
+stranded/wait | while grep -qw {service} /etc/pve/ha/manager_status; do sleep 2; done
 recover-refused/gone-doubt | {node} is offline. If it is only cut off, guest {guest} still runs there
     -> start {node}; if it is gone for good, first do what the other errors say
 recover-refused/gone-no-copy | {node} is offline, and no copy of guest {guest} was found

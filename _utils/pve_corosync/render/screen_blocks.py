@@ -127,8 +127,11 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
         if item.get("command") and remedy == item["remedy"]:
             lines += format_command_lines(item["command"], "    -> ")
             continue
-        if remedy:
-            lines += wrap_text(f"    -> {remedy}", " " * 7)
+        for number, line in enumerate(split_lines(remedy)):
+            if line.startswith("  "):  # a command, as among the notes of a verdict
+                lines += format_command_lines(line, " " * 7)
+            else:
+                lines += wrap_text(line, " " * 7, " " * 7 if number else "    -> ")
     return lines
 
 

@@ -18,6 +18,7 @@ from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import Interrupted, build_world
 from tests.support.manual_commands import read_commands
 from tests.support.package_layout import REPO
+from tests.support.remedies.premises import open_premises
 from tests.support.simulator import simulation
 
 README, RUNBOOK, LINKS, PLANNED = PAGES = (
@@ -57,8 +58,6 @@ RUN_ELSEWHERE = {
 #: ``{command: why no test runs it}``
 NOT_RUN = {
     "tests/run": "it runs these tests",
-    "mv /etc/pve/nodes/pve2/qemu-server/100.conf /etc/pve/nodes/pve1/qemu-server/": "Proxmox VE's own step",
-    "qm start 100": "Proxmox VE's own step",
     "pvecm expected 1": "the page forbids it",
     "systemctl stop corosync": "the operator's own work on a node; a simulated old file hangs no pmxcfs",
     "ifreload -a": "the operator's own work on a node; the situation changes the simulated addresses instead",
@@ -245,6 +244,24 @@ def play_lost_node(operator):
     assert not world.sim.has_quorum("pve1")
     operator.type("salt-run corosync.remove pve2 force=remove-no-quorum", "removed")
     assert world.sim.has_quorum("pve1")
+
+    operator.stack.close()
+    premises = operator.stack.enter_context(open_premises("2Q", "plain"))
+    operator.world = premises.world
+    guests = premises.guests
+    guests.add("100", "pve2", replica="pve1", has_ha=True)
+    guests.add("101", "pve2", replica="pve1")
+    premises.lose("pve2")
+    premises.pillar["device"] = False
+    (item,) = operator.type("salt-run corosync.recover 101", "refused")["findings"]
+    assert "/etc/pve/nodes/pve1/qemu-server/101.conf" in item["remedy"]
+    guests.move("101", "pve1")
+    assert guests.is_recovered("100", "pve1")
+    for job in ("100-0", "101-0"):
+        guests.delete_job(job, "--keep")
+    operator.typed.add("pvesr delete 100-0 --keep")
+    guests.run_scheduler()
+    operator.type("salt-run corosync.remove pve2", "removed")
 
 
 @situation(RUNBOOK, "Split brain")

@@ -337,9 +337,9 @@ def test_no_move_is_printed_to_a_node_that_cannot_start_the_guest():
 
 def test_a_guest_on_shared_storage_gets_its_move_too():
     cluster = lose_owner({}, disks=0, more="scsi0: nas:200/data.raw\n")
-    remedy = find_in_recovery(cluster, "recover-refused/gone-shared")["remedy"]
+    remedy = find_in_recovery(cluster, "recover-refused/gone")["remedy"]
     old, new = (f"/etc/pve/nodes/{node}/qemu-server/200.conf" for node in ("pve2", "$(hostname)"))
-    assert f"mv {old} {new}; then: qm start 200" in remedy
+    assert f"mv {old} {new} &&\n  qm start 200" in remedy
     cluster.configs["200"][0] = "pve5"
     assert cluster.type("recover", "200")["result"] == "already"
 

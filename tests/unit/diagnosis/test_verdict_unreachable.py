@@ -85,7 +85,9 @@ def test_an_offline_node_is_no_network_failure(links):
     )
     unheard = format_message("unheard/off", nodes=["pve2"])
     assert verdict["text"] == format_message("silent/off", cluster="prod", unheard=unheard, nodes=["pve2"])
-    assert verdict["also"] == [format_message("silent/without", nodes=["pve2"], how="skip=pve2")]
+    skip, removal = verdict["also"]
+    assert skip == format_message("silent/without", nodes=["pve2"], how="skip=pve2")
+    assert removal.endswith("salt-run corosync.remove pve2")
 
 
 def test_a_network_failure_is_reported_together_with_an_offline_node():

@@ -210,7 +210,7 @@ def test_the_guest_of_an_offline_node_is_not_moved_but_its_move_to_the_newest_co
     report = cluster.type("recover", "200")
     assert (list_errors(report), cluster.effects) == (["recover-refused"], 0)
     move = "mv /etc/pve/nodes/pve2/qemu-server/200.conf /etc/pve/nodes/pve5/qemu-server/200.conf"
-    assert f"pvesr.end_receives 200 && {move} && qm start 200" in report["findings"][0]["remedy"]
+    assert f"pvesr.end_receives 200 &&\n  {move} &&\n  qm start 200" in report["findings"][0]["remedy"]
 
 
 def test_no_move_is_printed_until_the_operator_has_chosen_between_copies():

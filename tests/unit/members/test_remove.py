@@ -1,7 +1,6 @@
 """A node that leaves: what is refused, what is done, and what is read back."""
 
 import pytest
-from pve_corosync.members.remove import in_use
 from pve_corosync.messages import format_message
 
 from tests.support.simulator import simulation
@@ -115,9 +114,19 @@ def test_guests_and_jobs_block_the_removal_unless_forced(code):
 
 
 def test_each_obstacle_has_its_command():
-    found = in_use("pve3", {"pve3/lxc/7.conf": "a"}, {"9-0": {"target": "pve3"}})
-    assert "mv /etc/pve/nodes/pve3/lxc/7.conf /etc/pve/nodes/$(hostname)/lxc/7.conf" in found[0]["remedy"]
+    backend = leaving()
+    backend.guests["pve3/lxc/7.conf"] = "a"
+    backend.jobs["pve1"] = {"9-0": {"target": "pve3"}}
+    found = remove(backend)["findings"]
+    assert found[0]["remedy"].endswith("salt-run corosync.recover 7")
     assert found[1]["remedy"].startswith("pvesr delete 9-0 --keep;")
+
+
+def test_a_job_that_the_scheduler_has_yet_to_reverse_blocks_the_removal():
+    backend = leaving()
+    backend.jobs["pve1"] = {"1-0": {"target": "pve1"}, "1-1": {"target": "pve2"}}
+    (item,) = remove(backend)["findings"]
+    assert (item["code"], item["data"]["jobs"]) == ("remove-replication", ["1-0"])
 
 
 def test_a_running_run_goes_first_and_the_lock_of_a_killed_one_is_taken_over():

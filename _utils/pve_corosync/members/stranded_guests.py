@@ -1,0 +1,90 @@
+"""What to do about the guests of a node that is off. Pure.
+
+HA fences that node and moves its services' files by itself. If a file has gone by then, every round of its
+manager aborts, for the whole cluster (pve-ha-manager, ``next_state_recovery`` in ``Manager.pm``).
+"""
+
+from __future__ import annotations
+
+import shlex
+
+from pve_corosync import commands
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.disk_loss import DiskLoss, supersedes
+from pve_corosync.cluster.disk_survey import GuestSurvey
+from pve_corosync.cluster.guest_inventory import GuestRecord
+from pve_corosync.cluster.ha_placement import format_request, predict_moves
+from pve_corosync.messages import format_message
+from pve_corosync.tools.guests import PROGRAMS
+from pve_corosync.verification.guest_disks import format_recovery, list_words
+
+
+def advise_on_guest(
+    survey: GuestSurvey, cluster: Cluster, vmid: str, loss: DiskLoss | None = None, may_move: bool = True
+) -> str:
+    """Return a sentence, and below it the commands that get a guest onto a running node.
+
+    :param may_move: the caller has checked the guest's copies. Otherwise ``corosync.recover`` must do that.
+    """
+    guest = survey.inventory["guests"].get(vmid)
+    lines = []
+    if guest and (targets := list_ha_targets(survey, cluster, vmid, loss)):
+        text = format_message("stranded/ha", guest=vmid, targets=targets)
+        if guest["disks"]:
+            text = format_message("stranded/receives", text=text)
+            lines.append(commands.salt(map(cluster.get_minion, targets), f"pvesr.end_receives {vmid}"))
+    elif not (guest and may_move):
+        text = format_message("stranded/recover", guest=vmid)
+        lines.append(format_recovery(vmid, None))
+    elif guest["ha"] and guest["ha"]["requested"] != "ignored" and survey.inventory["is_disarmed"]:
+        text = format_message("stranded/disarmed")
+        lines.append(commands.salt([cluster.get_minion(min(cluster.with_quorum))], "ha_manager.arm"))
+    else:
+        text = (
+            format_message("stranded/copy", **list_words(loss)) if loss else format_message("stranded/shared")
+        )
+        lines = _plan_move(vmid, guest, loss.holder if loss else None)
+    return "\n  ".join([text, *lines])
+
+
+def list_ha_targets(
+    survey: GuestSurvey, cluster: Cluster, vmid: str, loss: DiskLoss | None = None
+) -> list[str]:
+    """Return the nodes on which HA may recover a guest; none if it will not, or may miss the best copy."""
+    guest = survey.inventory["guests"][vmid]
+    service = guest["ha"]
+    if not service or survey.inventory["is_disarmed"]:
+        return []
+    if service["requested"] in ("ignored", "disabled") or service["state"] in ("freeze", "error"):
+        return []
+    kept_free = survey.inventory.get("in_maintenance") or ()
+    if service["state"] == "stopped" and guest["node"] in kept_free:
+        return []
+    online = [name for name, node in cluster.answered.items() if node.runs and name not in kept_free]
+    targets = [move.target for move in predict_moves(survey, cluster, vmid, guest["node"], online)]
+    for name in targets:
+        if loss and name != loss.holder and not supersedes(loss.copies.get(name, {}), loss.held):
+            return []
+        if not loss and guest["disks"] and not survey.is_in_job(vmid, name):
+            return []
+    return targets
+
+
+def _plan_move(vmid: str, guest: GuestRecord, holder: str | None) -> list[str]:
+    """Return the lines for a shell. It waits for the manager, whose next round may be minutes away."""
+    service = guest["ha"]
+    steps = []
+    if holder:
+        steps.append(f"salt-call --local pvesr.end_receives {vmid}")
+    if service:
+        ignore = format_request(service, "ignored")
+        if service["state"] == "error":  # HA refuses every other request until it has carried this one out
+            steps.append(format_request(service, "disabled"))
+            ignore = f"until {ignore}; do sleep 10; done"
+        steps += [ignore, format_message("stranded/wait", service=service["name"])]
+    places = (shlex.quote(guest["node"]), shlex.quote(holder) if holder else "$(hostname)")
+    steps.append("mv " + " ".join(f"/etc/pve/nodes/{node}/{guest['folder']}/{vmid}.conf" for node in places))
+    chain = [f"{step} &&" for step in steps]
+    if service and service["requested"] != "ignored":  # also if the move fails because HA was faster
+        return [*chain[:-1], steps[-1], format_request(service, service["requested"])]
+    return [*chain, f"{PROGRAMS[guest['folder']]} start {vmid}"]
