@@ -118,6 +118,7 @@ mail/next | Next, on the Salt master: {salt-run:corosync.status}
 mail/unchecked | cluster {cluster}: the watch has stopped checking
 mail/unchecked/text | The Salt master has not checked {node} for {seconds:duration}. If a network fails, no failover may follow.
 mail/unchecked/next | Next, on the Salt master: systemctl status salt-master; {salt-run:corosync.watch_look cluster={cluster}}
+mail/unchecked/no-code | A sync has deleted pve-corosync from {node}. Next, run its setup again on the Salt master; see upgrade.md in the manual. If you have uninstalled it, type on each node: systemctl disable --now pve-corosync-watch-alarm.timer
 mail/checked | cluster {cluster}: the watch checks again
 mail/checked/text | The Salt master has checked {node} again.
 mail/checked/next | Next, on the Salt master: {salt-run:corosync.status cluster={cluster}}

@@ -23,6 +23,8 @@ from pve_corosync.tools import corosync
 
 #: seconds between two alarms.
 REPEAT_S = 86400
+#: seconds in which a sync has copied all files.
+SYNC_S = 60
 #: when the last alarm was due, and the id of the node that was to send it.
 _SCHEMA = {"time! sender!": number}
 
@@ -38,21 +40,27 @@ class Membership:
         return min({*self.members}.difference(watch_timer.list_members_without_mail()) or self.members)
 
 
-def mail_if_due(limit_s: float) -> None:
+def mail_if_due(limit_s: float, package: str = "") -> None:
     """Send the alarm or the all-clear, if one is due and this node is its sender.
 
+    :param package: the folder of the minion's code. The units of 0.12.0 start this file there, and name none.
     :raises files.Failed, OSError: the next call tries again.
     """
+    synced = files.changed(f"{package}/__init__.py") if package else None
+    if synced and not os.path.exists(f"{package}/node/watch_alarm.py"):
+        if abs(time.time() - synced) > SYNC_S:  # a downgrade, to a release that could never remove the timer
+            watch_timer.remove(test=False)
+        return
     record = stored_records.read(files.path(watch_timer.RECORD), _SCHEMA)
     silence = watch_timer.measure_silence() or 0
     if silence >= limit_s:
         if not record or abs(time.time() - record["time"]) >= REPEAT_S:
-            _raise_alarm(silence)
+            _raise_alarm(silence, lacks_code=synced == 0)
     elif record and (runs.watch_looked() or 0) > record["time"]:  # a boot ends no alarm
         _end_alarm(record["sender"])
 
 
-def _raise_alarm(silence: float) -> None:
+def _raise_alarm(silence: float, lacks_code: bool) -> None:
     seen = _query_membership()
     sender = seen.choose_sender()
     path = files.path(watch_timer.RECORD)
@@ -60,7 +68,7 @@ def _raise_alarm(silence: float) -> None:
     files.write_json(path, {"time": time.time(), "sender": sender})
     if sender == seen.own:
         try:
-            _send("mail/unchecked", silence)
+            _send("mail/unchecked", silence, "no-code" if lacks_code else "next")
         except files.Failed:
             files.remove(path)
             raise
@@ -82,15 +90,15 @@ def _query_membership() -> Membership:
     return Membership(own, [own, *quorum.get("members", ())])
 
 
-def _send(key: str, silence: float = 0) -> None:
+def _send(key: str, silence: float = 0, remedy: str = "next") -> None:
     local_conf = conf_copies.read(files.read_text(files.path(files.LOCAL_CONF)))[0]
     values = {"cluster": local_conf.cluster_name or "?", "node": files.host(), "seconds": round(silence, -1)}
-    paragraphs = [format_message(f"{key}/{part}", **values) for part in ("text", "next")]
+    paragraphs = [format_message(f"{key}/{part}", **values) for part in ("text", remedy)]
     mail.send(format_message(key, **values), "\n\n".join(paragraphs))
 
 
 if __name__ == "__main__":
     try:
-        mail_if_due(float(sys.argv[1]))
+        mail_if_due(float(sys.argv[1]), *sys.argv[2:3])
     except (files.Failed, OSError) as error:
         sys.exit(files.why(error))

@@ -1,23 +1,27 @@
 """The systemd timer by which a node notices that the watch has stopped checking it.
 
-It starts :mod:`.node.watch_alarm`, and needs neither minion nor master. A downgrade removes that file and
-leaves the units behind, where their condition keeps them from running.
+It starts :mod:`.node.watch_alarm`, and needs neither minion nor master. It runs from a copy of the package,
+because a sync that deletes the code also ends the watch.
 """
 
 from __future__ import annotations
 
+import functools
+import io
 import os
+import pathlib
 import sys
 import time
 
 from pve_corosync.cluster.response_schemas import NODEID
-from pve_corosync.node import files, runs, stored_records, subprocesses
+from pve_corosync.node import files, runs, stored_records, subprocesses, upgrade
 
 #: seconds without a check after which a node raises the alarm. The watch checks hourly.
 LIMIT_S = 3 * 3600
 TIMER = "pve-corosync-watch-alarm.timer"
 TIMER_FILE = f"/etc/systemd/system/{TIMER}"
 SERVICE_FILE = TIMER_FILE.replace(".timer", ".service")
+PROGRAM = f"{files.STATE_DIR}/watch-alarm.pyz"
 #: exists from an alarm until the checks return.
 RECORD = f"{files.STATE_DIR}/watch-alarm.json"
 #: the nodeids of the members that could not send the alarm, as the watch has seen them.
@@ -46,8 +50,9 @@ ConditionPathExists={program}
 Type=oneshot
 TimeoutStartSec=120
 Environment=LIMIT_S={limit}
-ExecStart="{python}" -I -S "{program}" $LIMIT_S
+ExecStart="{python}" -I -S "{program}" $LIMIT_S "{package}"
 """
+_MAIN_TEXT = 'import runpy\nrunpy.run_module("pve_corosync.node.watch_alarm", run_name="__main__")\n'
 
 
 def measure_silence() -> float | None:
@@ -65,17 +70,23 @@ def list_members_without_mail() -> list[int]:
 
 def install(test: bool) -> bool:
     """Have the timer run, now and after each boot; return whether that takes a change."""
-    program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "watch_alarm.py")
+    package = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+    program = files.path(PROGRAM)
     python = SYSTEM_PYTHON if os.path.exists(SYSTEM_PYTHON) else sys.executable
-    service = _SERVICE_TEXT.format(python=python, program=program.replace("%", "%%"), limit=LIMIT_S)
-    units = {files.path(SERVICE_FILE): service.encode(), files.path(TIMER_FILE): _TIMER_TEXT.encode()}
-    outdated = [path for path, data in units.items() if files.read(path) != data]
+    service = _SERVICE_TEXT.format(python=python, program=program, package=package, limit=LIMIT_S)
+    wanted = {
+        program: _build_program(package, frozenset(upgrade.stat_sources(package).items())),
+        files.path(SERVICE_FILE): service.replace("%", "%%").encode(),
+        files.path(TIMER_FILE): _TIMER_TEXT.encode(),
+    }
+    outdated = [path for path, data in wanted.items() if files.read(path) != data]
     if not outdated and _is_timer("is-enabled") and _is_timer("is-active"):
         return False
     if not test:
+        files.ensure_folder(os.path.dirname(program))
         for path in outdated:
             files.ensure_folder(os.path.dirname(path), 0o755)
-            files.replace(path, units[path])
+            files.replace(path, wanted[path])
         subprocesses.output(["systemctl", "daemon-reload"], 60)
         subprocesses.output(["systemctl", "enable", "--now", TIMER], 60)
     return True
@@ -87,10 +98,24 @@ def remove(test: bool) -> bool:
     if present and not test:
         if TIMER_FILE in present:
             subprocesses.output(["systemctl", "disable", "--now", TIMER], 60)
-        for path in (RECORD, MEMBERS_WITHOUT_MAIL, *present):
+        for path in (RECORD, MEMBERS_WITHOUT_MAIL, PROGRAM, *present):
             files.remove(files.path(path))
         subprocesses.output(["systemctl", "daemon-reload"], 60)
     return bool(present)
+
+
+@functools.lru_cache(maxsize=1)
+def _build_program(package: str, sources: frozenset[tuple[str, object]]) -> bytes:
+    """Return an archive that Python can run; the same code gives the same bytes."""
+    import zipfile  # every call for facts loads this file
+
+    data = io.BytesIO()
+    with zipfile.ZipFile(data, "w") as archive:
+        archive.writestr(zipfile.ZipInfo("__main__.py"), _MAIN_TEXT)
+        for path in sorted(dict(sources)):
+            entry = zipfile.ZipInfo(f"pve_corosync{path.removeprefix(package)}")
+            archive.writestr(entry, pathlib.Path(path).read_bytes())
+    return data.getvalue()
 
 
 def _is_timer(question: str) -> bool:

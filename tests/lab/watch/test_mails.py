@@ -37,6 +37,8 @@ def with_watch(booted_lab):
 def watched(with_watch, lab):
     """A watch that has checked its cluster, whose nodes have a mail server."""
     forgotten(lab, home="ask")
+    # a reset deletes the timer's program
+    lab.salt("-L", ",".join(lab.nodes), "corosync.set_watch_timer", "True", check=True)
     for node in lab.nodes:
         lab.write(node, mail.SENDMAIL, SENDMAIL)
         lab.exec(node, ["chmod", "+x", mail.SENDMAIL], check=True)
@@ -80,6 +82,30 @@ def await_mails(lab, count):
     mails = read_mails(lab)
     print(mails[-1])
     return [message["Subject"] for message in mails]
+
+
+def test_the_alarm_outlives_the_synced_code_and_a_downgrade_removes_it(watched):
+    lab = watched
+    service = lab.exec("pve1", ["cat", watch_timer.SERVICE_FILE], check=True).stdout
+    package = service.split('"')[-2]
+    assert package.endswith("/extmods/utils/pve_corosync")
+
+    def run_on_nodes(*words):
+        return [lab.exec(node, [*words]).returncode for node in lab.nodes]
+
+    run_on_nodes("systemctl", "stop", "salt-minion")
+    assert not any(run_on_nodes("mv", package, f"{package}.saved"))
+    try:
+        set_limit(lab, 10)
+        assert len(await_mails(lab, 1)) == 1
+        assert watch_timer.TIMER in read_mails(lab)[0].get_content()
+        run_on_nodes("mkdir", package)
+        run_on_nodes("touch", "-d", "5 minutes ago", f"{package}/__init__.py")
+        wait_for(lambda: all(run_on_nodes("systemctl", "cat", SERVICE)), 60, every=1, what="the removal")
+        assert all(run_on_nodes("systemctl", "is-active", watch_timer.TIMER))
+    finally:
+        run_on_nodes("rm", "-rf", package)
+        run_on_nodes("mv", f"{package}.saved", package)
 
 
 def test_a_stopped_master_sends_one_mail_and_its_return_one_more(watched):

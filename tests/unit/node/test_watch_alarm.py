@@ -70,13 +70,13 @@ class Nodes:
         self.now += 1
         self.touch(runs.MARK)
 
-    def wait(self, hours):
+    def wait(self, hours, *package):
         """Let the timers fire each half hour; return the mails of that time."""
         self.mails = []
         for _ in range(round(2 * hours)):
             self.now += HOUR_S / 2
             for self.name in self.list_running():
-                watch_alarm.mail_if_due(watch_timer.LIMIT_S)
+                watch_alarm.mail_if_due(watch_timer.LIMIT_S, *package)
         return self.mails
 
 
@@ -161,3 +161,15 @@ def test_the_program_loads_with_the_standard_library_alone():
     command = [sys.executable, "-I", "-S", "-B", watch_alarm.__file__]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     assert "IndexError" in result.stderr
+
+
+@pytest.mark.parametrize("has_code", [True, False])
+def test_a_node_that_has_lost_its_code_also_says_how_to_end_the_alarm(nodes, caplog, tmp_path, has_code):
+    package = str(pathlib.Path(watch_alarm.__file__).parent.parent if has_code else tmp_path / "deleted")
+    nodes.sendmail_code = subprocesses.NOT_FOUND
+    with caplog.at_level(logging.WARNING, mail.log.name):
+        nodes.wait(2, package)
+        assert not caplog.records
+        nodes.wait(3, package)
+    (record,) = caplog.records
+    assert (watch_timer.TIMER not in record.getMessage()) is has_code

@@ -1,7 +1,12 @@
 """The units of the timer that watches the watch."""
 
+import os
 import pathlib
 import re
+import shlex
+import shutil
+import subprocess
+import sys
 
 import pytest
 from pve_corosync.node import files, subprocesses, watch_alarm, watch_timer
@@ -38,7 +43,31 @@ def test_the_timer_is_installed_once_started_again_and_removed_whole(systemd, tm
     assert not [path for path in tmp_path.rglob("*") if path.is_file()]
 
 
-def test_the_service_does_not_run_once_a_downgrade_has_removed_its_program(systemd):
+@pytest.mark.slow
+def test_the_service_still_starts_after_a_sync_has_deleted_the_code(systemd, tmp_path, monkeypatch):
+    package = tmp_path / "extmods/utils/pve_corosync"
+    shutil.copytree(pathlib.Path(watch_timer.__file__).parent.parent, package)
+    monkeypatch.setattr(watch_timer, "__file__", f"{package}/node/watch_timer.py")
     watch_timer.install(test=False)
+    (package / "new.py").touch()
+    assert watch_timer.install(test=False), "an upgrade renews the copy"
+    shutil.rmtree(package)
+
     text = pathlib.Path(files.path(watch_timer.SERVICE_FILE)).read_text()
-    assert re.findall(r"^ConditionPathExists=(.*)", text, re.MULTILINE) == [watch_alarm.__file__]
+    assert all(map(os.path.exists, re.findall(r"(?m)^ConditionPathExists=(.*)", text)))
+    _python, *words, _limit, named = shlex.split(text.partition("ExecStart=")[2])
+    # without its arguments it loads all of its code, and ends before it reads a file
+    result = subprocess.run([sys.executable, *words], capture_output=True, text=True, check=False)
+    assert "IndexError" in result.stderr and named == str(package)
+
+
+def test_the_timer_removes_itself_after_a_downgrade_but_not_during_a_sync(systemd, tmp_path):
+    watch_timer.install(test=False)
+    older = tmp_path / "__init__.py"
+    older.touch()
+    watch_alarm.mail_if_due(0, str(tmp_path))
+    assert systemd == ["daemon-reload", "enable"] and not watch_timer.install(test=True)
+    os.utime(older, (1000, 1000))
+    watch_alarm.mail_if_due(0, str(tmp_path))
+    assert systemd[2:] == ["disable", "daemon-reload"]
+    assert [path for path in tmp_path.rglob("*") if path.is_file()] == [older]
