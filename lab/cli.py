@@ -69,6 +69,7 @@ def parser():
         (("percent",), {"type": int, "metavar": "PERCENT"}),
         any_node,
     )
+    command("delay", "give a network a round trip", network, (("ms",), {"type": int, "metavar": "MS"}))
     command(
         "flap",
         "let a network or one node's cable fail and recover in turn",
@@ -158,6 +159,7 @@ def run(args):
         "exec": lambda: _inside(args, args.node, args.argv),
         "cut": lambda: lab.cut(args.network, args.node),
         "lose": lambda: lab.lose_packets(args.network, args.percent, args.node),
+        "delay": lambda: lab.delay(args.network, args.ms),
         "flap": lambda: lab.flap(args.network, args.down, args.up, args.node),
         "drop-large": lambda: lab.drop_large_packets(args.network, args.above, args.node),
         "heal": lambda: lab.heal(args.network),

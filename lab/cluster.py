@@ -301,6 +301,11 @@ class Lab:
         faults.check_range("the size", above, 100, 8999)
         self._add_fault(network, node, faults.SIZE, [above])
 
+    def delay(self, network, round_trip_ms):
+        """Give a network a round trip between any two nodes; the master gets half of it."""
+        faults.check_range("the round trip in ms", round_trip_ms, 1, 10_000)
+        self._add_fault(network, None, faults.DELAY, [round_trip_ms])
+
     def _add_fault(self, network, node, kind, values):
         """Give cables a fault, in place of an earlier one of its kind."""
         machines = [node] if node else self.nodes

@@ -1,4 +1,4 @@
-"""Faults that leave a network half working: lost packets, a flapping path, a black hole for large ones.
+"""Faults that leave a network half working: lost packets, flapping, delay, a black hole for large packets.
 
 They are nftables rules on the switch's end of each cable, and hit every protocol. No machine can see them,
 and every card keeps its carrier.
@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from lab.delay_line import MARK, name_tap
 from lab.shell import LabError
 
 TABLE = "netdev faults"
 LOSS, FLAP, SIZE = "loss", "flap", "size"
+DELAY = "delay"
 CLOCK = "{ type mark; flags dynamic, timeout; size 16; }"
 
 
@@ -21,11 +23,12 @@ class Fault(NamedTuple):
     network: str
     machine: str
     kind: str
-    values: list[int]  #: the percentage; the seconds down and up; or the largest size in bytes
+    values: list[int]  #: the percentage; the seconds down and up; the largest size in bytes; or the ms
     both_ways: bool  #: it also hits what the machine receives; a fault of all cables hits each packet once
 
     def describe(self) -> str:
         texts = {LOSS: "loses {} %", FLAP: "flaps ({} s down, {} s up)", SIZE: "drops packets above {} bytes"}
+        texts[DELAY] = "has a round trip of {} ms"
         return f"{self.network} {texts[self.kind].format(*self.values)}"
 
 
@@ -44,6 +47,10 @@ def build_ruleset(faults_by_port: dict[str, list[Fault]]) -> str:
             chain = f"{TABLE} {hook}-{port}"
             lines.append(f'add chain {chain} {{ type filter hook {hook} device "{port}" priority 0; }}')
         for fault in faults:
+            if fault.kind == DELAY:  # as the first rule, so that the others see each frame once
+                divert = f'meta mark != {MARK} fwd to "{name_tap(port)}"'
+                lines.append(f"insert rule {TABLE} egress-{port} {divert}")
+                continue
             if fault.kind == FLAP:
                 lines += [f"add set {TABLE} {fault.network}-{name} {CLOCK}" for name in ("period", "down")]
             for hook in ("ingress", "egress") if fault.both_ways else ("ingress",):

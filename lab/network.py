@@ -12,7 +12,8 @@ card is the interface deleted in the machine. A stopped switch is the bridge tak
 import json
 from pathlib import Path
 
-from lab.faults import Fault, build_ruleset
+from lab.delay_line import set_delays
+from lab.faults import DELAY, Fault, build_ruleset
 from lab.shell import LabError, run
 from lab.state import MASTER
 
@@ -112,9 +113,13 @@ class Network:
     def _apply_faults(self, faults):
         """Replace the rules of the faults; a cable that was laid anew has lost its own."""
         ports, by_port = self._ports(), {}
+        delays = {}
         for fault in faults:
             if (port := self._port(fault.machine, fault.network)) in ports:
                 by_port.setdefault(port, []).append(fault)
+                if fault.kind == DELAY:
+                    delays[port] = fault.values[0]
+        set_delays(self.record.prefix, self.hub, delays)
         run(["ip", "netns", "exec", self.hub, "nft", "-f", "-"], stdin=build_ruleset(by_port))
 
     def carrier(self, machine, up):

@@ -1,5 +1,6 @@
 """The faults of the lab's networks, measured with real packets. Only the namespaces are made."""
 
+import json
 import sys
 import time
 
@@ -89,3 +90,30 @@ def test_a_bad_value_changes_nothing(cables):
     with pytest.raises(LabError, match="from 1 to 100, not 120"):
         cables.lose_packets("vrack", 120)
     assert "faults" not in cables.record.read()
+
+
+MEASURE_ECHOES = """
+import json, sys
+sys.path.insert(0, sys.argv[1])
+from pve_corosync.node import burst
+burst.GREETING_S = 0.1  # as on a busy node
+print(json.dumps(burst.start_bursts("a", [{"a": sys.argv[2], "b": sys.argv[3]}])()[sys.argv[3]]))
+"""
+
+
+@pytest.mark.parametrize("network", ["vrack", "public"])
+def test_a_delay_loses_no_echo_and_lasts_until_it_is_healed(cables, network):
+    def measure():
+        inside = ["ip", "netns", "exec", cables.network.namespace("pve1"), sys.executable, "-BI", "-c"]
+        ends = [address(node, network) for node in ("pve1", "pve3")]
+        return json.loads(run([*inside, MEASURE_ECHOES, host.REPO / "_utils", *ends]).stdout)
+
+    for round_trip_ms in (300, 140):
+        cables.delay(network, round_trip_ms)
+        burst = measure()
+        assert round_trip_ms <= burst["round_trip_ms"] < 2 * round_trip_ms
+        assert (burst["lost"], burst["limit"]) == (0, None)
+    with pytest.raises(LabError, match="from 1 to"):
+        cables.delay(network, 0)
+    cables.heal()
+    assert measure()["round_trip_ms"] < 5
