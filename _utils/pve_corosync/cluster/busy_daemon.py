@@ -47,7 +47,7 @@ def _list_paths(node: Node) -> dict[tuple[str, int], dict[str, str]]:
 
 def _has_unstable_link(cluster: Cluster, node: Node) -> bool:
     qualities = (measure_path(cluster, ends) for ends in _list_paths(node).values())
-    return any(quality and quality.is_unstable for quality in qualities)
+    return any(quality and quality.is_failing for quality in qualities)
 
 
 def _presume_state(cluster: Cluster, node: Node) -> Node:

@@ -244,8 +244,9 @@ SERVERS = {
 #: as ``corosync.ping`` returns it.
 PINGS = {text: maybe(flag)}
 #: the bursts in what ``pve_probe.links`` returns.
-EXCHANGED_WITH_PEER = {"sent lost limit route_mtu": COUNT, "out": flag}
+EXCHANGED_WITH_PEER = {"sent lost limit route_mtu answers latency_us fastest_us": COUNT, "in out": flag}
 EXCHANGED = {"links!": {text: {"interface_mtu": COUNT, "peers": {text: EXCHANGED_WITH_PEER}}}}
+BURST = {"sent! lost! mtu": COUNT, "limit!": maybe(COUNT), "scattered": flag, "round_trip_ms": number}
 LOST_PINGS = {text: {LINK: {"sent! lost!": COUNT}}}
 #: as ``corosync.time_write`` returns it.
 TIMED_WRITE = {
@@ -364,7 +365,8 @@ FACT_FORMS = {
     "replaced_for": {text: text},
     "pings": PINGS,
     "flaps": {text: {LINK: COUNT}},
-    "bursts": {text: {"sent! lost!": COUNT, "limit!": maybe(COUNT), "mtu": COUNT, "scattered": flag}},
+    "bursts": {text: BURST},
+    "round_trips": {text: maybe(number)},
     "flap_pings": FLAP_PINGS,
     "lost_pings write_pings": LOST_PINGS,
     "pauses": [{"ago! seconds!": number}],

@@ -204,6 +204,8 @@ class _Choice:
         preferred = layout.links[rank_links({n: link.options for n, link in layout.links.items()})[0]].network
         if preferred in self.networks.unstable and preferred in self.networks.down:
             return False
+        if preferred in self.networks.slow and any(map(self.networks.is_up, self.base.networks)):
+            return False
         networks = {link.network for link in layout.links.values()} - self.networks.unanswered
         return all(
             any(pair not in self.networks.down.get(name, ()) for name in networks)
@@ -299,7 +301,7 @@ class _Choice:
     def _is_up(self, network: str) -> bool:
         """Return whether a network is up wherever it was tested; a console tests only its own paths."""
         states = self.networks.pairs.get(network, {}).values()
-        return network not in self.down and reach.NetworkState.UP in states
+        return network not in self.down and (reach.NetworkState.UP in states or network in self.networks.slow)
 
     def _can_substitute(self, network: str) -> bool:
         if not network or self._is_up(network):
@@ -311,6 +313,7 @@ class _Choice:
         """Return the drawbacks of a derived layout and of its substitute, the worst first."""
         rank = (
             layout.via in self.suspect,
+            layout.via in self.networks.slow,
             self._ends_work(layout),
             not doubtful.issubset(layout.avoids),
             self._leaves_working_network(layout),

@@ -149,7 +149,8 @@ def _forget_answers(cluster: Cluster, failed: list[str]) -> Cluster:
     for node in cluster.answered.values():
         pings = {address: row for address, row in node.pings.items() if not row}
         bursts = {address: row for address, row in node.bursts.items() if address in surviving}
-        nodes.append(node.with_facts(pings=pings, bursts=bursts or None, flaps=None))
+        trips = {address: ms for address, ms in node.round_trips.items() if address in surviving}
+        nodes.append(node.with_facts(pings=pings, bursts=bursts or None, flaps=None, round_trips=trips))
     return cluster.with_nodes(*nodes)
 
 

@@ -9,6 +9,7 @@ from pve_corosync.adapters import salt_module as shell
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks.traffic import find_traffic_links
 from pve_corosync.cluster.node import Node
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import verdict
@@ -49,6 +50,7 @@ def build_status(minion: LocalMinion, pillar: Any = None, skip: Collection[str] 
         skip = request.skip
         in_force, differences = compare_layouts(request.config.layouts, wanted, observed, skip)
         report |= {"wanted": wanted, "in_force": in_force}
+        report["traffic"] = find_traffic_links(observed.toward(request.layout, skip))
         report["networks"] = state_rows.list_network_states(observed.toward(request.layout, skip))
         findings += [_name_console_command(item, request.console) for item in differences]
         if observed.node(facts["node"]).quorate:  # it may take seconds

@@ -3,6 +3,7 @@
 TEXT = """
 traffic | Corosync traffic: {links:and}
 traffic/link | link {link} ({network})
+traffic/delayed | link {link} ({network}, round trip {round_trip_ms:,} ms)
 ports-untested | the failover to {layout} is not rehearsed
 link-alone | layout {layout} has only one link; {network} could be a second one
     -> add a second link: `{link}: {{network: {network}}}` in corosync:layouts:{layout}:links

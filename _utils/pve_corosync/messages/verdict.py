@@ -16,6 +16,7 @@ down/carrier | {down} ({cards})
 down/pairs | {networks:and} {networks:is|are} down between {pairs}
 unstable/loss | {network} loses about {percent} % of its packets{place}
 unstable/size | {network} drops packets above {size:,} bytes{place}
+unstable/slow | {network} is too slow{place} (round trip {ms:,} ms)
 unstable/flaps | {network} has failed {count} times within {seconds} s{place}
 unstable/writes | no write gets through over {network}{place}
 unstable/node |  to and from {node}

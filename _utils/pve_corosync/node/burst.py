@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.node import Burst
-from pve_corosync.tools.packets import PORTS, SIZES
+from pve_corosync.tools.packets import FIRST_ANSWER_S, PORTS, SIZES
 
 #: bytes of a small packet, with its IP header.
 SMALL = 100
@@ -30,7 +30,7 @@ QUICK_GROUPS = 10
 FULL_GROUPS = 25
 #: the packets of each size that look for the largest one that passes.
 SIZE_TRIES = 4
-#: seconds between two packets of the full burst, and to wait for the last replies.
+#: seconds between two packets of the full burst, and to wait for the last replies beyond the round trip.
 PAUSE_S = 0.002
 LINGER_S = 0.1
 #: if this many packets at the end get no reply, the path was cut, or a filter limits the rate of echoes.
@@ -39,12 +39,14 @@ TAIL = 24
 RECOVERIES = 3
 
 #: Linux's socket options that Python does not name (socket(7), ip(7), ipv6(7)).
+SO_TIMESTAMP = 29
 SO_RCVBUFFORCE = 33
 IP_MTU = 14
 IPV6_MTU = 24
 #: room for all replies while this process waits for a processor.
 BUFFER = 4 << 20
 _HEADER = struct.Struct("!BBH2sH")
+_TIMEVAL = struct.Struct("ll")
 
 
 def start_bursts(name: str, networks: Iterable[dict[str, str]]) -> Callable[[], dict[str, Burst]]:
@@ -67,8 +69,9 @@ def start_bursts(name: str, networks: Iterable[dict[str, str]]) -> Callable[[], 
 
 def _measure_path(source: str, peer: str) -> Burst | None:
     with contextlib.suppress(OSError), contextlib.closing(Echo(source, peer)) as echo:
-        return measure(echo.send, read_route_mtu(source, peer)) if echo.greet() else None
-    return None  # no such address, no route, or no permission
+        if echo.greet() and (result := measure(echo.send, read_route_mtu(source, peer))):
+            return result | {"round_trip_ms": round(1000 * echo.fastest_s, 2)}
+    return None  # silence, no such address, no route, or no permission
 
 
 def measure(send: Callable[[Sequence[int], float], list[bool]], mtu: int) -> Burst | None:
@@ -112,12 +115,15 @@ class Echo:
         self.identifier = os.urandom(2)
         self.sent = 0
         self.answered: set[int] = set()
+        self.sent_at: dict[int, float] = {}
+        self.fastest_s = FIRST_ANSWER_S
         if self.is_ipv4:
             self.sock = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP)
         else:
             self.sock = socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6)
         try:
             self.sock.setblocking(False)
+            self.sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMP, 1)  # a busy node reads its replies late
             self.sock.bind((source, 0))
             self.sock.connect((peer, 0))
         except OSError:
@@ -144,7 +150,7 @@ class Echo:
             self._request(size)
             if pause_s:
                 time.sleep(pause_s)
-        self._receive(LINGER_S, lambda: self.answered.issuperset(numbers))
+        self._receive(self.fastest_s + LINGER_S, lambda: self.answered.issuperset(numbers))
         return [number in self.answered for number in numbers]
 
     def _request(self, size: int) -> None:
@@ -152,8 +158,9 @@ class Echo:
         # The padding is zeros, so the checksum is that of the header. For IPv6 the kernel computes it.
         checksum = -((kind << 8) + int.from_bytes(self.identifier, "big") + self.sent) % 0xFFFF
         header = _HEADER.pack(kind, 0, checksum, self.identifier, self.sent)
-        self.sent += 1
         select.select([], [self.sock], [], LINGER_S)  # a full send buffer is no loss
+        self.sent_at[self.sent] = time.time()
+        self.sent += 1
         with contextlib.suppress(OSError):
             self.sock.send(header.ljust(size - ip_header, b"\0"))
 
@@ -161,12 +168,16 @@ class Echo:
         """Read replies for some time. Those that have arrived count however late this process reads them."""
         end = time.monotonic() + seconds
         while not is_complete() and select.select([self.sock], [], [], max(0, end - time.monotonic()))[0]:
-            with contextlib.suppress(OSError, struct.error):  # an ICMP error, or a stranger's packet
-                data = self.sock.recv(128)
+            with contextlib.suppress(
+                OSError, LookupError, struct.error
+            ):  # an ICMP error, or a stranger's packet
+                data, stamps, *_ = self.sock.recvmsg(128, socket.CMSG_SPACE(_TIMEVAL.size))
                 offset = (data[0] & 0xF) * 4 if self.is_ipv4 else 0
                 kind, _code, _checksum, identifier, number = _HEADER.unpack_from(data, offset)
                 if kind == (0 if self.is_ipv4 else 129) and identifier == self.identifier:
                     self.answered.add(number)
+                    whole, micro = _TIMEVAL.unpack(stamps[0][2])
+                    self.fastest_s = min(self.fastest_s, abs(whole + micro / 1e6 - self.sent_at[number]))
 
 
 def read_route_mtu(source: str, peer: str) -> int:

@@ -37,10 +37,11 @@ SOLICITATION = 135
 ADVERTISEMENT = 136
 
 
-def ping_all(node: Node, networks: list[dict[str, str]]) -> dict[str, bool | None]:
+def ping_all(node: Node, networks: list[dict[str, str]], extra_s: float = 0) -> dict[str, bool | None]:
     """Ping all other nodes at once; return what ``corosync.ping`` does.
 
     :param node: this one, with its addresses. :param networks: ``{node: address}`` of each.
+    :param extra_s: how much longer an ssh port may take.
     """
     paths = []
     for addresses in networks:
@@ -51,7 +52,9 @@ def ping_all(node: Node, networks: list[dict[str, str]]) -> dict[str, bool | Non
     if not paths or not node.own:
         return {}
     with ThreadPoolExecutor(len(paths)) as pool:
-        futures = {peer: pool.submit(_ping, node, source, peer, name) for source, peer, name in paths}
+        futures = {
+            peer: pool.submit(_ping, node, source, peer, name, extra_s) for source, peer, name in paths
+        }
     results = {}
     for peer, future in futures.items():
         with contextlib.suppress(OSError):  # it could not be tried
@@ -103,7 +106,7 @@ def list_unlinked(node: Node, networks: Iterable[dict[str, str]]) -> list[dict[s
     return [addresses for addresses in shared if ip.canonical(addresses[node.name]) not in linked]
 
 
-def _ping(node: Node, source: str, peer: str, name: str) -> bool | None:
+def _ping(node: Node, source: str, peer: str, name: str, extra_s: float) -> bool | None:
     if node.lacks(source):
         return False
     subnet = node.own[source][1]
@@ -113,7 +116,7 @@ def _ping(node: Node, source: str, peer: str, name: str) -> bool | None:
         answered = _probe_neighbour(node, source, peer) if ip.is_in(peer, subnet) else None
         if answered:
             return True
-        connection.settimeout(SSH_TIMEOUT_S if answered is False else NEIGHBOUR_TIMEOUT_S + SSH_TIMEOUT_S)
+        connection.settimeout(SSH_TIMEOUT_S + extra_s + (0 if answered is False else NEIGHBOUR_TIMEOUT_S))
         error = connection.connect_ex((peer, ssh_ports.find_port(name, peer, SSH_TIMEOUT_S)))
     if error in (0, errno.ECONNREFUSED):
         return True

@@ -125,7 +125,7 @@ def build_guard(nodes: Iterable[str], force: Collection[str], is_planned: bool =
         names={name: node.resolved(name)[0] for name in listed if node.resolved(name)},
         published={name: ip.canonical(row["ip"]) for name, row in rows.items() if row["ip"]},
         offline=[name for name, row in rows.items() if is_quorate and not row["online"]],
-        ping=lambda networks: ping.ping_all(node.with_facts(addresses=read_interfaces()), networks),
+        ping=lambda *arguments: ping.ping_all(node.with_facts(addresses=read_interfaces()), *arguments),
         force=force,
         admission=admission if firewall_access.is_filtering() else Admission.UNFILTERED,
     )

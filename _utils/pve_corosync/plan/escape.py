@@ -71,6 +71,8 @@ def find_escape(topology: Topology) -> Escape:
     for network, unstable in networks.unstable.items():
         sets = _find_address_sets(networks, network)
         leaving = [pair for pair in topology.pairs if _prefers_other_network(topology, pair, sets)]
+        if not networks.quality(network).is_failing:  # a slow link carries a plan like any other
+            leaving = []
         busy = [pair for pair in unstable if any(map(is_presumed, map(topology.cluster.node, pair)))]
         if pairs := [pair for pair in leaving if pair in (*networks.disturbing.get(network, ()), *busy)]:
             disturbed[network] = pairs

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import itertools
 from collections.abc import Collection
 
 from pve_corosync.cluster import writes
@@ -16,6 +17,7 @@ from pve_corosync.corosync_timers import is_slow_to_return
 from pve_corosync.findings import Finding
 from pve_corosync.plan.broken_pillar import is_pillar_broken
 from pve_corosync.plan.request import Request
+from pve_corosync.rules.entered_networks import find_entered
 from pve_corosync.tools import pve
 
 
@@ -44,6 +46,8 @@ def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: C
         return True
     if quality.has_losses(observed) or list_regained_networks(observed.toward(request.layout)):
         return False
+    if may_hide_delay(request, observed):
+        return False
     is_in_doubt = is_pillar_broken([*findings]) or request.layout.wrong_addresses
     return not (is_in_doubt and all(node.quorate for node in observed.answered.values()))
 
@@ -66,6 +70,46 @@ def list_required(request: Request, observed: Cluster, purpose: Purpose) -> list
     return [name for name in untested if abandoned & {*request.layout.networks[name].values()}]
 
 
+def list_late(
+    request: Request, observed: Cluster, purpose: Purpose, is_patient: bool
+) -> dict[str, dict[str, str]]:
+    """Return the addresses on the networks that may be too slow for the usual tests, and are worth a wait.
+
+    A rescue waits only if it has no other network.
+
+    :param is_patient: the caller only examines, so it also waits for the networks in use.
+    """
+    is_patient |= purpose is Purpose.VERDICT
+    if not (is_patient or purpose in (Purpose.CHANGE, Purpose.CHOICE)) or _is_lone_console(request, observed):
+        return {}
+    view = reach.view_networks(request.view(observed))
+    silent = {name for name in view.cut if not view.linked[name] and not view.list_unplugged(name)}
+    linked = {link.network for link in request.layout.links.values()}
+    if view.is_outage:
+        options = linked if purpose is Purpose.CHANGE else {*view.pairs}
+        is_hopeless = all(
+            view.cut.get(name, []) == [*view.pairs[name]] for name in options - {*view.disturbing}
+        )
+        late = silent & options if is_hopeless else set()
+    elif is_patient:
+        late = {name for name in silent if view.usage[name].has_movable_users}
+        late.update(name for name in view.pairs if _has_only_heard(view, name))
+    else:
+        entered = find_entered(view) if purpose is Purpose.CHANGE else {}
+        late = {name for name in entered if name in silent or _has_only_heard(view, name)}
+    return {name: view.get_addresses(name) for name in sorted(late)}
+
+
+def _has_only_heard(view: reach.NetworkView, network: str) -> bool:
+    """Return whether two nodes got each other's test packets, but no answers in time."""
+    addresses = view.get_addresses(network)
+    ways = itertools.permutations(addresses, 2)
+    heard = [
+        (one, two) for one, two in ways if view.cluster.node(one).round_trips.get(addresses[two], 0) is None
+    ]
+    return any(way[::-1] in heard or network in view.left for way in heard)
+
+
 def list_writers(request: Request, observed: Cluster, purpose: Purpose) -> list[str]:
     """Return the nodes that still have to time a write, also if their reads hang. Lost quorum comes first."""
     members = request.view(observed).members.values()
@@ -82,8 +126,8 @@ def _needs_write(request: Request, observed: Cluster, purpose: Purpose) -> bool:
         return True
     if any(node.guard for node in observed.answered.values()):
         return False  # the guards of a run are timing writes
-    if paths := quality.list_disturbing_paths(observed):  # the fault is known, unless it may be none
-        measured = [quality.measure_path(observed, ends) for ends in paths]
+    if disturbing := quality.list_disturbing_paths(observed):  # the fault is known, unless it may be none
+        measured = [quality.measure_path(observed, ends) for ends in disturbing]
         return purpose is Purpose.CHOICE and all(row and row.may_be_congested for row in measured)
     if purpose is Purpose.CHOICE or any(node.filtered for node in observed.answered.values()):
         return True
@@ -108,6 +152,16 @@ def may_hide_loss(request: Request, observed: Cluster) -> bool:
     view = reach.view_networks(request.view(observed))
     has_doubtful_link = any(view.linked[name] for name in list_doubtful(view))
     return has_doubtful_link or bool(view.unheard and observed.with_quorum)
+
+
+def may_hide_delay(request: Request, observed: Cluster) -> bool:
+    """Return whether the names are to move to a network that no echo and no test of a link measures."""
+    primary = request.layout.primary
+    if any(link.network == primary for link in request.layout.links.values()):
+        return False
+    view = reach.view_networks(request.view(observed))
+    is_measured = all(view.measure(primary, pair) for pair in view.pairs[primary])
+    return not (is_measured or view.needs_failover or view.usage[primary].names)
 
 
 def _may_readmit_link(request: Request, observed: Cluster) -> bool:
@@ -149,6 +203,7 @@ def list_doubtful(view: reach.NetworkView) -> list[str]:
             return False  # the path to an absent member is judged by the exchange of the others
         measured = quality.measure_path(cluster, ends)
         is_final = any(cluster.node(name).has_exchanged(at) for name in ends for at in ends.values())
+        is_final |= quality.is_slow(cluster, ends) and not quality.list_bursts(cluster, ends)
         return not is_final and (measured is None or measured.is_unstable or may_spare_echoes(ends))
 
     def may_spare_echoes(ends: dict[str, str]) -> bool:

@@ -52,13 +52,16 @@ def format_status(report: Report) -> list[Block]:
 
 
 def _format_traffic(report: Report) -> Block:
-    """Render the links that Corosync sends on, if the cluster has more than one link."""
+    """Render the links that Corosync sends on, if the cluster has more than one link, or one has delay."""
     numbers: set[int] = set()
     for peers in filter(None, report.get("matrix", {}).values()):
         numbers.update(*peers.values())
-    if len(numbers) < 2 or not report.get("traffic"):
+    rows = report.get("traffic")
+    if not rows or (len(numbers) < 2 and "round_trip_ms" not in rows[0]):
         return []
-    links = [format_message("traffic/link", **row) for row in report["traffic"]]
+    links = [
+        format_message("traffic/delayed" if "round_trip_ms" in row else "traffic/link", **row) for row in rows
+    ]
     return wrap_text(format_message("traffic", links=links), "    ")
 
 

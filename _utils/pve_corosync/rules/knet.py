@@ -43,7 +43,7 @@ def check_slow_links(cluster: Cluster) -> Iterator[Finding]:
             skip = sorted({*cluster.skip, *cluster.silent})
             yield found(code, "key", command=commands.command("apply", named, skip), **data)
         else:
-            yield found(code, **data)
+            yield found(code, "slow" if code == "link-lossy" and network in view.slow else "", **data)
 
 
 def _list_usable(view: reach.NetworkView, pair: Pair) -> set[int]:

@@ -42,14 +42,24 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
             "largest_packet": measured.limit,
             "failures": measured.flaps,
         }
+        if measured.slow_ms:
+            data["round_trip_ms"] = measured.slow_ms
         words = {"fault": describe_instability(view, network, absent), "layout": cluster.layout.name}
         is_entered = is_working and network in view.unstable and _is_entered(view, network)
         is_entered = is_entered or _would_spoil_traffic(view, network)
         would_stall = _would_stall_writes(view, network, pairs) and not _stays_bypassed(view, network)
-        if is_entered or would_stall or _drops_last_sound_link(view, network):
+        may_refuse = measured.is_failing or (is_working and _is_planned(view, network))
+        if may_refuse and (is_entered or would_stall or _drops_last_sound_link(view, network)):
             yield found(CODE, "entered", words=words, **data)
         elif network in view.unstable:
-            yield put_load_first(view, found(CODE, severity="warning", words=words, **data))
+            variant = "slow" if measured.slow_ms else ""
+            yield put_load_first(view, found(CODE, variant, severity="warning", words=words, **data))
+
+
+def _is_planned(view: reach.NetworkView, network: str) -> bool:
+    """Return whether a move onto a network is neither a rescue, nor the rest of one, nor a rollback."""
+    has_fled = _carries_traffic(view, network) and any(name in view.slow for name in list_sources(view))
+    return not (view.is_outage or has_fled or view.cluster.is_rolling_back)
 
 
 def put_load_first(view: reach.NetworkView, item: Finding) -> Finding:
@@ -135,6 +145,8 @@ def describe_instability(view: reach.NetworkView, network: str, absent: Collecti
     is_lossy = measured.loss >= quality.UNSTABLE_LOSS
     key = "unstable/size" if measured.limit else "unstable/loss" if is_lossy else "unstable/flaps"
     key = "unstable/writes" if measured.stalls else key
+    if measured.slow_ms and not (measured.limit or is_lossy):
+        return format_message("unstable/slow", network=network, place=place, ms=measured.slow_ms)
     figures = {"percent": measured.percent, "size": measured.limit, "count": measured.flaps}
     return format_message(key, network=network, place=place, seconds=WINDOW_S, **figures)
 

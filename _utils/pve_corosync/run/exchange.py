@@ -12,7 +12,7 @@ from typing import Any
 
 from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.networks import reach
+from pve_corosync.cluster.networks import paths, reach
 from pve_corosync.cluster.networks.quality import LOW_MTU, rate_bursts
 from pve_corosync.cluster.node import Burst
 from pve_corosync.plan.gaps import list_doubtful
@@ -23,6 +23,8 @@ from pve_corosync.tools.packets import PORTS
 #: seconds that a node waits for the others, and that the master waits beyond that.
 WINDOW_S = 2.0
 GRACE_S = 2.0
+#: fewer answers give no round trip: the peer may have been busy.
+MIN_ANSWERS = 3
 
 
 def measure_doubtful(backend: NodeCaller, observed: Cluster, seen: Cluster) -> Cluster:
@@ -34,14 +36,22 @@ def measure_doubtful(backend: NodeCaller, observed: Cluster, seen: Cluster) -> C
     if not any(node.sends_bursts for node in nodes.values()):
         return observed
     view = reach.view_networks(seen)
-    networks = {
-        name: {node: address for node, address in view.usage[name].addresses.items() if node in nodes}
-        for name in list_doubtful(view)
-    }
+    networks = {name: view.get_addresses(name) for name in list_doubtful(view)}
     return measure_networks(backend, observed, networks) if networks else observed
 
 
-def measure_networks(backend: NodeCaller, observed: Cluster, networks: dict[str, dict[str, str]]) -> Cluster:
+def await_late_answers(
+    backend: NodeCaller, observed: Cluster, networks: dict[str, dict[str, str]]
+) -> Cluster:
+    """Return the cluster with a longer exchange, if that shows delay where the others saw silence."""
+    measured = measure_networks(backend, observed, networks, packets.WINDOW)
+    is_late = any(paths.measure_round_trip(measured, row) >= paths.LATE_MS for row in networks.values())
+    return measured if is_late else observed
+
+
+def measure_networks(
+    backend: NodeCaller, observed: Cluster, networks: dict[str, dict[str, str]], seconds: float = WINDOW_S
+) -> Cluster:
     """Return the cluster with an exchange on some networks, given as ``{network: {node: address}}``."""
     nodes = [name for name in observed.answered if any(name in row for row in networks.values())]
     first = zlib.crc32(backend.jid.encode())
@@ -49,8 +59,8 @@ def measure_networks(backend: NodeCaller, observed: Cluster, networks: dict[str,
         name: {"port": PORTS[(first + index) % len(PORTS)], "addresses": addresses}
         for index, (name, addresses) in enumerate(networks.items())
     }
-    call = {"txn": backend.jid or "status", "links": links, "seconds": WINDOW_S}
-    responses = backend.call_nodes(nodes, "pve_probe.links", call, WINDOW_S + GRACE_S)
+    call = {"txn": backend.jid or "status", "links": links, "seconds": seconds}
+    responses = backend.call_nodes(nodes, "pve_probe.links", call, seconds + GRACE_S)
     for node, response in responses.items():
         answer, _error = response_schemas.checked(response.get("return"), response_schemas.EXCHANGED)
         for name, result in (answer["links"] if answer else {}).items():
@@ -92,8 +102,16 @@ def record_exchange(cluster: Cluster, addresses: Mapping[str, str], results: Map
         rows = {addresses[peer]: row | interface for peer, row in peers.items() if peer in addresses}
         bursts = {at: burst for at, row in rows.items() if (burst := read_burst(row, node.bursts.get(at)))}
         filtered = [at for at, row in rows.items() if row.get("out") is False]
-        nodes.append(node.with_facts(bursts=node.bursts | bursts, filtered=[*node.filtered, *filtered]))
+        trips = node.round_trips | {at: _read_round_trip(row) for at, row in rows.items() if row.get("in")}
+        filtered += [at for at in node.filtered if not trips.get(at)]
+        nodes.append(node.with_facts(bursts=node.bursts | bursts, filtered=filtered, round_trips=trips))
     return cluster.with_nodes(*nodes) if nodes else cluster
+
+
+def _read_round_trip(row: Mapping[str, Any]) -> float | None:
+    """Return the ms of the fastest answer; releases before 0.13.0 report only the median."""
+    fastest_us = row.get("fastest_us") or row.get("latency_us")
+    return fastest_us / 1000 if fastest_us and (row.get("answers") or 0) >= MIN_ANSWERS else None
 
 
 def read_burst(row: Mapping[str, Any], earlier: Burst | None = None) -> Burst | None:

@@ -204,7 +204,7 @@ def judge_stability(run: Run, links: dict[str, LinkTest], observed: Cluster, res
     """
     for key, link in links.items():
         observed = record_exchange(observed, link.addresses, results.get(key) or {})
-    return [*check_stability(run.request.view(observed))]
+    return [*check_stability(replace(run.request.view(observed), is_rollback=run.request.is_rollback))]
 
 
 def _ways(key: str, link: LinkTest, results: dict, apart: list[list[str]]) -> Iterator[Way]:

@@ -12,6 +12,7 @@ from pve_corosync.findings import errors, found
 from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
+from pve_corosync.plan.gaps import Purpose, may_hide_loss
 from pve_corosync.plan.plan import Plan
 from pve_corosync.plan.request import Request
 from pve_corosync.report import Report, Tested
@@ -22,6 +23,7 @@ from pve_corosync.run.phase import Phase, phase
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, judge_stability, measure
 from pve_corosync.run.ssh_ports import ask_ssh_ports
+from pve_corosync.run.survey import complete_facts
 
 Row = TypeVar("Row")
 
@@ -38,6 +40,8 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
         return "refused"
     request = run.request
     layout = request.layout
+    if may_hide_loss(request, observed):  # the links that run already are in no test of the ports
+        observed = complete_facts(request, run.backend, observed, Purpose.CHANGE)
     plan = plan_request(request, observed)
     run.add_findings(
         *(item for item in plan.findings if item["code"] in ("route-elsewhere", "mtu-too-large"))

@@ -45,7 +45,7 @@ def examine_cluster(
     config = rebase_config(pillar.config, observed)
     request = build_request(config, locate(observed, config.layouts).current, skip=list(skip))
     request = request.with_effective_layout(observed)
-    observed = complete_facts(request, backend, observed)
+    observed = complete_facts(request, backend, observed, is_patient=True)
     observed = add_missing_disks(backend, observed)
     report = build_status(name, pillar, observed, findings, skip=skip, **history)
     # over a network that is down, the ssh of the exit facts would only time out

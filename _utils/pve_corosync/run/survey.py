@@ -25,16 +25,20 @@ def complete_facts(
     observed: Cluster,
     purpose: Purpose = Purpose.NETWORKS,
     findings: Collection[Finding] = (),
+    is_patient: bool = False,
 ) -> Cluster:
     """Return the cluster with the measurements that its facts lack; the same object if they lack none.
 
-    :param findings: those that came with the facts.
+    :param findings: those that came with the facts. :param is_patient: as for ``gaps.list_late``.
     """
     if not gaps.can_hurry(request, observed, purpose, findings):
         observed = _add_exchange(request, backend, _add_pings(request, backend, observed))
     observed = time_writes(request, backend, observed, purpose)
     required = gaps.list_required(request, observed, purpose)
-    return _add_pings(request, backend, observed, required) if required else observed
+    if required:
+        observed = _add_pings(request, backend, observed, required)
+    late = gaps.list_late(request, observed, purpose, is_patient)
+    return exchange.await_late_answers(backend, observed, late) if late else observed
 
 
 def _add_exchange(request: Request, backend: NodeCaller, observed: Cluster) -> Cluster:

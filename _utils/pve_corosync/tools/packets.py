@@ -40,6 +40,8 @@ OVERDUE = 4
 #: the maximum seconds that a node listens and probes. The nodes share no clock and start when the master's
 #: call arrives, so this is much longer than the exchange, which ends once all nodes have their results.
 WINDOW = 4.0
+#: the longest round trip that is told from silence; the window has room for several such answers.
+FIRST_ANSWER_S = 3.0
 #: seconds to keep replying and probing after completion, in case the last flag was lost; and on a path that
 #: has lost nothing.
 LINGER = 0.15
@@ -211,7 +213,7 @@ class Session:
 
     def get_results(self) -> dict:
         """Return ``{peer: {"in": bool, "out": bool, "latency_us": int|None, "mtu": int|None, "answers":
-        int, "sent": int, "lost": int, "limit": int|None}}``.
+        int, "sent": int, "lost": int, "limit": int|None, "fastest_us": int|None}}``.
 
         ``in``: its packets arrived here; ``out``: ours arrived there and the answers came back;
         ``latency_us``: median of the round trips, as knet counts latency; ``mtu``: the largest IP packet, not
@@ -223,6 +225,7 @@ class Session:
                 "in": peer.arrived,
                 "out": peer.answered,
                 "latency_us": _find_median(peer.round_trips),
+                "fastest_us": round(min(peer.round_trips)) if peer.round_trips else None,
                 "mtu": peer.mtu if peer.mtu >= SIZES[-1] else None,
                 "answers": len(peer.round_trips),
                 "sent": peer.count_settled(),

@@ -662,9 +662,12 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             peers = {}
             for peer in set(link["addresses"]) - {name}:
                 here, there = (peer, name) in arrives, (name, peer) in arrives
-                row = {"in": here, "out": here and there, "latency_us": 300, "answers": 3}
+                row = {"in": here, "out": here and there, "latency_us": None, "answers": 0}
+                if row["out"]:
+                    row |= {"latency_us": 300, "fastest_us": 180, "answers": 3}
                 burst = self.sim.burst(network, name, peer) if row["out"] else {"sent": 0, "lost": 0}
-                peers[peer] = row | burst | {"mtu": self.sim.get_path_mtu(network)}
+                row = self.sim.delay_exchange(network, row | burst, seconds)
+                peers[peer] = row | {"mtu": self.sim.get_path_mtu(network)}
                 peers[peer]["route_mtu"] = self.sim.get_route_mtu(network)
             found[key] = {"busy": "", "peers": peers, "seconds": 0.3 if arrives == ways else 4.0}
             found[key]["interface_mtu"] = self.sim.get_interface_mtu(network)

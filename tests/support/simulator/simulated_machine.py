@@ -356,6 +356,7 @@ class Socket(contextlib.AbstractContextManager):
         self.bound = ("", 0)
         self.timeout = 0.0
         self.reply = b""
+        self.delay_s = None  # what is left of the first request's round trip
 
     def __exit__(self, *_error):
         return None
@@ -378,7 +379,13 @@ class Socket(contextlib.AbstractContextManager):
         return *self.bound, 0, ARPHRD_NONE if is_routed else ping.ARPHRD_ETHER, b"\x02" * 6
 
     def connect_ex(self, address):
+        if self.timeout and self._get_delay_s(address[0]) > self.timeout:
+            return errno.EAGAIN
         return self.machine.connect(address[0])
+
+    def _get_delay_s(self, address):
+        sim = self.machine.sim
+        return sim.delays.get(sim.nets.get(address), 0) / 1000
 
     def sendto(self, request, _destination):
         if self.family == socket.AF_PACKET:
@@ -388,9 +395,12 @@ class Socket(contextlib.AbstractContextManager):
             target = request[8:24]
             reply = bytes([ping.ADVERTISEMENT]) + bytes(7) + target
         self.reply = reply if self.machine.reaches(str(ipaddress.ip_address(target))) else b""
+        if self.delay_s is None:
+            self.delay_s = self._get_delay_s(str(ipaddress.ip_address(target)))
 
     def recv(self, _size):
-        if not self.reply:
+        self.delay_s -= self.timeout
+        if not self.reply or self.delay_s > 0:
             self.machine.backend.sleep(max(self.timeout, 0.001))
             raise TimeoutError
         return self.reply

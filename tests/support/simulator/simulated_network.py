@@ -4,11 +4,13 @@ A network has three sizes: the MTU of its interfaces, a smaller one that a route
 The kernel and knet adapt to the second. The third is a black hole, in which TCP hangs.
 """
 
+import collections
 import functools
 import math
 import random
 
 from pve_corosync.node import burst
+from pve_corosync.tools import packets
 
 DEFAULT_MTU = 1500
 #: the percentages of lost packets from which writes stall, and from which a link is down most of the time.
@@ -17,6 +19,9 @@ DISCONNECTING_LOSS = 20
 #: how often such a link goes down in a minute, at least (measured at 20 to 40 %).
 LOSSY_FAILURES = 4
 COROSYNC_PORTS = range(5405, 5413)
+#: the round trip of a network without delay, and how many a write needs (measured: 1.7 s at 600 ms).
+LAN_MS = 0.18
+TRIPS_PER_WRITE = 2.9
 
 
 class Networks:
@@ -39,6 +44,8 @@ class Networks:
     mtus: dict = {}
     reported_mtus: dict = {}
     size_limits: dict = {}
+    #: ``{network: round trip in ms}``; it holds ARP back, too.
+    delays: dict = {}
     #: networks whose firewall drops ICMP, and ``{network: echoes a second}`` where it limits their rate.
     no_echo: frozenset = frozenset()
     echo_rates: dict = {}
@@ -53,6 +60,9 @@ class Networks:
     def lose(self, net, percent, node=None):
         """Have a network, or the cable of one node, lose packets in both directions."""
         self.losses = self.losses | {(net, node): percent}
+
+    def delay(self, net, round_trip_ms):
+        self.delays = self.delays | {net: round_trip_ms}
 
     def drop_large(self, net, size=1000):
         """Have a network drop larger packets silently, as a switch does."""
@@ -72,6 +82,7 @@ class Networks:
         """End every fault of a network; its filters stay."""
         self.dead = {row for row in self.dead if net not in (row, row[0])}
         self.losses = {key: percent for key, percent in self.losses.items() if key[0] != net}
+        self.delays = {key: ms for key, ms in self.delays.items() if key != net}
         self.flaps = {key: count for key, count in self.flaps.items() if key != net}
         self.size_limits = {key: size for key, size in self.size_limits.items() if key != net}
 
@@ -86,6 +97,9 @@ class Networks:
     def loss(self, net, one, two):
         """The percentage of the packets from one node to another that are lost."""
         return max(self.losses.get((net, node), 0) for node in (None, one, two)) if self.losses else 0
+
+    def get_round_trip_ms(self, net):
+        return self.delays.get(net, LAN_MS)
 
     def get_interface_mtu(self, net):
         return self.mtus.get(net, DEFAULT_MTU)
@@ -152,14 +166,40 @@ class Networks:
         percent = 0 if net in self.spared_exchanges else self.loss(net, one, two)
         return {"sent": 100, "lost": _count_lost(100, percent), "limit": limit}
 
+    def delay_exchange(self, net, row, seconds):
+        """What is left of a peer's result if the exchange ends after some seconds."""
+        if net not in self.delays or not row["out"]:
+            return row
+        late = exchange_packets(self.delays[net], seconds or packets.WINDOW)
+        timed = {key: late[key] for key in ("in", "out", "latency_us", "fastest_us", "answers", "sent")}
+        return row | timed | {"lost": row["lost"] * late["sent"] // row["sent"]}
+
     def measure_echoes(self, net, one, two):
         """What the product's burst of echoes returns; None if it has no result."""
         if net in self.no_echo or not self.alive(net, one, two):
             return None
+        if self.get_round_trip_ms(net) > 1000 * burst.GREETINGS * burst.GREETING_S:
+            return None
         sizes = self.get_route_mtu(net), self.get_path_mtu(net)
         percent = 0 if net in self.spared_echoes else self.loss(net, one, two)
         result = _measure_echoes(percent, *sizes, self.echo_rates.get(net))
-        return result and dict(result)
+        return result and result | {"round_trip_ms": self.get_round_trip_ms(net)}
+
+
+@functools.cache
+def exchange_packets(round_trip_ms, seconds):
+    """Return one end's result of the product's UDP exchange over a path that only delays.
+
+    Both ends do the same at the same time, so one session can receive its own packets.
+    """
+    session = packets.Session("delay", ["peer"], DEFAULT_MTU)
+    under_way = collections.deque()
+    for now in range(0, int(seconds * 1e9), 10**6):
+        sent = [data for _peer, data in session.take_due_packets(now)]
+        while under_way and under_way[0][0] <= now:
+            sent.append(session.receive(now, "peer", under_way.popleft()[1]))
+        under_way.extend((now + round_trip_ms * 10**6 / 2, data) for data in sent if data)
+    return session.get_results()["peer"]
 
 
 def _count_lost(sent, percent):

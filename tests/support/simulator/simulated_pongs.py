@@ -2,6 +2,8 @@
 
 It starts anew after every gap, and when it is added or a daemon starts. On a network that loses packets it
 never gets there (measured with 100 pongs on 3.1.9). A reload that lowers the count connects it at once.
+
+A pong that comes after the ping timeout is counted, but connects no link (kronosnet 1.31, threads_rx.c).
 """
 
 import itertools
@@ -44,6 +46,8 @@ class PongCounts:
 
     def select_counted(self, one, two, answering):
         """Those of the answering links between two nodes that have reached their count."""
+        if self.delays:
+            answering = {n for n in answering if not self._is_late(one, two, n)}
         links = *self.daemons[one].options.items(), *self.daemons[two].options.items()
         slow = {n for n, options in links if "knet_pong_count" in options}
         return (
@@ -71,6 +75,10 @@ class PongCounts:
         if self.answering_since.get(key, [None])[0] != starts:
             self.answering_since = self.answering_since | {key: (starts, self.get_time())}
         return max(0, self.answering_since[key][1] + needed_s - self.get_time())
+
+    def _is_late(self, one, two, number):
+        daemon = self.daemons[one]
+        return self.get_round_trip_ms(self.nets[daemon.links[number][one]]) > daemon.ping_timers()[number][1]
 
     def _get_starts(self, one, two):
         return self.daemons[one].starts, self.daemons[two].starts

@@ -24,11 +24,12 @@ import math
 import re
 
 from pve_corosync.cluster.networks.external_servers import describe_servers
+from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.pillar.layout import Layout, Link, Member
 
 from tests.support.simulator.simulated_daemon import Daemon, file_facts, nodeid, version_of
 from tests.support.simulator.simulated_firewall import Firewalls
-from tests.support.simulator.simulated_network import DEFAULT_MTU, STALLING_LOSS, Networks
+from tests.support.simulator.simulated_network import DEFAULT_MTU, STALLING_LOSS, TRIPS_PER_WRITE, Networks
 from tests.support.simulator.simulated_pongs import PongCounts
 from tests.support.simulator.simulated_qdevice import DeviceVotes
 from tests.support.simulator.simulated_stalls import Stalls
@@ -189,7 +190,13 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
 
     def write_seconds(self, name):
         """How long a write or a reload takes in the membership of a node; infinite if it hangs."""
-        return max(self.network_seconds(name), self.node_seconds(name))
+        return max(self.network_seconds(name), self.node_seconds(name), self.delay_seconds(name))
+
+    def delay_seconds(self, name):
+        """How long a write of a node takes for the round trips of the links in use."""
+        pairs = itertools.permutations(self.find_partition(name) if self.delays else (), 2)
+        delays = [self.delays.get(self.rank_connected(*pair)[0], 0) for pair in pairs]
+        return TRIPS_PER_WRITE * max(delays, default=0) / 1000
 
     def is_resending(self, name):
         """Whether Totem keeps resending in the membership of a node; not for loss on the only link."""
@@ -240,7 +247,8 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
 
     def is_disturbed(self, name):
         """Whether the writes of a node stall or hang."""
-        return self.write_seconds(name) > 0
+        is_stalled = self.network_seconds(name) > 0 or self.node_seconds(name) > 0
+        return is_stalled or self.delay_seconds(name) > HANGING_S
 
     def address(self, net, name):
         return self.renumbered.get((net, name)) or address(net, self.daemons[name].number)
@@ -543,7 +551,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
                         "connected": k in self.up(name, other) and not self.is_shown_down(net, name, other),
                         "enabled": True,
                         "mtu": self.get_route_mtu(net) - KNET_HEADERS,
-                        "latency_us": 180,
+                        "latency_us": round(1000 * self.get_round_trip_ms(net)),
                         "down_count": flaps[other].get(k, 0),
                     }
                     for k, net in nets.items()

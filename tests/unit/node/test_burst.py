@@ -85,6 +85,6 @@ def test_a_cut_or_a_rate_limit_gives_no_figure(answered):
 @pytest.mark.skipif(os.geteuid() != 0, reason="raw sockets need root")
 def test_the_kernel_answers_every_echo():
     networks = [{"pve1": "127.0.0.1", "pve2": "127.0.0.2"}, {"pve2": "127.0.1.2"}, {"pve1": "a", "pve2": "b"}]
-    assert burst.start_bursts("pve1", networks)() == {
-        "127.0.0.2": {"sent": 40, "lost": 0, "limit": None, "mtu": 9000}
-    }
+    bursts = burst.start_bursts("pve1", networks)()
+    assert 0 <= bursts["127.0.0.2"].pop("round_trip_ms") < 5
+    assert bursts == {"127.0.0.2": {"sent": 40, "lost": 0, "limit": None, "mtu": 9000}}

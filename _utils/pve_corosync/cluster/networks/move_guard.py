@@ -14,6 +14,7 @@ from dataclasses import dataclass
 
 from pve_corosync.messages import format_message
 from pve_corosync.tools import datacenter
+from pve_corosync.tools.packets import FIRST_ANSWER_S
 
 #: the code in ``force`` that overrides the guard.
 OVERRIDE = "primary-dead"
@@ -40,7 +41,7 @@ class MoveGuard:
     names: Addresses  #: what the node names resolve to in its hosts file
     published: Addresses  #: the addresses in its ``/etc/pve/.members``
     offline: Collection[str]  #: the nodes outside its quorum, to which no traffic goes
-    ping: Callable[[list[Addresses]], Mapping[str, bool | None]]  #: as ``corosync.ping`` on this node
+    ping: Callable[[list[Addresses], float], Mapping[str, bool | None]]  #: ``ping_all`` on this node
     force: Collection[str] = ()
     admission: Admission = Admission.UNFILTERED
 
@@ -112,7 +113,7 @@ class MoveGuard:
             if peer in target and any(source.get(end) != target[end] for end in (self.node, peer))
         ]
         # the failover admits the nodes only on the network of their names
-        answers = self._ping(target, moving) if subnet else self._ping_target(target, moving)
+        answers = self._ping(target, moving, FIRST_ANSWER_S) if subnet else self._ping_target(target, moving)
         lost = self._list_reachable(source, [peer for peer in moving if not answers.get(peer)])
         if not lost:
             return ""
@@ -126,15 +127,15 @@ class MoveGuard:
 
     def _ping_target(self, addresses: Addresses, peers: list[str]) -> dict[str, bool | None]:
         silence = True if self.admission is Admission.PLANNED else None
-        answers = self._ping(addresses, peers)
+        answers = self._ping(addresses, peers, 0 if silence else FIRST_ANSWER_S)
         return {peer: silence if answer is None else answer for peer, answer in answers.items()}
 
     def _list_reachable(self, addresses: Addresses, peers: list[str]) -> list[str]:
         return [peer for peer, answered in self._ping(addresses, peers).items() if answered]
 
-    def _ping(self, addresses: Addresses, peers: list[str]) -> dict[str, bool | None]:
+    def _ping(self, addresses: Addresses, peers: list[str], extra_s: float = 0) -> dict[str, bool | None]:
         """Return the answer of each peer on a network, None for silence; one that was not tried is absent."""
         if not peers or self.node not in addresses:
             return {}
-        answers = self.ping([{name: addresses[name] for name in (self.node, *peers)}])
+        answers = self.ping([{name: addresses[name] for name in (self.node, *peers)}], extra_s)
         return {peer: answers[addresses[peer]] for peer in peers if addresses[peer] in answers}

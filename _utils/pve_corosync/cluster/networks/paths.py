@@ -3,11 +3,18 @@
 from __future__ import annotations
 
 import itertools
+import math
 from collections.abc import Collection, Mapping
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+
+#: round trips in ms: Proxmox asks for less than the first, and doubts more than the second (pvecm(1)).
+NEAR_MS = 5
+FAR_MS = 10
+#: from this one on, a ping may have given up before its answer.
+LATE_MS = 250
 
 
 def check_path(cluster: Cluster, ends: Mapping[str, str]) -> bool | None:
@@ -18,6 +25,8 @@ def check_path(cluster: Cluster, ends: Mapping[str, str]) -> bool | None:
 
     :param ends: ``{node: address}`` of the two nodes.
     """
+    if measure_round_trip(cluster, ends) >= LATE_MS:
+        return True
     answers = _collect_answers(cluster, ends)
     for way in itertools.permutations(ends):
         if _is_cut_off(cluster, ends, *way) or _has_no_route(cluster, ends, *way):
@@ -25,6 +34,21 @@ def check_path(cluster: Cluster, ends: Mapping[str, str]) -> bool | None:
     if False in answers:
         return False
     return True if True in answers else None
+
+
+def measure_round_trip(cluster: Cluster, addresses: Mapping[str, str]) -> float:
+    """Return the ms between the two most distant of some nodes; 0 if nothing has measured it.
+
+    On each path the fastest answer counts, so that a busy node makes no network slow.
+    """
+    fastest: dict[frozenset[str], float] = {}
+    for pair in itertools.permutations(addresses, 2):
+        node, target = cluster.node(pair[0]), addresses[pair[1]]
+        burst = node.bursts.get(target)
+        for ms in (node.round_trips.get(target), burst.get("round_trip_ms") if burst else None):
+            if ms is not None:
+                fastest[frozenset(pair)] = min(max(ms, 0.01), fastest.get(frozenset(pair), math.inf))
+    return max(fastest.values(), default=0)
 
 
 def is_confirmed(cluster: Cluster, ends: Mapping[str, str]) -> bool:
@@ -57,7 +81,7 @@ def _is_cut_off(cluster: Cluster, ends: Mapping[str, str], name: str, peer: str)
 
 def is_unanswered(cluster: Cluster, ends: Mapping[str, str]) -> bool:
     """Return whether an ssh port behind a router was tried and did not respond. It may be firewalled."""
-    return _collect_answers(cluster, ends) == {None}
+    return _collect_answers(cluster, ends) == {None} and measure_round_trip(cluster, ends) < LATE_MS
 
 
 def _collect_answers(cluster: Cluster, ends: Mapping[str, str]) -> set[bool | None]:

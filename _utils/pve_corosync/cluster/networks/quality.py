@@ -22,6 +22,8 @@ from pve_corosync.tools.packets import MTU_ROUNDS, SIZES
 UNSTABLE_LOSS = 0.04
 #: below this share TCP only slows down, as it does beside a backup.
 SLIGHT_LOSS = 0.08
+#: the round trip in ms from which a path is unstable; a write needs about three.
+SLOW_MS = 500
 #: the loss that a link that flaps counts for, as the substitute of a lossy one.
 FLAPPING_LOSS = 0.3
 #: the smallest MTU of IPv6. No working network drops packets of this size, and ssh hangs on one that does.
@@ -43,9 +45,15 @@ class Quality:
     flaps: int = 0  #: the recent failures of a link that keeps failing
     has_outages: bool = False  #: these were more than single lost pings
     stalls: bool = False  #: writes hang on it, and it is to blame although no burst shows a fault
+    slow_ms: int = 0  #: the round trip, if that is too long
 
     @property
     def is_unstable(self) -> bool:
+        return self.is_failing or self.slow_ms > 0
+
+    @property
+    def is_failing(self) -> bool:
+        """Whether it is unstable for more than delay, which alone starts no move and refuses no rescue."""
         return self.limit is not None or self.loss >= UNSTABLE_LOSS or self.flaps > 0 or self.stalls
 
     @property
@@ -71,8 +79,8 @@ class Quality:
         Half the loss is well beyond the scatter of a burst, so two equal paths never swap. A link that only
         flaps passes every write while it is up, and a lossy one stalls them all the time.
         """
-        if not replace(self, flaps=0).is_unstable:
-            return self.is_unstable and not other.is_unstable
+        if not replace(self, flaps=0).is_failing:
+            return self.is_failing and not other.is_failing
         return 2 * other.severity < self.severity
 
     @property
@@ -87,11 +95,16 @@ def measure_path(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
     :param ends: ``{node: address}`` of the two nodes.
     """
     measured = _measure_packets(cluster, ends)
-    if measured and measured.is_unstable:
-        return measured
-    if any(cluster.node(name).write_hangs for name in ends) and ends in list_disturbing_paths(cluster):
-        return Quality(stalls=True)
+    hangs = any(cluster.node(name).write_hangs for name in ends)
+    if hangs and not (measured and measured.is_unstable) and ends in list_disturbing_paths(cluster):
+        measured = Quality(stalls=True)
+    if is_slow(cluster, ends):
+        return replace(measured or Quality(), slow_ms=round(paths.measure_round_trip(cluster, ends)))
     return measured
+
+
+def is_slow(cluster: Cluster, addresses: Mapping[str, str]) -> bool:
+    return paths.measure_round_trip(cluster, addresses) >= SLOW_MS
 
 
 def _measure_packets(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
@@ -174,8 +187,9 @@ def _blame_hanging_writes(cluster: Cluster, node: Node, peer: str, number: int) 
     """
     ends = {name: node.running[number].get(name, "") for name in (node.name, peer)}
     is_lossy = are_pings_lost(list_ping_counts(cluster, ends))
+    is_cleared = list_bursts(cluster, ends) and not is_slow(cluster, ends)
     evidence = Evidence(
-        loses_packets=is_lossy if is_lossy or list_bursts(cluster, ends) else None,
+        loses_packets=is_lossy if is_lossy or is_cleared else None,
         is_resending=any(other.is_resending for other in writes.list_fellows(cluster, node)),
         has_paused=bool(pauses.list_just_paused(cluster)),
         do_all_writes_hang=True,
@@ -187,7 +201,7 @@ def is_only_suspected(cluster: Cluster, ends: Mapping[str, str]) -> bool:
     """Return whether nothing but hanging writes speaks against a path; slow disks look the same."""
     has_sign = are_pings_lost(list_ping_counts(cluster, ends)) or _has_failing_link(cluster, ends)
     is_resending = any(node.is_resending for node in cluster.answered.values())
-    return not (has_sign or is_resending or _measure_packets(cluster, ends))
+    return not (has_sign or is_resending or is_slow(cluster, ends) or _measure_packets(cluster, ends))
 
 
 @lru_cache(maxsize=4)
@@ -267,8 +281,10 @@ def loses_only_echoes(cluster: Cluster, node: Node, addresses: Mapping[str, str]
 
 
 def has_losses(cluster: Cluster) -> bool:
-    """Return whether any burst or link has lost a packet, any link flaps, or any write hangs."""
+    """Return whether any burst or link has lost a packet or is slow, any link flaps, or any write hangs."""
     nodes = cluster.answered.values()
+    if any((ms or 0) >= SLOW_MS for node in nodes for ms in node.round_trips.values()):
+        return True
     return has_lost_test_packets(cluster) or any(n.flaps or n.lost_pings or n.write_hangs for n in nodes)
 
 
@@ -354,16 +370,18 @@ def estimate_loss(bursts: Iterable[Burst]) -> float:
 
 
 def combine(qualities: Iterable[Quality]) -> Quality:
-    """Return the mean loss, the lowest limit and the most failures of some paths.
+    """Return the mean loss, and the worst of the other figures of some paths.
 
     A path that shows its fault only by writes or link failures says nothing about the loss.
     """
     rows = list(qualities)
     limit = min((row.limit for row in rows if row.limit), default=None)
     flaps = max((row.flaps for row in rows), default=0)
-    losses = [row.loss for row in rows if row.loss or not (row.stalls or row.flaps)]
+    losses = [row.loss for row in rows if row.loss or not (row.stalls or row.flaps or row.slow_ms)]
     loss = sum(losses) / (len(losses) or 1)
-    return Quality(loss, limit, flaps, any(row.has_outages for row in rows), any(row.stalls for row in rows))
+    has_outages = any(row.has_outages for row in rows)
+    slow_ms = max((row.slow_ms for row in rows), default=0)
+    return Quality(loss, limit, flaps, has_outages, any(row.stalls for row in rows), slow_ms)
 
 
 def _find_limit(bursts: list[Burst]) -> int | None:

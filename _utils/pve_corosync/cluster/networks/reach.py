@@ -1,6 +1,6 @@
 """The one view of the networks: for each network and pair of nodes up, unstable, down or not known. Pure.
 
-A path that loses packets is unstable (``cluster/networks/quality.py``), whatever its link says at the moment.
+A path that loses packets or is too slow is unstable (``quality.py``), whatever its link says at the moment.
 Otherwise a link that both nodes run decides, unless a pause of Corosync or its pong count explains that it is
 down. Without one, pings and carriers do (``paths.py``). What nothing shows is not known: it never counts as
 up, and raises no alarm.
@@ -142,6 +142,11 @@ class NetworkView:
         return self._select_pairs(NetworkState.UNSTABLE)
 
     @cached_property
+    def slow(self) -> dict[str, list[Pair]]:
+        """The part of :attr:`unstable` against which only the round trip speaks."""
+        return {name: pairs for name, pairs in self.unstable.items() if not self.quality(name).is_failing}
+
+    @cached_property
     def disturbing(self) -> dict[str, list[Pair]]:
         """The part of :attr:`unstable` that stalls writes and reloads, because Corosync sends on it."""
         in_use = list_disturbing_paths(self.cluster)
@@ -185,6 +190,9 @@ class NetworkView:
         """The part of :attr:`unstable` from which Corosync, names, data traffic or storage suffer."""
         used = {name for name, row in self.usage.items() if row.has_movable_users or row.ceph or row.storages}
         harmful = used - self.tolerated | self.disturbing.keys()
+        if self.slow:
+            used.update(row["network"] for row in traffic.find_traffic_links(self.cluster))
+            harmful |= used & self.slow.keys()
         return {name: pairs for name, pairs in self.unstable.items() if name in harmful}
 
     @cached_property
@@ -257,6 +265,12 @@ class NetworkView:
         pairs = [*self.unstable.get(network, ()), *more]
         return combine(filter(None, (self.measure(network, pair) for pair in pairs)))
 
+    def get_addresses(self, network: str) -> dict[str, str]:
+        """Return ``{node: address}`` of the nodes that answer and are not skipped."""
+        return {
+            node: at for node, at in self.usage[network].addresses.items() if node in self.cluster.members
+        }
+
     def get_ends(self, network: str, pair: Pair) -> dict[str, str]:
         """Return ``{node: address}`` of two nodes on a network."""
         return _get_ends(self.usage[network], pair)
@@ -292,7 +306,7 @@ class NetworkView:
             is_complete = self.usage[other].addresses.keys() >= self.cluster.members.keys()
             is_used = self.usage[network].connects_nodes
             return is_complete and is_used and substitutes.can_replace(self.cluster, other, network)
-        if self.quality(other).is_unstable and self._passes_corosync(network):
+        if self.quality(other).is_failing and self._passes_corosync(network):
             return False
         return self.quality(network).is_worth_leaving_for(self.quality(other))
 

@@ -9,6 +9,7 @@ from collections.abc import Collection
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import paths
 from pve_corosync.cluster.networks.network_usage import Usage, find_usage
 
 
@@ -80,10 +81,13 @@ def rank_substitute(
     addresses = _get_addresses(cluster, spare.network)
     interfaces = _find_interfaces(cluster, spare.network)
     is_dedicated = bool(spare.links) and not (spare.has_movable_users or spare.has_fixed_users)
+    delays = {name: paths.measure_round_trip(cluster, row) for name, row in cluster.layout.networks.items()}
+    has_near = any(0 < ms < paths.NEAR_MS for name, ms in delays.items() if name not in failed)
     return (
         not is_up and any(find_shared_cards(cluster, spare.network, name) for name in failed),
         not (is_up or spare.connects_nodes),
         not (is_up or spare.connects_nodes) and bool(find_cardless(cluster, spare.network)),
+        has_near and delays.get(spare.network, 0) > paths.FAR_MS,
         is_dedicated and takes_names,
         not spare.names,
         not (spare.migration or spare.replication),

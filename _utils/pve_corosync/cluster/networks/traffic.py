@@ -7,25 +7,35 @@ highest priority, and of equal ones the lowest number. The other modes use all c
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import effective_layout
+from pve_corosync.cluster.networks import paths
 from pve_corosync.cluster.node import Node
 from pve_corosync.pillar.link_options import rank_links
 
 
-def find_traffic_links(cluster: Cluster) -> list[dict[str, object]]:
+def find_traffic_links(cluster: Cluster) -> list[dict[str, Any]]:
     """Return ``{"link", "network"}`` of each link that a node sends on to at least one peer.
+
+    One with a notable delay has ``round_trip_ms``. Where no test has measured it, knet's average counts.
 
     :param cluster: seen from a layout, which names the networks.
     """
-    networks: dict[int, str] = {}
+    rows: dict[int, dict[str, Any]] = {}
     for node in cluster.members.values():
         for peer in node.links:
             for number in choose_links(node, [number for number, up in node.links[peer].items() if up]):
                 addresses = {n: a for n, a in node.running[number].items() if n in cluster.layout.nodes}
-                networks.setdefault(number, effective_layout.name_network(cluster.layout, addresses))
-    return [{"link": number, "network": network} for number, network in sorted(networks.items())]
+                network = effective_layout.name_network(cluster.layout, addresses)
+                row = rows.setdefault(number, {"link": number, "network": network})
+                ends = {name: addresses.get(name, "") for name in (node.name, peer)}
+                average_us = node.measured[peer][number].get("latency_us") or 0
+                delay_ms = paths.measure_round_trip(cluster, ends) or average_us / 1000
+                if delay_ms > row.get("round_trip_ms", paths.FAR_MS):
+                    row["round_trip_ms"] = round(delay_ms)
+    return [rows[number] for number in sorted(rows)]
 
 
 def choose_links(node: Node, numbers: list[int]) -> list[int]:

@@ -16,7 +16,7 @@ ON_NAMES = "migration: secure\n"
 def make_guard(down=(), answer=False, pinged=None, **fields):
     """The guard of pve1, whose names are on the LAN; the addresses in ``down`` give ``answer``."""
 
-    def ping(networks):
+    def ping(networks, _extra_s):
         peers = [at for addresses in networks for node, at in addresses.items() if node != "pve1"]
         (pinged if pinged is not None else []).extend(peers)
         return {at: answer if at in down else True for at in peers if at not in down or answer != "absent"}
