@@ -342,7 +342,8 @@ class _Builder:
         """Return whether HA is armed here, and whether it has something to do in the cluster.
 
         Where a manager has been at work, ``written`` is the time of its status, ``maintenance`` has the nodes
-        in that mode, and ``failed`` the services in the state ``error``, if there are any.
+        in that mode, and ``failed`` the services in the state ``error``, if there are any. ``late_manager``
+        is the manager's node, if its status is overdue by this node's clock.
         """
         mounted = pmxcfs["mounted"]
         resources = sorted(ha.resources(self.text("resources"))) if mounted else None
@@ -365,6 +366,9 @@ class _Builder:
             own["armed"] = True
         if failed := [row.name for row in services.rows if row.state == "error"]:
             own["failed"] = failed
+        is_due = resources and services.rows and not services.disarmed
+        if is_due and now - (services.written or now) > ha.MANAGER_GRACE:
+            own["late_manager"] = services.master
         return own | {"written": services.written, "maintenance": sorted(services.in_maintenance)}
 
 

@@ -29,6 +29,8 @@ FENCE_AFTER = 60
 SAFE_LOSS = 40
 #: seconds after which a status in /etc/pve counts as old (Status.pm).
 STALE_AFTER = 30
+#: seconds for which a manager may write nothing: it waits up to 120 s for a lock, and then for its round.
+MANAGER_GRACE = 120 + STALE_AFTER
 DISARM_SINCE = (5, 1, 3)
 #: the assumed state of HA if only the Corosync facts are known.
 IN_SERVICE = {"lrm": "active", "crm": "active", "disarm_supported": True, "configured": None}

@@ -221,6 +221,8 @@ HA = {
     "resources maintenance failed": TEXTS,
     "disarm": {"mode": text},
     "written": number,
+    "late_manager": text,
+    "lacks_manager": flag,
 }
 #: ``{sha256: version}`` of the cluster files that may still arrive (``node/sent_files.py``).
 SENT_FILES = {text: COUNT}

@@ -75,9 +75,9 @@ def _check_guests(diagnosis: Diagnosis) -> Objections:
 
 
 def _check_services(diagnosis: Diagnosis) -> Objections:
-    """The enabled services of Proxmox VE run."""
+    """The enabled services of Proxmox VE run, and HA has a manager at work."""
     for item in check_services(diagnosis.topology.cluster):
-        if item["code"] == "service-stopped":
+        if item["code"] in ("service-stopped", "ha-manager-stuck"):
             yield item["text"], True
 
 

@@ -16,6 +16,7 @@ from pve_corosync import conf
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.compat import COMBINES_CALLS
 from pve_corosync.cluster.facts import CLUSTER_FW, VMLIST
+from pve_corosync.cluster.ha import MANAGER_GRACE
 from pve_corosync.cluster.networks import external_servers, flapping
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import (
@@ -49,6 +50,7 @@ from pve_corosync.tools import (
     bonds,
     corosync,
     firewall_access,
+    ha_log,
     link_log,
     pause_record,
     qdevice,
@@ -105,6 +107,8 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         report["pauses"] = pause_record.parse_log(logged, time.time())
     if node.is_stopped and boot.has_quit_on_old_file():
         report["quit_on_old_file"] = True
+    if node.quorate and node.ha.get("late_manager"):
+        report["ha"]["lacks_manager"] = _lacks_manager(node)
     pong_sample.mark_counting(node, read_at)
     if (silence := watch_timer.measure_silence()) is not None:
         report["unchecked_s"] = round(silence)
@@ -201,6 +205,16 @@ def _count_flaps(node: Node) -> dict[str, dict[int, int]]:
         for name, row in node.nodelist.items()
     }
     return {name: links for name, links in flaps.items() if links}
+
+
+def _lacks_manager(node: Node) -> bool:
+    """Return whether the journal shows no reason why HA's manager is late."""
+    log = subprocesses.run(ha_log.COMMAND, timeout=1.0)
+    now = time.time()
+    spans = ha_log.list_calm_spans(log.out, max(node.ha["written"], now - (node.uptime or now)), now)
+    # by another node's clock, the status may be younger than the earlier spans
+    longest = max(spans) if node.ha["late_manager"] == node.name else spans[0]
+    return log.rc == 0 and longest > MANAGER_GRACE
 
 
 def _find_open_subnet(node: Node, cluster_fw: node_facts.Row) -> str | None:

@@ -20,12 +20,26 @@ def find_stopped_services(cluster: Cluster) -> dict[str, list[str]]:
 
 
 def check_services(cluster: Cluster) -> list[Finding]:
-    """Return a warning for each stopped service, and for each HA service in the state ``error``."""
+    """Return a warning for each stopped service, each HA service in ``error``, and a stuck HA manager."""
     findings = []
     for service, nodes in find_stopped_services(cluster).items():
         start = commands.salt(map(cluster.get_minion, nodes), f"service.start {service}")
         findings.append(found("service-stopped", command=start, service=service, nodes=nodes))
-    return findings + _check_ha_services(cluster)
+    return findings + _check_ha_services(cluster) + _check_ha_manager(cluster)
+
+
+def _check_ha_manager(cluster: Cluster) -> list[Finding]:
+    """While the manager's node is a member, only its own clock can date the status."""
+    for node in cluster.members.values():
+        if node.ha.get("lacks_manager") and (manager := node.ha.get("late_manager")):
+            is_member = node.nodelist.get(manager, {}).get("nodeid") in node.members
+            if not is_member or cluster.node(manager).ha.get("late_manager"):
+                return [
+                    found(
+                        "ha-manager-stuck", node=manager, words={"place": manager if is_member else node.name}
+                    )
+                ]
+    return []
 
 
 def _check_ha_services(cluster: Cluster) -> list[Finding]:
