@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 
-from tests.support.remedies.following import find_finding
+from tests.support.remedies.following import find_finding, follow_remedy
 from tests.support.simulator.member_site import get_finding, list_errors
 
 pytestmark = pytest.mark.slow
@@ -67,6 +67,22 @@ def test_an_arbiter_that_cannot_be_asked_is_named_and_stops_nothing(member_site,
     find_finding(lambda: site.succeed(f"{line} test=True"), "remove-keep-off/unasked")
     assert get_finding(site.succeed(line), "remove-keep-off")["severity"] == "warning"
     assert site.members == site.quorate == ["pve1"]
+
+
+@pytest.mark.parametrize("device", ["kept", nightly(None), nightly(False)])
+def test_status_warns_of_a_single_node_that_needs_the_arbiter(open_cluster, device):
+    premises = open_cluster("2Q")
+    premises.lose("pve2")
+    premises.world.nodes.pvecm_delnode("pve1", name="pve2")
+    premises.forget("pve2")
+    if device is None:
+        del premises.pillar["device"]
+    elif device is False:
+        premises.pillar["device"] = False
+    follow_remedy(premises, "salt-run corosync.status", "qdevice-single-node")
+    premises.arbiter.is_up = False
+    premises.world.settle()
+    assert premises.list_quorate() == ["pve1"]
 
 
 @pytest.mark.nightly

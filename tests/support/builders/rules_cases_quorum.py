@@ -154,6 +154,13 @@ def a_cut_in_which_the_arbiter_is_dead(goal, world):
     world["nodes"]["pve1"]["pmxcfs"]["writable"] = False
 
 
+@breaks("info qdevice", "warning qdevice-single-node", nodes=1, data={"node": "pve1"})
+def a_device_beside_the_last_node(goal, world):
+    section = "  device {\n    model: net\n    votes: 1\n  }\n"
+    rewrite(world, edit(conf(nodes=1), "quorum {\n", "quorum {\n" + section))
+    world["nodes"]["pve1"]["quorum"] |= {"expected": 2, "total": 2, "quorum": 2, "qdevice_votes": 1}
+
+
 @breaks("warning qdevice-leftover", data={"nodes": ["pve1", "pve2"]})
 def a_device_that_is_in_no_file(goal, world):
     for row in world["nodes"].values():
