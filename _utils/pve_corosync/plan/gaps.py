@@ -128,7 +128,8 @@ def _needs_write(request: Request, observed: Cluster, purpose: Purpose) -> bool:
         return False  # the guards of a run are timing writes
     if disturbing := quality.list_disturbing_paths(observed):  # the fault is known, unless it may be none
         measured = [quality.measure_path(observed, ends) for ends in disturbing]
-        return purpose is Purpose.CHOICE and all(row and row.may_be_congested for row in measured)
+        may_wait = purpose is Purpose.CHOICE or request.layout.name == request.config.default_layout
+        return may_wait and all(row and row.may_be_congested for row in measured)
     if purpose is Purpose.CHOICE or any(node.filtered for node in observed.answered.values()):
         return True
     is_failover = purpose is Purpose.CHANGE and request.layout.name != request.config.default_layout

@@ -277,7 +277,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     def report_facts(self, name):
         """What ``corosync.facts`` returns on a node."""
         facts = self.sim.facts(name, self.sim.find_partition(name)) | self.read_kept_facts(name)
-        return facts | {"has_work": True} if self.list_running_tasks(name) else facts
+        return facts | self.report_work(name)
 
     def call_nodes(self, nodes, function, kwarg, wait, on_response=None, grace=None):
         if self.is_displaced():
