@@ -41,7 +41,7 @@ def ping_all(node: Node, networks: list[dict[str, str]], extra_s: float = 0) -> 
     """Ping all other nodes at once; return what ``corosync.ping`` does.
 
     :param node: this one, with its addresses. :param networks: ``{node: address}`` of each.
-    :param extra_s: how much longer an ssh port may take.
+    :param extra_s: how much longer an answer may take.
     """
     paths = []
     for addresses in networks:
@@ -109,21 +109,22 @@ def list_unlinked(node: Node, networks: Iterable[dict[str, str]]) -> list[dict[s
 def _ping(node: Node, source: str, peer: str, name: str, extra_s: float) -> bool | None:
     if node.lacks(source):
         return False
+    wait_s = NEIGHBOUR_TIMEOUT_S + extra_s
     subnet = node.own[source][1]
     family = socket.AF_INET if ip.family(source) == "ipv4" else socket.AF_INET6
     with socket.socket(family) as connection:
         connection.bind((source, 0))
-        answered = _probe_neighbour(node, source, peer) if ip.is_in(peer, subnet) else None
+        answered = _probe_neighbour(node, source, peer, wait_s) if ip.is_in(peer, subnet) else None
         if answered:
             return True
-        connection.settimeout(SSH_TIMEOUT_S + extra_s + (0 if answered is False else NEIGHBOUR_TIMEOUT_S))
+        connection.settimeout(SSH_TIMEOUT_S if answered is False else wait_s + SSH_TIMEOUT_S)
         error = connection.connect_ex((peer, ssh_ports.find_port(name, peer, SSH_TIMEOUT_S)))
     if error in (0, errno.ECONNREFUSED):
         return True
     return False if error in (errno.ENETUNREACH, errno.ENETDOWN) else answered
 
 
-def _probe_neighbour(node: Node, source: str, peer: str) -> bool | None:
+def _probe_neighbour(node: Node, source: str, peer: str, wait_s: float) -> bool | None:
     """Return whether a neighbour answers on any interface that has the source address; None if none can ask.
 
     In a routed mesh several have it, and each leads to another peer.
@@ -132,13 +133,13 @@ def _probe_neighbour(node: Node, source: str, peer: str) -> bool | None:
     answers = []
     for interface in sorted(node.list_interfaces(source)):
         with contextlib.suppress(OSError):
-            answers.append(probe(interface, source, peer))
+            answers.append(probe(interface, source, peer, wait_s))
         if True in answers:
             return True
     return False if False in answers else None
 
 
-def _probe_arp(interface: str, source: str, peer: str) -> bool | None:
+def _probe_arp(interface: str, source: str, peer: str, wait_s: float) -> bool | None:
     """Return whether a neighbour answers; None on an interface without Ethernet, such as WireGuard."""
     with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as sock:
         sock.bind((interface, ETH_P_ARP))
@@ -148,10 +149,10 @@ def _probe_arp(interface: str, source: str, peer: str) -> bool | None:
         target = socket.inet_aton(peer)
         request = ARP_REQUEST + hardware + socket.inet_aton(source) + bytes(6) + target
         destination = (interface, ETH_P_ARP, 0, 0, BROADCAST)
-        return _exchange(sock, request, destination, ARP_REPLY, target, offset=14)
+        return _exchange(sock, request, destination, {0: ARP_REPLY, 14: target}, wait_s)
 
 
-def _probe_ndp(interface: str, source: str, peer: str) -> bool | None:
+def _probe_ndp(interface: str, source: str, peer: str, wait_s: float) -> bool | None:
     """Return whether a neighbour answers; None on an interface without Ethernet."""
     with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as sock:
         sock.bind((interface, 0))
@@ -162,15 +163,15 @@ def _probe_ndp(interface: str, source: str, peer: str) -> bool | None:
         sock.bind((source, 0))
         target = socket.inet_pton(socket.AF_INET6, peer)
         request = struct.pack("!B7x", SOLICITATION) + target  # the kernel adds the checksum
-        return _exchange(sock, request, (peer, 0), bytes([ADVERTISEMENT]), target, offset=8)
+        return _exchange(sock, request, (peer, 0), {0: bytes([ADVERTISEMENT]), 8: target}, wait_s)
 
 
 def _exchange(
-    sock: socket.socket, request: bytes, destination: tuple, prefix: bytes, target: bytes, offset: int
+    sock: socket.socket, request: bytes, destination: tuple, fields: dict[int, bytes], wait_s: float
 ) -> bool:
-    """Repeat a request until a reply begins with ``prefix`` and has the target's address at an offset."""
+    """Repeat a request until a reply has these fields, given as ``{offset: bytes}``."""
     due = time.monotonic()
-    end = due + NEIGHBOUR_TIMEOUT_S
+    end = due + wait_s
     while (now := time.monotonic()) < end:
         if now >= due:
             sock.sendto(request, destination)
@@ -178,6 +179,6 @@ def _exchange(
         sock.settimeout(min(due, end) - now)
         with contextlib.suppress(TimeoutError):
             reply = sock.recv(1500)
-            if reply.startswith(prefix) and reply.startswith(target, offset):
+            if all(reply.startswith(field, offset) for offset, field in fields.items()):
                 return True
     return False

@@ -10,16 +10,21 @@ short fault of the last working link into a long one. So:
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Collection, Mapping
 
 from pve_corosync import conf
+from pve_corosync.cluster.networks import paths
 from pve_corosync.cluster.networks.quality import is_held_back
-from pve_corosync.cluster.topology import Links, Topology
+from pve_corosync.cluster.topology import Links, Topology, address_sets
 from pve_corosync.corosync_timers import PingTimers, compute_ping_timers, is_slow_to_return
 from pve_corosync.pillar import lossy_links
 from pve_corosync.pillar.link_options import to_conf
 from pve_corosync.pillar.lossy_links import PONG_COUNT
 from pve_corosync.plan.escape import list_unstable_addresses
+
+#: Corosync's own ping timeout for two nodes. On a slower link, every write hangs.
+LATE_TIMEOUT_MS = 1500
 
 
 def list_sound(view: Topology, links: Links) -> list[int]:
@@ -118,6 +123,24 @@ def skip_counting(waits: dict[int, list[list[str]]], slow: Collection[int]) -> d
         number: [pair for pair in pairs if number not in slow or pair not in served]
         for number, pairs in waits.items()
     }
+
+
+def allow_for_delay(view: Topology, fast: dict[str, str]) -> dict[str, str]:
+    """Return the timers of new links, with a longer timeout if a pong may be late: that connects no link.
+
+    Behind a router, a slow network is as silent as a firewall. Consoles of a minority must all write the same
+    file, whatever each has measured.
+    """
+    if not fast or not view.has_majority(view.running):
+        return fast
+    timeout = int(fast["knet_ping_timeout"])
+    new = address_sets(view.goal) - address_sets(*view.current.values())
+    for addresses, pair in itertools.product(new, view.pairs):
+        ends = {name: addresses.of.get(name, "") for name in pair}
+        is_late = paths.measure_round_trip(view.cluster, ends) >= paths.LATE_MS
+        if is_late or paths.is_unanswered(view.cluster, ends):
+            timeout = max(timeout, LATE_TIMEOUT_MS)
+    return fast | {"knet_ping_timeout": str(timeout)}
 
 
 def bridge_timers(before: list[PingTimers], options: dict[str, str], token: int) -> dict[str, str]:

@@ -12,7 +12,6 @@ from dataclasses import replace
 from typing import Any
 
 from pve_corosync import conf
-from pve_corosync.cluster.networks.paths import measure_round_trip
 from pve_corosync.cluster.topology import Addresses, Links, Topology, address_sets, links_in
 from pve_corosync.conf.links import (
     PRECISION,
@@ -60,11 +59,7 @@ class Builder:
         self.tries_links = tries_links
         self.doc = base
         #: 200 ms interval, 400 ms timeout: a link is up in 0.5 s instead of 2.2 s.
-        self.fast = to_conf(FAST_PING if fast is None else fast)
-        new = address_sets(view.goal) - address_sets(*view.current.values())
-        delay_ms = max((measure_round_trip(view.cluster, addresses.of) for addresses in new), default=0)
-        if delay_ms > 0.75 * int(self.fast.get("knet_ping_timeout", 0)):
-            self.fast = {}  # a pong that comes after the timeout connects no link
+        self.fast = link_timers.allow_for_delay(view, to_conf(FAST_PING if fast is None else fast))
         self.version = view.cluster.last_used_version
         self.steps: list[Step] = []
         self.maps = {node: view.current[node] for node in view.running}

@@ -9,10 +9,12 @@ from pve_corosync.cluster.networks import move_guard
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
+from pve_corosync.plan.gaps import Purpose, may_hide_delay
 from pve_corosync.plan.request import Request
 from pve_corosync.report import Changes
 from pve_corosync.results import Result
 from pve_corosync.rules import nodes as node_rules
+from pve_corosync.rules.networks import check_stability
 from pve_corosync.rules.pillar_match import check_name_addresses
 from pve_corosync.run.backend import Observation
 from pve_corosync.run.phase import Phase, phase
@@ -35,6 +37,9 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
         wanted = phases.wanted_primary(run.request.layout)
         run.report["primary"] = {"network": network, "addresses": wanted}
     observed, findings = _check_cluster(run, observed, findings)
+    if services and may_hide_delay(run.request, observed):  # in a failover, the plan has judged that
+        measured = run.request.view(complete_facts(run.request, run.backend, observed, Purpose.CHANGE))
+        findings += [item for item in check_stability(measured) if "round_trip_ms" in item["data"]]
     if run.refused(findings):
         # only the steps that restore quorum do without a member that the pillar lacks
         run.add_findings(*node_rules.members(run.request.view(observed)), first=True)

@@ -408,9 +408,7 @@ def test_a_change_of_datacenter_cfg_that_is_interrupted_goes_on(node, monkeypatc
 
 def cut(monkeypatch, *down):
     """Have every address answer a ping but these."""
-    monkeypatch.setattr(
-        "pve_corosync.node.ping._ping", lambda node, source, address, name: address not in down
-    )
+    monkeypatch.setattr("pve_corosync.node.ping._ping", lambda node, source, address, *_: address not in down)
 
 
 def test_names_stay_on_a_network_that_works_unless_forced(node, monkeypatch):

@@ -17,6 +17,6 @@ def test_each_peer_is_found_on_its_own_card_while_a_firewall_drops_ssh(monkeypat
     connection.__enter__.return_value.connect_ex.return_value = errno.EAGAIN
     monkeypatch.setattr(ping.socket, "socket", lambda _family: connection)
     monkeypatch.setattr(ping.ssh_ports, "find_port", lambda *_arguments: 22)
-    monkeypatch.setattr(ping, "_probe_arp", lambda card, _source, peer: card != cut and cables[card] == peer)
+    monkeypatch.setattr(ping, "_probe_arp", lambda card, _own, peer, _s: card != cut and cables[card] == peer)
     node = Node("pve1", {"addresses": {card: [f"{MESH['pve1']}/24"] for card in cables}})
     assert ping.ping_all(node, [MESH]) == {peer: card != cut for card, peer in cables.items()}

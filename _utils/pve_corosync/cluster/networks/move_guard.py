@@ -113,7 +113,7 @@ class MoveGuard:
             if peer in target and any(source.get(end) != target[end] for end in (self.node, peer))
         ]
         # the failover admits the nodes only on the network of their names
-        answers = self._ping(target, moving, FIRST_ANSWER_S) if subnet else self._ping_target(target, moving)
+        answers = self._ping_target(target, moving, has_names=not subnet)
         lost = self._list_reachable(source, [peer for peer in moving if not answers.get(peer)])
         if not lost:
             return ""
@@ -125,10 +125,16 @@ class MoveGuard:
         is_firewall = self.admission is not Admission.UNFILTERED and False not in answers
         return "move-refused/firewall" if is_firewall else key
 
-    def _ping_target(self, addresses: Addresses, peers: list[str]) -> dict[str, bool | None]:
-        silence = True if self.admission is Admission.PLANNED else None
-        answers = self._ping(addresses, peers, 0 if silence else FIRST_ANSWER_S)
-        return {peer: silence if answer is None else answer for peer, answer in answers.items()}
+    def _ping_target(
+        self, addresses: Addresses, peers: list[str], has_names: bool = True
+    ) -> dict[str, bool | None]:
+        """Wait for late answers before a refusal: a slow network may be the only one left."""
+        answers = self._ping(addresses, peers)
+        if has_names and self.admission is Admission.PLANNED:
+            answers = {peer: answer is not False for peer, answer in answers.items()}
+        return answers | self._ping(
+            addresses, [peer for peer in answers if not answers[peer]], FIRST_ANSWER_S
+        )
 
     def _list_reachable(self, addresses: Addresses, peers: list[str]) -> list[str]:
         return [peer for peer, answered in self._ping(addresses, peers).items() if answered]
