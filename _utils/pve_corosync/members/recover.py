@@ -207,7 +207,10 @@ def _check_failback(
     else:
         variant = "" if move.is_blocked else "slow"
         program = PROGRAMS[inventory["guests"][loss.guest]["folder"]]
-        start = commands.salt([cluster.get_minion(holder)], f"cmd.run '{program} start {loss.guest}'")
+        # until the manager's next round has reached it, the node's agent stops a disabled guest again
+        start = commands.salt(
+            [cluster.get_minion(holder)], f"cmd.run 'sleep 30 && {program} start {loss.guest}'"
+        )
         words["commands"], words["undo"] = plan_start(service, holder, again, start)
     severity = "error" if move.is_blocked else "warning"
     return [found("recover-failback", variant, severity=severity, guest=loss.guest, words=words)]

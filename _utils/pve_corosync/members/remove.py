@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
-from pathlib import PurePath
 from typing import Any
 
 from pve_corosync import commands
@@ -20,7 +19,9 @@ from pve_corosync.cluster import conf_copies, device_votes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.disk_survey import GuestSurvey
 from pve_corosync.cluster.guest_inventory import Inventory
+from pve_corosync.cluster.ha import list_armed_nodes
 from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.quorum_loss import predict_loss
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members import arbiter, qdevice
 from pve_corosync.members.guest_survey import read_inventory
@@ -297,6 +298,9 @@ def _alive(node: str, cluster: Cluster, others: dict[str, Node]) -> list[Finding
     members = [name for name, one in others.items() if ids & one.members]
     if own.runs or members:
         words = {"members": members, "minion": minion}
+        loss = predict_loss(cluster, own) if own.nodeid else None
+        if loss and (armed := list_armed_nodes(cluster, [*loss.losers])):
+            return [found("remove-alive", "armed", node=node, words=words | {"armed": armed})]
         return [found("remove-alive", "member" if members else "", node=node, words=words)]
     if own.fresh:  # or silent
         return []
@@ -310,7 +314,8 @@ def _check_guests(run: Procedure, cluster: Cluster, node: str, member: str, lost
     """
     severity = "warning" if lost else None
     jobs = run.query_node(member, "pvesr.list")
-    paths = {PurePath(path).stem: path for path in sorted(run.query_node(member, "pvecm.guests"))}
+    guests = sorted(run.query_node(member, "pvecm.guests"))
+    paths = {path.rpartition("/")[2].removesuffix(".conf"): path for path in guests}
     own = {vmid: path for vmid, path in paths.items() if path.startswith(f"{node}/")}
     to_it = []
     for name, job in sorted(jobs.items()):

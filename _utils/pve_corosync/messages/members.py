@@ -58,9 +58,11 @@ remove-qdevice/kept | the quorum device stays, and weakens an odd number of node
 remove-qdevice/heirs | the quorum device cannot go while {absent:and} {absent:is|are} offline: the arbiter could then give {absent:it|them} a quorum of {absent:its|their} own
     -> start {absent:and}; to keep the device until the last dead node is removed: {add:force=remove-qdevice}
 remove-alive | {node} runs Corosync: power it off before you remove it
-    -> move its guests, then: salt {minion} system.poweroff
+    -> shut down its guests, then: salt {minion} system.poweroff
+remove-alive/armed | {node} is still a member. Once it is off, {armed:and} {armed:loses|lose} quorum, and HA resets {armed:it|them}
+    -> take {node} out of HA's rules and migrate its guests, then: salt {minion} ha_manager.disarm; salt {minion} system.poweroff. Arm HA again after the removal
 remove-alive/member | {node} is still a member: power it off before you remove it
-    -> move its guests, then: salt {minion} system.poweroff; if its minion does not answer, use its console
+    -> take it out of HA's rules and migrate its guests, then: salt {minion} system.poweroff; if its minion does not answer, use its console
 remove-answers | {node} answers: it must never start Corosync with its old files again
     -> power it off: salt {minion} system.poweroff
 remove-guests | /etc/pve/nodes still has guests of {node}: {paths}. Do not delete their replication jobs

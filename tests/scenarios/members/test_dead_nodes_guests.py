@@ -8,6 +8,7 @@ pytest.importorskip("salt")
 
 from pve_corosync.render.screen_blocks import format_findings
 
+from tests.support.remedies.premises import open_premises
 from tests.support.simulator.guest_cluster import GuestCluster, disk
 from tests.support.simulator.guest_commands import list_pasted, paste
 
@@ -130,6 +131,15 @@ def test_a_removal_prints_no_move_if_it_cannot_read_ha():
     cluster = lose_node(ON_BOTH, ha="started")
     cluster.returns |= {("pve_guests.describe", name): "/etc/pve hangs" for name in cluster.numbers}
     assert list_pasted(ask(cluster, "remove")) == ["salt-run corosync.recover 200"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("nodes", ["2", "2Q"])
+def test_ha_is_disarmed_before_a_poweroff_that_costs_quorum(nodes):
+    with open_premises(nodes, "plain") as premises:
+        findings = premises.world.run("corosync.remove", "pve2")["findings"]
+    (remedy,) = [item["remedy"] for item in findings if item["code"] == "remove-alive"]
+    assert ("ha_manager.disarm" in remedy[: remedy.index("system.poweroff")]) == (nodes == "2")
 
 
 def test_a_shell_takes_the_lines_of_the_screen():

@@ -4,6 +4,7 @@ import re
 import shlex
 
 from pve_corosync.cluster import ha_services
+from pve_corosync.tools.guests import KINDS
 
 from tests.support.simulator.guest_cluster import ROUND_S, format_sections
 
@@ -117,6 +118,9 @@ def _run_on_minion(cluster, words):
     if function == "pvesr.end_receives":
         cluster.pvesr_end_receives(node, line.split(","))
         return ""
+    if pause := re.fullmatch(r"sleep (\d+) && (.+)", line):
+        cluster.wait(int(pause[1]))
+        line = pause[2]
     program, verb, vmid, *options = shlex.split(line)
     if program == "ha-manager":
         return _run_ha_manager(cluster, [verb, vmid, *options])
@@ -124,6 +128,8 @@ def _run_on_minion(cluster, words):
     assert (program, verb) == ("pct" if folder == "lxc" else "qm", "start")
     if node != home or not (cluster.has_disks(vmid, node) and cluster.has_surroundings(vmid, node)):
         return "start failed"
+    if f"{KINDS[folder]}:{vmid}" in cluster.status:
+        return "HA has not let go of the guest"
     cluster.start(vmid, node)
     return ""
 
