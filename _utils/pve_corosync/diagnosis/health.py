@@ -12,6 +12,7 @@ from pve_corosync.cluster.networks.flapping import list_flapping_pairs
 from pve_corosync.cluster.networks.reach import NetworkState
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.messages import format_message
+from pve_corosync.rules.networks import describe_instability
 from pve_corosync.verification.services import check_services
 from pve_corosync.verification.storages import check_storages
 
@@ -49,7 +50,9 @@ def _check_networks(diagnosis: Diagnosis) -> Objections:
         needs_test = usage.ceph and not usage.ceph_storages & diagnosis.topology.cluster.active_storages
         if name not in view.harmful:
             states.discard(NetworkState.UNSTABLE)  # it is only a warning
-        if states and (usage.links and name in linked or usage.has_movable_users or needs_test):
+        if name in view.disturbing:
+            yield describe_instability(view, name), True
+        elif states and (usage.links and name in linked or usage.has_movable_users or needs_test):
             is_fault = states != {NetworkState.UNKNOWN}
             yield format_message("health/network" if is_fault else "health/untested", network=name), is_fault
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from pve_corosync.cluster.networks.flapping import are_single
+from pve_corosync.cluster.networks.quality import SLIGHT_LOSS
 from pve_corosync.cluster.networks.reach import NetworkView
 
 
@@ -17,7 +18,7 @@ def list_full(view: NetworkView) -> list[str]:
     """Return the congested networks that have no worse fault between other nodes, or the loaded ones."""
     if not is_congested(view):
         return list_loaded(view)
-    return [name for name in view.disturbing if name not in view.cut and view.quality(name).is_slight]
+    return [name for name in view.disturbing if _is_loss_below(view, name, SLIGHT_LOSS)]
 
 
 def is_only_full(view: NetworkView) -> bool:
@@ -47,9 +48,15 @@ def list_loaded(view: NetworkView) -> list[str]:
     for name in view.harmful:
         # nothing shows which network a backup takes
         has_transfer = not kinds.isdisjoint(["backup", *view.usage[name].bulk_users])
-        if has_transfer and name not in view.cut and replace(view.quality(name), loss=0).is_slight:
+        if has_transfer and _is_loss_below(view, name, 1):
             loaded.append(name)
     return loaded
+
+
+def _is_loss_below(view: NetworkView, network: str, share: float) -> bool:
+    """Return whether loss is a network's only fault. It takes links down, but test packets still pass."""
+    rows = (view.measure(network, pair) for pair in (*view.unstable[network], *view.cut.get(network, ())))
+    return all(row and row.loss < share and replace(row, loss=0).is_slight for row in rows)
 
 
 def _do_writes_pass(view: NetworkView) -> bool:
