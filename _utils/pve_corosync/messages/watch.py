@@ -64,6 +64,7 @@ watch-refused/rejoin | {node} could not rejoin: {why}
 watch-blocked | the watch cannot act: {why}
     -> {salt-run:corosync.status}
 blocker/silent | {nodes:and} {nodes:does|do} not answer the master, so a failover would leave {nodes:it|them} without quorum
+blocker/outage | it cannot end this outage
 blocker/minority | without {nodes:and}, no failover can bring a majority together
 watch-only-tells | {cause}; report only, as corosync:watch:failover is not set
     -> {salt-run:corosync.status}
@@ -109,11 +110,13 @@ watch-healing/unstable | {cause}; layout {layout} stays
 watch-healing/dead | {networks:and} {networks:is|are} still down between some nodes; layout {layout} stays
 
 # mails
-mail-move/failover | cluster {cluster}: the watch has failed over to layout {layout}
-mail-move/home | cluster {cluster}: the watch has failed back to layout {layout}
-mail-move/given-up | cluster {cluster}: the watch has given up the move to layout {layout}
-mail-move/failing | cluster {cluster}: the watch's move to layout {layout} keeps failing
-mail/blocked | cluster {cluster}: the watch has been unable to act for an hour
+mail-move/failover | The watch has failed over to layout {layout}.
+mail-move/home | The watch has failed back to layout {layout}.
+mail-move/given-up | The watch has given up the move to layout {layout}.
+mail-move/failing | The watch's move to layout {layout} keeps failing.
+mail/report | The run, step by step: {salt-run:corosync.report}
+mail/blocked | the state of {cluster} is not known: the checks of the watch fail
+mail/also-blocked | the watch is BLOCKED
 mail/next | Next, on the Salt master: {salt-run:corosync.status}
 mail/unchecked | cluster {cluster}: the watch has stopped checking
 mail/unchecked/text | The Salt master has not checked {node} for {seconds:duration}. If a network fails, no failover may follow.

@@ -147,7 +147,7 @@ class WatchAction:
             findings = [*refused, found("watch-refused", "" if state.goal else "by-hand", words=words)]
         findings = findings + mails.report_certificates(moved)
         if goal:
-            mails.queue_move(self.kept, goal, state, decision.why["text"], findings)
+            self.kept.save(mails.note_move(state, goal, findings))
         return layout, {
             "summary": f"{decision.do} to {layout}: {'done' if ok else 'not done'}",
             "findings": findings,

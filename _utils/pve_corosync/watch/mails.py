@@ -1,4 +1,4 @@
-"""The mails of an armed watch: on a failover, a failback, a run that keeps failing, and a lasting block.
+"""The mails of an armed watch: the verdict of status, after a move or for one of ``watch.mail_topics``.
 
 A check only queues them, in the cluster's folder. They go to a node once the watch's lock is free and no
 run is due, so that no mail delays a rescue. The node passes them to root (``node.mail``).
@@ -7,17 +7,21 @@ run is due, so that no mail delays a rescue. The node passes them to root (``nod
 from __future__ import annotations
 
 import logging
+import re
 from dataclasses import replace
 
 from pve_corosync.adapters.managed_cluster import ManagedCluster
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.plan import phases
-from pve_corosync.report import Report
+from pve_corosync.render.screen_blocks import format_verdict
+from pve_corosync.report import Report, Verdict
 from pve_corosync.watch import readiness
 from pve_corosync.watch.followup import REST_TRIES
+from pve_corosync.watch.mail_topics import OUTAGE, REPAIRED
 from pve_corosync.watch.state import HOUR_S, ROUTINE_S, Goal, State
 from pve_corosync.watch.store import Mail, WatchStore
 
@@ -25,8 +29,8 @@ log = logging.getLogger(__name__)
 
 #: seconds for a node to hand a mail to its mail server.
 SEND_S = 25
-#: two masters report one move within so many seconds.
-SAME_MOVE_S = 120
+#: two masters report one move, outage or repair within so many seconds.
+SAME_NEWS_S = 120
 
 
 def note_senders(state: State, policy: WatchPolicy, observed: Cluster) -> State:
@@ -42,27 +46,25 @@ def report_certificates(moved: Report) -> list[Finding]:
     return [found("watch-certificates", kind, nodes=nodes) for kind, nodes in changes.items() if nodes]
 
 
-def queue_move(store: WatchStore, goal: Goal, state: State, cause: str, findings: list[Finding]) -> None:
-    """Queue the mail on a move if this try has ended it, or if it keeps failing.
+def note_move(state: State, goal: Goal, findings: list[Finding]) -> State:
+    """Return the state with the mail on a move, if this try has ended it or if it keeps failing.
 
-    :param goal: as it was during the try. :param state: after the try.
-    :param cause: the text of the decision. :param findings: those of the event on its end.
+    :param state: after the try. :param goal: as it was during the try.
+    :param findings: those of the event on its end.
     """
-    notes = state.move_notes if goal.links is not None else []  # there was an earlier try
-    notes = (notes or [cause]) + [_format(item) for item in findings if item["code"] == "watch-certificates"]
-    notes = [*dict.fromkeys(notes)]
-    if state.goal or state.move_notes:
-        store.save(replace(state, move_notes=notes if state.goal else []))
+    earlier = state.move_notes if goal.links is not None else []
+    certificates = [_format(item) for item in findings if item["code"] == "watch-certificates"]
+    notes = [*dict.fromkeys([format_message("mail/report"), *earlier, *certificates])]
+    state = replace(state, move_notes=notes if state.goal else [])
     outcome = _classify_try(goal, state)
     # a skipped node is back: its failover has had a mail, and only new certificates are worth another
-    is_told = outcome == "failover" and goal.links and notes == [cause] and not state.move_notes
+    is_told = outcome == "failover" and goal.links and not earlier and not certificates
     if not outcome or is_told or not state.senders:
-        return
+        return state
     problems = [_format(item) for item in findings if item["code"] != "watch-certificates"]
-    subject = format_message(f"mail-move/{outcome}", cluster=store.name, layout=goal.layout)
-    body = "\n\n".join([*notes, *problems, format_message("mail/next")])
+    notes = [*state.mail.notes, format_message(f"mail-move/{outcome}", layout=goal.layout), *problems, *notes]
     key = f"{outcome} {goal.layout} {goal.version}"
-    store.queue_mail(Mail(subject=subject, body=body, key=key, seconds=SAME_MOVE_S))
+    return replace(state, mail=replace(state.mail, move=key, notes=notes))
 
 
 def _classify_try(goal: Goal, state: State) -> str | None:
@@ -76,18 +78,46 @@ def _classify_try(goal: Goal, state: State) -> str | None:
     return None
 
 
-def queue_block(store: WatchStore, state: State, now: float) -> State:
-    """Queue the mail on a watch that is blocked now, if that has lasted; return the new state."""
+def is_block_due(state: State, now: float) -> bool:
+    """Return whether the watch has been blocked for an hour, for a reason that no mail has named."""
     period = state.blocked
     if not period or not state.senders or now - period.since < HOUR_S or now < state.paused_until:
-        return state
-    blocker = period.blocker
-    if blocker.kind == readiness.NO_NETWORK or blocker.reason in period.mailed:
-        return state
-    subject = format_message("mail/blocked", cluster=store.name)
-    body = _format(readiness.report_blocker(blocker))
-    store.queue_mail(Mail(subject=subject, body=body, key=blocker.reason, seconds=ROUTINE_S))
-    return replace(state, blocked=replace(period, mailed=[*period.mailed, blocker.reason]))
+        return False
+    return period.blocker.kind != readiness.NO_NETWORK and period.blocker.reason not in period.mailed
+
+
+def queue_verdict(store: WatchStore, state: State, verdict: Verdict, diagnosis: Diagnosis) -> State:
+    """Queue a mail with the first paragraph of status, and the networks that it leaves out for worse news."""
+    down = diagnosis.networks.disturbing | diagnosis.failed_networks
+    headline = re.split(r"[.:]$|\. |; (?![^(]*\))", verdict["text"])[0]
+    named = re.findall(r"[\w-]+", headline)
+    others = diagnosis.describe_down_networks({name: down[name] for name in down if name not in named})
+    lines = format_verdict(verdict)
+    text = " ".join([verdict["text"], *verdict["also"]])
+    lines += [format_message("besides", what=cause) for cause in others if cause not in text]
+    if not verdict["command"] and not verdict["ok"]:
+        lines.append(format_message("mail/next"))
+    if verdict["ok"] and state.blocked:
+        others.append(format_message("mail/also-blocked"))
+    state = replace(state, mail=replace(state.mail, told=sorted(state.mail.since)))
+    return queue_mail(store, state, "; ".join([headline, *others]), "\n".join(lines))
+
+
+def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> State:
+    """Queue a mail, with the move and the blocker that the state has; return the state that knows of it."""
+    kept = state.mail
+    paragraphs = [text, *kept.notes]
+    topics = sorted(kept.since)
+    if period := state.blocked:
+        if period.blocker.kind not in (readiness.OUTAGE, readiness.NO_NETWORK):  # those add nothing
+            paragraphs.append(_format(readiness.report_blocker(period.blocker)))
+        topics.append(period.blocker.reason)
+        mailed = sorted({*period.mailed, period.blocker.reason})
+        state = replace(state, blocked=replace(period, mailed=mailed))
+    key = kept.move or " ".join(topics)
+    seconds = SAME_NEWS_S if kept.move or {OUTAGE, REPAIRED} & {*topics} else ROUTINE_S
+    store.queue_mail(Mail(subject=subject, body="\n\n".join(paragraphs), key=key, seconds=seconds))
+    return replace(state, mail=replace(kept, move="", notes=[]))
 
 
 def exclude_members_without_mail(managed: ManagedCluster, observed: Cluster) -> None:

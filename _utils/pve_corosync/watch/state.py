@@ -110,6 +110,17 @@ class BlockedPeriod:
 
 
 @dataclass(frozen=True)
+class MailState:
+    """What is worth a mail, and what root knows of that; see ``watch.mail_topics``."""
+
+    since: dict[str, float] = field(default_factory=dict)  #: ``{topic: when it was first seen}``
+    told: list[str] = field(default_factory=list)  #: the topics that a mail has named
+    awaits_repair: bool = False  #: a network that the present failover has left was seen down
+    move: str = ""  #: the key of the mail on a move that has ended; the next check adds its verdict
+    notes: list[str] = field(default_factory=list)  #: the paragraphs on that move
+
+
+@dataclass(frozen=True)
 class State:
     """The state saved between checks; the defaults are those of a new watch."""
 
@@ -133,6 +144,7 @@ class State:
     blocked: BlockedPeriod | None = None
     senders: list[str] = field(default_factory=list)  #: the minions for its mails; see ``watch.mails``
     move_notes: list[str] = field(default_factory=list)  #: what the goal's tries have for the mail on it
+    mail: MailState = field(default_factory=MailState)
 
     @classmethod
     def from_dict(cls, row: dict) -> State:
@@ -164,7 +176,7 @@ class State:
 def _build_record(kind: type[T], row: dict) -> T:
     """Build a dataclass and its parts from a dict, ignoring unknown keys."""
     parts: dict[str, type] = {"suspect": Suspicion, "goal": Goal, "timers": TimerState, "outage": SeenOutage}
-    parts |= {"rejoin": RejoinState, "blocked": BlockedPeriod, "blocker": Blocker}
+    parts |= {"rejoin": RejoinState, "blocked": BlockedPeriod, "blocker": Blocker, "mail": MailState}
     row = row | {key: _build_record(part, row[key]) for key, part in parts.items() if row.get(key)}
     names = [part.name for part in dataclasses.fields(kind)]  # type: ignore[arg-type]
     return kind(**{name: row[name] for name in names if name in row})

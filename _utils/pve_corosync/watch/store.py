@@ -70,6 +70,11 @@ _STATE_SHAPE = {
         "since!": response_schemas.number,
         "mailed!": response_schemas.TEXTS,
     },
+    "mail": {
+        "since!": {response_schemas.text: response_schemas.number},
+        "told! notes!": response_schemas.TEXTS,
+        "move!": response_schemas.text,
+    },
     "away": {"since!": response_schemas.number},
     "healthy": {"since!": response_schemas.number, "pings": [[response_schemas.number]]},
     "told lost": response_schemas.number,

@@ -10,22 +10,22 @@ from typing import Any
 
 from pve_corosync import commands, timespec
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis import next_outage
+from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import ClusterConfig, WatchPolicy
-from pve_corosync.report import Report, WatchStatus
+from pve_corosync.report import Report, Verdict, WatchStatus
 from pve_corosync.texts import lasting
-from pve_corosync.watch import readiness
+from pve_corosync.watch import readiness, traits
 from pve_corosync.watch.headline import announce_watch
 from pve_corosync.watch.protection import add_protection
-from pve_corosync.watch.state import HOUR_S, Blocker, State
+from pve_corosync.watch.state import HOUR_S, State
 
 #: seconds without a beacon event that cannot be chance: five in a row are then lost.
 BEACON_TIMEOUT_S = 300
 #: seconds after which the hourly check is overdue.
 CHECK_TIMEOUT_S = HOUR_S + 2 * BEACON_TIMEOUT_S
-#: the blockers that status judges itself, so that it needs no note of the last check.
-OBSERVED = (readiness.ABSENT, readiness.FORECAST, readiness.NO_NETWORK)
 
 
 def add_watch_status(
@@ -46,16 +46,12 @@ def add_watch_status(
     last_beacon = {node: at for node, at in stored["heard"].items() if node in reachable}
     silence = check_silence(policy, stored | {"heard": last_beacon})
     state = stored["state"]
-    if state.blocked and state.blocked.blocker.kind in OBSERVED:
-        state = replace(state, blocked=None)
+    # what a run has half done allows no judgement
+    if config and policy and policy.failover and report["verdict"]["kind"] != "busy":
+        state = _renew_blocker(state, config, cluster, report["verdict"], skip, now)
     report |= {"watch": build_watch_status(policy, state, now, silence)}
-    # what a run has half done allows no forecast
-    if config and report["watch"]["state"] == "armed" and report["verdict"]["kind"] != "busy":
+    if config and report["watch"]["state"] == "armed":
         report = announce_watch(report, config, state, cluster, now)
-        outage = report["verdict"].get("next")
-        blocker = readiness.check_absent_nodes(config, cluster, skip)
-        if blocker := blocker or readiness.check_forecast(outage, config, cluster, report["in_force"]):
-            report["watch"] |= {"state": "blocked", "armed": False, "text": _describe_blocker(blocker)}
     if report["watch"]["last_check"] and report["verdict"]["kind"] == "away" and _is_counting(state):
         ago = lasting(now - state.checked["time"])  # the verdict has the time that is left
         report["watch"]["last_check"] = format_message("watch/last-waits", ago=ago)
@@ -66,6 +62,22 @@ def add_watch_status(
     return add_protection(report, config, cluster) if config else report
 
 
+def _renew_blocker(
+    state: State, config: ClusterConfig, cluster: Cluster, verdict: Verdict, skip: Collection[str], now: float
+) -> State:
+    """Return the state with the blocker that a check would note now."""
+    if state.blocked and state.blocked.blocker.kind not in readiness.OBSERVED:
+        return state
+    skip = [*dict.fromkeys([*skip, *config.skip])]
+    diagnosis = Diagnosis(cluster, config.layouts, config.default_layout, skip=skip, fast=config.fast_ping)
+    is_unnoticed = not state.checked or traits.has_trait(state.checked["code"], traits.AT_REST)
+    is_idle = bool(state.blocked) or (is_unnoticed and "failover" not in verdict)
+    blocker = readiness.find_blocker(
+        config, diagnosis, is_idle, lambda: verdict.get("next") or next_outage.build_report(diagnosis)
+    )
+    return readiness.extend_block(state, blocker, now) if blocker else replace(state, blocked=None)
+
+
 def _check_mail_setup(cluster: Cluster, minions: dict[str, str]) -> Iterator[Finding]:
     """Yield a tip for nodes that cannot mail, and for those without the timer, as after an upgrade."""
     if nodes := [name for name, node in cluster.answered.items() if node.lacks_sendmail]:
@@ -73,10 +85,6 @@ def _check_mail_setup(cluster: Cluster, minions: dict[str, str]) -> Iterator[Fin
     if nodes := [name for name, node in cluster.answered.items() if node.lacks_watch_timer]:
         command = commands.salt([minions[name] for name in nodes], "state.apply corosync.watch")
         yield found("watch-no-timer", command=command, nodes=nodes)
-
-
-def _describe_blocker(blocker: Blocker) -> str:
-    return format_message("watch/blocked", why=blocker.text)
 
 
 def _is_counting(state: State) -> bool:
@@ -115,7 +123,7 @@ def build_watch_status(
     elif armed and state.blocked:
         kind = "blocked"
         armed = False
-        text = _describe_blocker(state.blocked.blocker)
+        text = format_message("watch/blocked", why=state.blocked.blocker.text)
     else:
         text = format_message("watch/armed" if armed else "watch", used=used, most=policy.at_most)
     last_check = ""

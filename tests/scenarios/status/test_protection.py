@@ -116,7 +116,7 @@ def test_a_watch_does_not_count_if_the_master_needs_the_only_link(site):
     assert summarize(site.status())[:2] == ("manual", None)
 
 
-def test_a_run_does_not_block_the_watch_and_the_next_outage_is_named_as_such(site):
+def test_neither_a_run_nor_its_own_failover_blocks_the_watch(site):
     arm_watch(site)
     site.backend.busy["pve1"], site.backend.locked_at["pve1"] = "a-failover", site.backend.clock
     status = site.status()
@@ -125,7 +125,7 @@ def test_a_run_does_not_block_the_watch_and_the_next_outage_is_named_as_such(sit
     site.sim.dead = {"private"}
     site.type("salt-run corosync.watch_look")
     watch = site.status()["watch"]
-    assert watch["last"]["ok"] and watch["state"] == "blocked" and "public" in watch["text"]
+    assert watch["last"]["ok"] and watch["state"] == "armed"
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,6 @@ from unittest import mock
 
 import pytest
 from pve_corosync.adapters import notices
-from pve_corosync.diagnosis import next_outage
 from pve_corosync.messages import format_message
 from pve_corosync.node import files, watch_timer
 from pve_corosync.watch import decisions
@@ -14,20 +13,16 @@ from tests.support.simulator.timeline import open_watched_cluster
 pytestmark = pytest.mark.slow
 
 HOUR_S = 3600
-SUBJECTS = ("mail-move/failover", "mail-move/home", "mail-move/given-up", "mail-move/failing", "mail/blocked")
-#: the worlds of these tests leave it out.
-PREDICT_OUTAGE = next_outage.predict_outage
+MOVES = ("failover", "home", "given-up", "failing")
 
 
 def list_mails(world):
-    """Return the kind of each mail that root has got."""
+    """Return the kind of each mail that root has got: its move, else whether it names a blocker."""
     layouts = {*world.pillar["layouts"], *(layout for layout, _skip in world.watch_runs)}
-    kinds = {
-        format_message(key, cluster=world.pillar["cluster_name"], layout=layout): key.partition("/")[2]
-        for key in SUBJECTS
-        for layout in layouts
-    }
-    return [kinds[message["Subject"]] for _node, message in world.nodes.mails]
+    kinds = {format_message(f"mail-move/{kind}", layout=layout): kind for kind in MOVES for layout in layouts}
+    kinds[format_message("watch-blocked", why="VALUE").partition("VALUE")[0]] = "blocked"
+    bodies = [message.get_content() for _node, message in world.nodes.mails]
+    return [next((kinds[text] for text in kinds if text in body), "state") for body in bodies]
 
 
 def read_last_mail(world):
@@ -48,7 +43,7 @@ def test_a_failover_and_its_failback_send_one_mail_each_with_the_next_command(pr
         line.cut_network("private")
         line.watch(300)
         assert list_mails(line.world) == ["failover"]
-        assert "private" in read_last_mail(line.world) and "corosync.status" in read_last_mail(line.world)
+        assert "private" in read_last_mail(line.world) and "corosync.failback" in read_last_mail(line.world)
         line.bring_up("private")
         line.watch(700)
         assert list_mails(line.world) == ["failover", "home"]
@@ -176,10 +171,7 @@ def test_a_paused_watch_sends_no_mail_on_a_block():
 
 
 def test_a_cluster_without_another_network_is_blocked_without_a_mail():
-    with (
-        open_watched_cluster("guide/3") as line,
-        mock.patch.object(next_outage, "predict_outage", PREDICT_OUTAGE),
-    ):
+    with open_watched_cluster("guide/3") as line:
         world = line.world
         del world.pillar["layouts"]["degraded"]
         for node in world.pillar["nodes"].values():
@@ -191,10 +183,7 @@ def test_a_cluster_without_another_network_is_blocked_without_a_mail():
 
 
 def test_a_fallback_that_is_down_for_an_hour_sends_a_mail():
-    with (
-        open_watched_cluster("guide/3", True) as line,
-        mock.patch.object(next_outage, "predict_outage", PREDICT_OUTAGE),
-    ):
+    with open_watched_cluster("guide/3", True) as line:
         line.cut_network("public")
         line.watch(30)
         check_for(line.world, 2)

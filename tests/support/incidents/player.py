@@ -273,6 +273,8 @@ class Player(
             self.last and FAILOVER.search(self.last[0]) and (not self.last[2] or "skip=" in self.last[0])
         )
         is_on_duty = not is_begun and watch_duty.is_on_duty(self.world)
+        begun = self.world.nodes.clock
+        is_left = self.world.has_master
         for _ in range(2 * self.world.has_master):
             report = self._type("salt-run corosync.watch_look")[0]
             if watch_duty.has_stopped_for_outage(self.world, report):  # its process checks again at once
@@ -286,9 +288,20 @@ class Player(
             ):
                 self.world.nodes.sleep(watch_duty.GRACE_S)
                 self._type("salt-run corosync.watch_look")
+            if not self.reports[0].get("steps"):  # else its process checks again
+                watch_duty.check_mode(self.world)
+            is_left = is_left and watch_duty.is_left_without_quorum(self.world, self.reports[0])
             self.world.nodes.sleep(2 * WATCH["healthy_for"])
         if is_on_duty and not self.is_disturbed:
             watch_duty.check_duty(self.judge)
+        if is_left:
+            self._await_mail(begun + watch_duty.MAIL_S)
+
+    def _await_mail(self, due):
+        self.world.nodes.sleep(max(0, due - self.world.nodes.clock))
+        report = self._type("salt-run corosync.watch_look")[0]
+        if watch_duty.is_left_without_quorum(self.world, report):
+            watch_duty.check_mail(self.world)
 
     # ---- the operator
 

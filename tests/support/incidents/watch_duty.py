@@ -1,10 +1,19 @@
-"""The rule of the watch: where docs/watch.md says that it acts, it may not stay idle."""
+"""The rules of the watch.
+
+watch Where docs/watch.md says that it acts, it may not stay idle.
+mode  After a check, status and ``corosync.watch`` show the same mode.
+mail  If it leaves a cluster without quorum for five minutes, root has a mail that says so.
+"""
+
+from pve_corosync.messages import format_message
 
 from tests.support.incidents.rules import BrokenRule
+from tests.support.simulator.timeline import Timeline
 
 WATCH = {"failover": "auto", "home": "auto", "healthy_for": 60, "at_most": 100}
 #: the default of ``boot_grace``.
 GRACE_S = 300
+MAIL_S = 300
 
 
 def is_booting(world):
@@ -49,6 +58,25 @@ def check_next_run(called):
     before = called[: called.index("corosync.stage")] if "corosync.stage" in called else []
     if (checks := before.count("corosync.watch_facts")) > 1:
         raise BrokenRule("watch", f"after its run had stopped for an outage, it checked {checks} times")
+
+
+def check_mode(world):
+    Timeline(world)._note_beacons()
+    rows = [world.run(function).get("watch") for function in ("corosync.watch", "corosync.status")]
+    if all(rows) and len({(row["state"], row["armed"]) for row in rows}) > 1:
+        raise BrokenRule("mode", f"corosync.watch says {rows[0]['text']!r}, and status {rows[1]['text']!r}")
+
+
+def is_left_without_quorum(world, report):
+    """Return whether a check has begun no run, although it has reached a cluster without quorum."""
+    is_reached = "decision" in report and any(map(world.is_connected, world.running))
+    return is_reached and not report.get("steps") and not any(map(world.sim.has_quorum, world.running))
+
+
+def check_mail(world):
+    subjects = [message["Subject"] for _node, message in world.nodes.mails]
+    if not subjects or format_message("quorum/none") not in subjects[-1]:
+        raise BrokenRule("mail", f"there has been no quorum for {MAIL_S} s, and root has only {subjects}")
 
 
 def check_duty(judge):

@@ -564,9 +564,15 @@ def build_world(sequence):
     with build_site(design, sequence.count, sequence.pillar) as site:
         site.sim.routed = frozenset({sequence.routed} - {""})
         site.sim.dead |= {sequence.uncabled} - {""}
-        # this forecast would take a third of the time; test_next_outage.py judges it
-        no_forecast = [(next_outage, "predict_outage", lambda diagnosis: None)]
-        with replaced(no_forecast), open_world(site.sim, site.pillar, design) as world:
+        predict_outage = next_outage.predict_outage
+
+        def predict_if_armed(diagnosis):
+            """The forecast takes a third of the time, but the mode of an armed watch depends on it."""
+            watch = world.pillar.get("watch")
+            return predict_outage(diagnosis) if isinstance(watch, dict) and watch.get("failover") else None
+
+        forecast = [(next_outage, "predict_outage", predict_if_armed)]
+        with replaced(forecast), open_world(site.sim, site.pillar, design) as world:
             yield world
 
 
