@@ -35,7 +35,7 @@ def test_failover_a_second_run_and_the_way_home(site):
     verdict, _, warning = last.partition(" WARNING: ")
     assert verdict.endswith("salt-run corosync.failback") and "Repair vrack" in verdict, ret.stderr
     assert warning.startswith("migration and replication share public with Corosync's last link. To limit")
-    assert warning.endswith("give each replication job a `rate`.")
+    assert warning.endswith("give replication jobs a `rate`.")
     reached, before = site.files(), site.run("corosync.journal").data["runs"]
     ret = site.run("state.orchestrate", "orch.failover")
     assert ret.returncode == 0 and not any(row["changes"] for row in states(ret).values()), ret
