@@ -56,7 +56,7 @@ def is_busy_error(text: str) -> bool:
 
 
 def is_signed_on_node(by: str) -> bool:
-    """Return whether a run on a node wrote a layout record of 0.5.0, which has no field ``console``."""
+    """Return whether a run on a node wrote a layout record, even one of 0.5.0 without ``console``."""
     return by.startswith("corosync.apply on ")
 
 
