@@ -7,7 +7,7 @@ import os
 import pathlib
 
 import pytest
-from pve_corosync.adapters import managed_cluster
+from pve_corosync.adapters import kept_pillar, managed_cluster
 from pve_corosync.messages import format_finding, format_message
 from pve_corosync.node.upgrade import UNDER_WAY
 from pve_corosync.run import name_phase
@@ -568,6 +568,7 @@ def test_a_pillar_that_cannot_be_compiled_is_told_by_an_event(world):
     look(world)
     world.master_fields["pillar"] = lambda minion: BROKEN
     world.nodes.returns = {("corosync.fleet_facts", name): ... for name in world.running}  # no last good one
+    next(pathlib.Path(world.cache).rglob(kept_pillar.FILE)).unlink()
     for _ in range(2):
         assert look(world)["result"] == "refused" and count_checks(world) == 1
     assert list_tags(world) == ["watch-healthy", "watch-pillar"]
