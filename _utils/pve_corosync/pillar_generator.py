@@ -30,7 +30,7 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Link
 from pve_corosync.pillar.validation import NETWORK_NAME
 from pve_corosync.plan import planner
-from pve_corosync.plan.protection import ProtectionPlan, plan_protection
+from pve_corosync.plan.protection import ProtectionPlan, check_preferred_link, plan_protection
 from pve_corosync.render import wrapping
 from pve_corosync.rules import links
 from pve_corosync.texts import escape_jinja, parse_integer
@@ -62,7 +62,7 @@ class GeneratedPillar(NamedTuple):
 
     pillar: dict  #: the value of the key ``corosync``
     head: list[str]  #: the comment above it, with the first plan
-    findings: list[Finding]  #: on the protection that was added
+    findings: list[Finding]  #: on the protection that was added, and on the preferred link
     offered: dict  #: the keys that ``protect`` would add
 
     def format_file(self, format_yaml: Callable[[dict], str]) -> str:
@@ -131,6 +131,7 @@ def adopt(
     with wrapping.limit_width(100):
         for text in texts:
             head += [f"# {line}" for line in wrapping.wrap_text(escape_jinja(text))]
+    added.findings += check_preferred_link(load_config(exported), goal)
     return GeneratedPillar(exported, head, added.findings, {} if protect else protection.keys)
 
 

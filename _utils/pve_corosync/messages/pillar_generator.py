@@ -51,6 +51,10 @@ protect-user/ceph | Ceph
 protect-user/storages | the {storages:storage|storages} {storages}
 protect-user/migration | migration
 protect-user/replication | replication
+adopt-public | layout {layout} prefers the PUBLIC network {network} to {private}, as after a failover by hand. So no failback leaves {network}
+    -> unless you want that, edit {layout} in the pillar once {private} works: give link {link} the highest `priority`, and check `primary`. Then: {salt-run:corosync.failback}
+adopt-public/swap |
+    -> unless you want that, swap the names {layout} and {failover} below `layouts` in the pillar once {private} works. Then: {salt-run:corosync.failback}
 protect-public | {network} is a PUBLIC network. Corosync encrypts its traffic, and highstate closes its ports to all but the nodes
     -> if your provider has a firewall, allow UDP 5405-5444 between the nodes
 protect-untested | the link on {network} is not tested: not all nodes got an answer there, perhaps because of a firewall

@@ -37,8 +37,7 @@ def plan_protection(config: ClusterConfig, cluster: Cluster) -> ProtectionPlan:
     """Plan a second link, ``leave_lossy_links`` and an armed watch for a cluster's normal layout."""
     plan = ProtectionPlan()
     layout = cluster.layout
-    ranks = link_options.rank_links({number: link.options for number, link in layout.links.items()})
-    links = {number: layout.links[number] for number in ranks}
+    links = {number: layout.links[number] for number in _rank_links(layout.links)}
     first = next(iter(links.values())).network
     candidates = list_second_links(cluster), list_second_links(cluster, may_share_cards=True)
     independent, sharing = ([name for name in row if not _is_exposed(cluster, name)] for row in candidates)
@@ -64,6 +63,26 @@ def plan_protection(config: ClusterConfig, cluster: Cluster) -> ProtectionPlan:
     return plan
 
 
+def check_preferred_link(config: ClusterConfig, cluster: Cluster) -> Iterator[Finding]:
+    """Yield a warning if the normal layout prefers a public link to a private one."""
+    links = cluster.layout.links
+    ranks = _rank_links(links)
+    number = next((number for number in ranks if not _is_public(cluster, links[number].network)), ranks[0])
+    if number == ranks[0]:
+        return
+    private = links[number].network
+    other = config.layouts.get(FAILOVER, cluster.layout)
+    is_reverse = other.links[_rank_links(other.links)[0]].network == other.primary == private
+    words = {"layout": cluster.layout.name, "failover": FAILOVER}
+    public = links[ranks[0]].network
+    case = "swap" if is_reverse else ""
+    yield found("adopt-public", case, words=words, network=public, private=private, link=number)
+
+
+def _rank_links(links: Mapping[int, Link]) -> list[int]:
+    return link_options.rank_links({number: link.options for number, link in links.items()})
+
+
 def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> dict[int, dict[str, Any]]:
     """Return the pillar's links of a failover layout with each network on its normal number; {} if it is.
 
@@ -73,10 +92,9 @@ def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> di
     numbers = {link.network: number for number, link in normal.items()}
     if all(numbers.get(link.network, number) == number for number, link in failover.items()):
         return {}
-    ranks = link_options.rank_links({number: link.options for number, link in failover.items()})
-    preferred = {failover[number].network: failover[number] for number in ranks}
+    preferred = {failover[number].network: failover[number] for number in _rank_links(failover)}
     order = [*(preferred | numbers)]
-    first = normal[link_options.rank_links({n: link.options for n, link in normal.items()})[0]].network
+    first = normal[_rank_links(normal)[0]].network
     if first == order[0] != normal[min(normal)].network:
         return {}  # both prefer the same link, so only the numbers say which network the failover leaves
     if first not in [*preferred][:-1]:  # no added link ranks below the network that the failover leaves
