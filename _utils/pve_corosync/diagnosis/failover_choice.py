@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Iterator
 from functools import cached_property
 
 from pve_corosync.cluster.layouts.active_layout import runs_links_of
-from pve_corosync.cluster.layouts.layout_record import ASKED, LayoutRecord
+from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.cluster.networks import reach, substitutes
 from pve_corosync.cluster.networks.network_usage import Usage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
@@ -125,12 +125,7 @@ class _Choice:
     @cached_property
     def announced(self) -> set[str]:
         """The networks that the operator has left for work on them."""
-        if not self.record:
-            return set()
-        asked = self.record.list_avoided(self.base.networks, ASKED)
-        if not self.record.is_planned(self.diagnosis.now):
-            return set() if self.record.until else set(asked)
-        return set(asked or self.record.list_left(self.base.networks))
+        return set(self.record.list_announced(self.base.networks, self.diagnosis.now) if self.record else ())
 
     def search(
         self,

@@ -246,6 +246,8 @@ saving | split brain: {nodes:and} {nodes:saves|save} /etc/pve first
 files-refused | a node refused the new files
 steady/waiting | {networks:and} kept failing until just now: waiting up to {seconds} s to see that it has stopped
 steady/counting | no test packet gets through {networks:and}: waiting up to {seconds} s for its link to connect
+work-announced | layout {layout} uses {networks:and} again, although the announced work there has not ended
+    -> if that work goes on, fail over to a layout that also avoids {networks:and}, or back to {before}
 link-unproven | the link on {networks:and} has not connected within {seconds} s, and no test packet shows whether it loses packets
     -> repair {networks:and}; to measure it, allow ping between the nodes
 files-accepted | all nodes accept the new files

@@ -51,6 +51,13 @@ def grade_findings(findings: Iterable[Finding], request: Request, observed: Clus
     return [*list_pillar_errors(findings), *(item for item in findings if not _is_blocking(item))]
 
 
+def check_skip(request: Request) -> list[Finding]:
+    """Return the errors on names in the pillar's ``skip`` that mean a node of the run, in another case."""
+    nodes = {name.lower() for name in request.nodes}
+    unknown = [item for item in request.config.warnings if item["code"] == "skip-unknown"]
+    return [item | {"severity": "error"} for item in unknown if item["data"]["value"].lower() in nodes]
+
+
 def check_copies(request: Request, copies: Mapping[str, object]) -> list[Finding]:
     """Return the error on the nodes whose highstate would undo a run; one without a pillar cannot.
 

@@ -15,7 +15,7 @@ from pve_corosync.cluster.networks import quality, reach
 from pve_corosync.conf.links import goal_links
 from pve_corosync.corosync_timers import is_slow_to_return
 from pve_corosync.findings import Finding
-from pve_corosync.plan.broken_pillar import is_pillar_broken
+from pve_corosync.plan.broken_pillar import check_skip, is_pillar_broken
 from pve_corosync.plan.request import Request
 from pve_corosync.rules.entered_networks import find_entered
 from pve_corosync.tools import pve
@@ -48,7 +48,7 @@ def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: C
         return False
     if may_hide_delay(request, observed):
         return False
-    is_in_doubt = is_pillar_broken([*findings]) or request.layout.wrong_addresses
+    is_in_doubt = is_pillar_broken([*findings]) or request.layout.wrong_addresses or check_skip(request)
     return not (is_in_doubt and all(node.quorate for node in observed.answered.values()))
 
 

@@ -52,13 +52,14 @@ def _preview_first_phase(request: Request, backend: MasterBackend) -> Report:
     rows = [summarize_phase("apply", report)]
     if report["retcode"] or report["steps"]:
         return checks.to_test_report(report) | {"do": "apply", "phases": rows}
+    work = [item for item in report["findings"] if item["code"] == "work-announced"]
     with backend.lock(gives_way=True):
         report = move_primary(request, backend, test=True)
     rows.append(summarize_phase("move_primary", report))
     if not report["retcode"] and not any(report["changes"].values()):
         report = checks.verify_layout(request, backend, ends_run=True) | {"do": "verify"}
         rows.append(summarize_phase("verify", report))
-    return report | {"phases": rows}
+    return report | {"phases": rows, "findings": ordered([*report["findings"], *work])}
 
 
 def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str, str], list[Finding]]:

@@ -8,11 +8,12 @@ from dataclasses import replace
 from pve_corosync import commands
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.pinned_layout import check_announced_work
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks.write_guard import find_opposing_guard, make_failure_finding
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.plan import planner
-from pve_corosync.plan.broken_pillar import grade_findings
+from pve_corosync.plan.broken_pillar import check_skip, grade_findings, is_urgent
 from pve_corosync.plan.escape import Escape
 from pve_corosync.plan.plan import Plan
 from pve_corosync.plan.request import Request
@@ -37,6 +38,10 @@ def plan_request(
     stalling = check_skipped_members(cluster) if plan.steps and request.strategy == "live" else ()
     if plan.steps and (guard := find_opposing_guard(observed, plan.steps[-1].conf)):
         findings = [make_failure_finding(guard), *findings]
+    if not request.is_rollback:
+        plan.findings += check_announced_work(request.layout, observed)
+        if plan.steps and (mistyped := check_skip(request)) and not is_urgent(request, observed):
+            plan.findings += mistyped
     plan.findings = ordered([*grade_findings(findings, request, observed), *stalling, *plan.findings])
     return plan
 

@@ -139,6 +139,13 @@ class LayoutRecord:
         names = [name for name in self.left if name in causes and cause in (None, causes[name])]
         return _locate({name: self.left[name] for name in names}, networks)
 
+    def list_announced(self, networks: Networks, now: float) -> list[str]:
+        """Return the present names of the networks that the operator has left for work on them."""
+        asked = self.list_avoided(networks, ASKED)
+        if not self.is_planned(now):
+            return [] if self.until else asked
+        return asked or self.list_left(networks)
+
     def find_substitute(self, networks: Networks) -> str:
         """Return the present name of a derived layout's substitute, "" if it has none."""
         if self.via is None:

@@ -17,7 +17,9 @@ from pve_corosync.cluster.layouts.layout_record import (
     describe_networks,
 )
 from pve_corosync.cluster.layouts.position import locate
+from pve_corosync.findings import Finding, found
 from pve_corosync.pillar.config import ClusterConfig
+from pve_corosync.pillar.layout import Layout
 
 #: the fields of a layout record that describe a planned failover.
 PLANNED = ("layout", "until", "offset", "why")
@@ -58,6 +60,18 @@ def get_planned_failover(config: ClusterConfig, cluster: Cluster) -> dict[str, A
     """Return the :data:`PLANNED` fields of a planned failover, even an expired one; else None."""
     record = find_pin(config, cluster)
     return {key: getattr(record, key) for key in PLANNED} if record and record.until else None
+
+
+def check_announced_work(layout: Layout, cluster: Cluster) -> list[Finding]:
+    """Return a warning if a failover returns to a network under announced work. A failback ends that work."""
+    record = cluster.find_newest_note(layout.cluster_name)
+    if not record or not record.is_held(time.time()) or layout.name in (layout.home, record.layout):
+        return []
+    used = layout.used_networks.difference(layout.avoids, describe_networks(layout)["left"])
+    networks = sorted(used.intersection(record.list_announced(layout.networks, time.time())))
+    if not networks:
+        return []
+    return [found("work-announced", layout=layout.name, networks=networks, before=record.layout)]
 
 
 def build_record(
