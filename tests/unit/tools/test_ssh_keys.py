@@ -4,11 +4,14 @@ import subprocess
 import pytest
 from pve_corosync.tools import ssh as kh
 
+from tests.support.needs import need
+
 KEY = base64.b64encode(b"\0\0\0\x07ssh-rsa one").decode()
 OTHER = base64.b64encode(b"\0\0\0\x07ssh-rsa two").decode()
 
 
 def test_fingerprint_is_the_one_of_ssh_keygen(tmp_path):
+    need("ssh-keygen")
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(tmp_path / "k")], check=True)
     told = subprocess.run(
         ["ssh-keygen", "-lf", str(tmp_path / "k.pub")], check=True, capture_output=True, text=True
