@@ -40,8 +40,10 @@ def type_removal(operator, name):
     premises = operator.premises
     is_alone = not premises.list_quorate() and len(premises.sim.daemons["pve1"].votes) == 2
     operator.obey(f"salt-run corosync.remove {name}" + " force=remove-no-quorum" * is_alone)
-    for vmid in premises.guests.homes if is_alone else ():
-        operator.move_guest(vmid, None)
+    if is_alone:
+        for vmid, home in [*premises.guests.homes.items()]:
+            if home == name and f"vm:{vmid}" not in premises.guests.resources:
+                operator.obey(f"salt-run corosync.recover {vmid}")
 
 
 def remove_node(operator, name):
@@ -62,10 +64,11 @@ def join_node(operator, name):
 
 
 def add_guests(operator):
-    """The last node and pve1 each get a guest that replicates to the other."""
+    """The last node and pve1 each get a guest that replicates to the other, under HA if that is armed."""
     guests, name = operator.premises.guests, get_last_node(operator)
-    guests.add("100", name, replica="pve1")
-    guests.add("101", "pve1", replica=name)
+    has_ha = bool(operator.world.nodes.ha)
+    guests.add("100", name, replica="pve1", has_ha=has_ha)
+    guests.add("101", "pve1", replica=name, has_ha=has_ha)
     return guests
 
 
@@ -90,14 +93,16 @@ def recover_guests(operator):
     if operator.premises.list_quorate() or len(operator.pillar["nodes"]) > 2:
         operator.obey("salt-run corosync.recover 100")
     remove_node(operator, name)
-    return lambda: guests.homes["100"] == "pve1"
+    return lambda: guests.is_recovered("100", "pve1")
 
 
 @task(takes_last=True)
 def remove_dead_with_guests(operator):
     guests = add_guests(operator)
     is_removed = remove_dead(operator)
-    return lambda: is_removed() and guests.homes["100"] == "pve1"
+    if guests.homes["100"] not in guests.copies["100"]:  # HA was faster; guests.md, "Recover a guest"
+        operator.obey("salt-run corosync.recover 100")
+    return lambda: is_removed() and guests.is_recovered("100", "pve1")
 
 
 @task(takes_last=True)
