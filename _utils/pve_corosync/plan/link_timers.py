@@ -15,7 +15,7 @@ from collections.abc import Collection, Mapping
 
 from pve_corosync import conf
 from pve_corosync.cluster.networks import paths
-from pve_corosync.cluster.networks.quality import is_held_back
+from pve_corosync.cluster.networks.quality import is_held_back, list_bursts
 from pve_corosync.cluster.topology import Links, Topology, address_sets
 from pve_corosync.corosync_timers import PingTimers, compute_ping_timers, is_slow_to_return
 from pve_corosync.pillar import lossy_links
@@ -128,17 +128,19 @@ def skip_counting(waits: dict[int, list[list[str]]], slow: Collection[int]) -> d
 def allow_for_delay(view: Topology, fast: dict[str, str]) -> dict[str, str]:
     """Return the timers of new links, with a longer timeout if a pong may be late: that connects no link.
 
-    Behind a router, a slow network is as silent as a firewall. Consoles of a minority must all write the same
+    To echoes, a slow network is as silent as a firewall. Consoles of a minority must all write the same
     file, whatever each has measured.
     """
     if not fast or not view.has_majority(view.running):
         return fast
     timeout = int(fast["knet_ping_timeout"])
-    new = address_sets(view.goal) - address_sets(*view.current.values())
-    for addresses, pair in itertools.product(new, view.pairs):
+    running = address_sets(*view.current.values())
+    for addresses, pair in itertools.product(address_sets(view.goal) | running, view.pairs):
         ends = {name: addresses.of.get(name, "") for name in pair}
+        has_sent = addresses not in running and any(view.members[name].sends_bursts for name in pair)
+        is_silent = has_sent and not list_bursts(view.cluster, ends)
         is_late = paths.measure_round_trip(view.cluster, ends) >= paths.LATE_MS
-        if is_late or paths.is_unanswered(view.cluster, ends):
+        if is_late or (is_silent and paths.check_path(view.cluster, ends) is not False):
             timeout = max(timeout, LATE_TIMEOUT_MS)
     return fast | {"knet_ping_timeout": str(timeout)}
 

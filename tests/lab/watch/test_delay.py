@@ -60,7 +60,7 @@ def test_a_failover_over_a_distant_network_passes_and_reports_no_loss(lab):
         time.sleep(5)
         code, failover = run(lab, "corosync.failover")
         gap_s = max(monitor.find_longest_gap(node, begun) for node in lab.nodes)
-    print(f"the failover took {failover['seconds']:.0f} s; {gap_s:.1f} s without a write")
+    print(f"the failover ended {time.time() - begun:.0f} s after the cut; {gap_s:.1f} s without a write")
     assert code == 0 and all(item["ok"] for item in failover["checklist"]), failover
     status = run(lab, "corosync.status")[1]
     assert not list_unstable(failover) and not list_unstable(status)
@@ -79,5 +79,5 @@ def test_a_rescue_goes_over_a_network_that_is_too_slow_for_a_planned_move(lab):
         time.sleep(5)
         code, rescue = run(lab, "corosync.failover")
         gap_s = max(monitor.find_longest_gap(node, begun) for node in lab.nodes)
-    print(f"the failover took {rescue['seconds']:.0f} s; {gap_s:.1f} s without a write")
+    print(f"the failover ended {time.time() - begun:.0f} s after the cut; {gap_s:.1f} s without a write")
     assert code == 0, (rescue["summary"], rescue["findings"])

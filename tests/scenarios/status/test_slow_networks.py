@@ -157,15 +157,25 @@ def test_a_shorter_delay_is_shown_and_changes_nothing_else(ms, is_routed):
         delay(world, "private", ms)
         delay(world, "public", ms)
         assert watch(world, 2) == []
-        for call in ("probe", "failover", "failback"):
+        for call in ("probe", "failover degraded", "failback"):
             assert not find_slow(succeed(world, call))
             report = succeed(world, "status")
             assert [row["round_trip_ms"] for row in report["traffic"]] == [ms]
             assert f" {ms} " in " ".join(render.format_report(report, 200))
 
 
+@vary("network, avoid", ("bulk", "bulk"), ("lan", "lan"), ("lan", "bulk"))
+def test_a_network_whose_answers_come_after_the_pings_can_be_left_and_entered(network, avoid):
+    with open_cluster("recommended/2", protect=False) as world:
+        delay(world, network, 450)
+        for call in (f"failover avoid={avoid}", "status", "plan", "failback", "verify"):
+            succeed(world, call)
+
+
 @vary("call", "failover", "failover degraded")
-@vary("fault, ms", ("cut", 800), ("cut", 450), ("routed", 800), ("loss", 800), ("delay", 600))
+@vary(
+    "fault, ms", ("cut", 800), ("cut", 450), ("routed", 800), ("routed", 450), ("loss", 800), ("delay", 600)
+)
 def test_delay_refuses_no_rescue(call, fault, ms):
     with open_cluster(protect=False) as world:
         delay(world, "public", ms)

@@ -296,6 +296,14 @@ def a_lossy_link_that_corosync_has_left(goal, world):
         world["nodes"][name]["bursts"] = {VRACK[peer]: {"sent": 100, "lost": 50, "limit": None, "udp": True}}
 
 
+@breaks("warning link-lossy", "warning network-unstable", data={"link": 0, "network": "vrack"})
+def a_delayed_link_that_corosync_has_left(goal, world):
+    run_slow_link(goal, world)
+    for name, peer in (("pve1", "pve2"), ("pve2", "pve1")):
+        world["nodes"][name]["links"][peer][0]["connected"] = False
+        world["nodes"][name]["round_trips"] = {VRACK[peer]: 800}
+
+
 @breaks("error mtu-unsupported", "warning versions-mixed", data={"nodes": ["pve2"]})
 def a_packet_size_for_an_old_corosync(goal, world):
     goal["totem"] = {"knet_mtu": "1400"}
