@@ -66,7 +66,7 @@ def decide_failback(
     if wait.period:
         # facts that came over ssh have no bursts, so an exchange must measure the paths between the peers
         peers = [node.with_facts(bursts=node.bursts) for node in observed.answered.values()]
-        wait, view = judge(complete_facts(request, backend, observed.with_nodes(*peers)))
+        wait, view = judge(complete_facts(request, backend, observed.with_nodes(*peers), is_patient=True))
     if wait.period and keeps_note:
         try:
             files.write_json(files.path(runs.STABLE), wait.period)

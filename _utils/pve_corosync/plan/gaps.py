@@ -17,7 +17,7 @@ from pve_corosync.corosync_timers import is_slow_to_return
 from pve_corosync.findings import Finding
 from pve_corosync.plan.broken_pillar import check_skip, is_pillar_broken
 from pve_corosync.plan.request import Request
-from pve_corosync.rules.entered_networks import find_entered
+from pve_corosync.rules.entered_networks import find_entered, list_sources
 from pve_corosync.tools import pve
 
 
@@ -93,6 +93,8 @@ def list_late(
         late = silent & options if is_hopeless else set()
     elif is_patient:
         late = {name for name in silent if view.usage[name].has_movable_users}
+        if purpose is not Purpose.CHOICE:  # the watch would wait in each check, for as long as a cut lasts
+            late |= silent.intersection(view.left)
         late.update(name for name in view.pairs if _has_only_heard(view, name))
     else:
         entered = find_entered(view) if purpose is Purpose.CHANGE else {}
@@ -156,13 +158,14 @@ def may_hide_loss(request: Request, observed: Cluster) -> bool:
 
 
 def may_hide_delay(request: Request, observed: Cluster) -> bool:
-    """Return whether the names are to move to a network that no echo and no test of a link measures."""
+    """Return whether the names leave a working network for one that no echo or test of a link measures."""
     primary = request.layout.primary
     if any(link.network == primary for link in request.layout.links.values()):
         return False
     view = reach.view_networks(request.view(observed))
-    is_measured = all(view.measure(primary, pair) for pair in view.pairs[primary])
-    return not (is_measured or view.needs_failover or view.usage[primary].names)
+    measured = {name for name, pairs in view.pairs.items() if all(view.measure(name, pair) for pair in pairs)}
+    is_planned = all(name in measured or view.is_up(name) for name in list_sources(view))
+    return is_planned and not (primary in measured or view.needs_failover or view.usage[primary].names)
 
 
 def _may_readmit_link(request: Request, observed: Cluster) -> bool:

@@ -164,11 +164,13 @@ def test_a_shorter_delay_is_shown_and_changes_nothing_else(ms, is_routed):
             assert f" {ms} " in " ".join(render.format_report(report, 200))
 
 
-@vary("network, avoid", ("bulk", "bulk"), ("lan", "lan"), ("lan", "bulk"))
-def test_a_network_whose_answers_come_after_the_pings_can_be_left_and_entered(network, avoid):
+@vary(
+    "network, layout", ("bulk", "avoid-bulk"), ("lan", "avoid-lan-via-bulk"), ("bulk", "avoid-lan-via-bulk")
+)
+def test_a_network_whose_answers_come_after_the_pings_can_be_left_and_entered(network, layout):
     with open_cluster("recommended/2", protect=False) as world:
         delay(world, network, 450)
-        for call in (f"failover avoid={avoid}", "status", "plan", "failback", "verify"):
+        for call in (f"failover {layout}", "status", "plan", "failback", "verify"):
             succeed(world, call)
 
 
