@@ -121,6 +121,7 @@ def test_a_peer_that_is_absent_costs_no_more_than_the_time_given(net):
         "in": False,
         "out": False,
         "latency_us": None,
+        "fastest_us": None,
         "mtu": None,
         "answers": 0,
         "sent": 0,
