@@ -94,11 +94,18 @@ class StabilityJudge(Judge):
                     text = f"Corosync sends on {network}, which flaps, though {networks[0]} is sound"
                     raise BrokenRule("stability", text)
 
+    def _may_be_loaded(self, network, pair):
+        """Return whether a path only loses packets, beside a backup, while all nodes write."""
+        sim, running = self.sim, self.world.running
+        is_only_lossy = sim.alive(network, *pair) and not sim.is_black_hole(network)
+        has_backup = any("transfers" in self.world.nodes.report_work(name) for name in running)
+        return is_only_lossy and has_backup and not any(map(sim.network_seconds, list_quorate(sim)))
+
     def check_traffic(self):
         super().check_traffic()
         networks = self.list_sound(list_quorate(self.sim))
         for (user, *pair), network in find_routes(self.sim, self.list_movable()).items() if networks else ():
-            if not self.sim.seems_sound(network, *pair):
+            if not self.sim.seems_sound(network, *pair) and not self._may_be_loaded(network, pair):
                 text = (
                     f"{user} of {'-'.join(pair)} is on the unstable {network}, though {networks[0]} is sound"
                 )
