@@ -194,6 +194,14 @@ def play_packet_loss(operator):
     assert operator.read_links() == ["private"]
 
 
+@situation(RUNBOOK, "Network slow or full")
+def play_full_network(operator):
+    world = operator.start("home lab/2/generated")
+    world.nodes.start_task("pve1", "qmigrate")
+    world.sim.lose("cable", 10)
+    assert not operator.type("salt-run corosync.status", "errors")["verdict"]["command"]
+
+
 @situation(RUNBOOK, "Master cut off")
 def play_master_cut_off(operator):
     world = operator.start()
