@@ -159,7 +159,7 @@ unstable/stop | {others:and} can write again if you stop Corosync on {nodes:and}
 unstable/stop/ha |  HA THEN RESETS {nodes:and}, with {nodes:its|their} guests; after the boot, stop Corosync again.
 dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
 counting | {cluster} has quorum. Link {link} ({network}) answers again, and Corosync takes it back within {seconds} s.
-dead-link/risk | ; some nodes have only one link left
+dead-link/risk | ; some nodes have one link left
 dead-link/home | {sentence} Then fail back:
 dead-link/until-then | {sentence} Until then, fail over:
 dead-link/move | {cluster} has quorum{place}, but {cause}, which stops {users:and}{risk}. Fail over:
