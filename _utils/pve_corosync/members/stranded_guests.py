@@ -81,7 +81,8 @@ def _plan_move(vmid: str, guest: GuestRecord, holder: str | None) -> list[str]:
         if service["state"] == "error":  # HA refuses every other request until it has carried this one out
             steps.append(format_request(service, "disabled"))
             ignore = f"until {ignore}; do sleep 10; done"
-        steps += [ignore, format_message("stranded/wait", service=service["name"])]
+        is_managed = shlex.join(["grep", "-qw", service["name"], "/etc/pve/ha/manager_status"])
+        steps += [ignore, f"while {is_managed}; do sleep 2; done"]
     places = (shlex.quote(guest["node"]), shlex.quote(holder) if holder else "$(hostname)")
     steps.append("mv " + " ".join(f"/etc/pve/nodes/{node}/{guest['folder']}/{vmid}.conf" for node in places))
     chain = [f"{step} &&" for step in steps]

@@ -105,7 +105,6 @@ stranded/recover | For guest {guest}, type:
 stranded/disarmed | HA is disarmed. Arm it, and repeat this command:
 stranded/copy | To move the guest to {copy}, paste this on {holder}:
 stranded/shared | To move the guest, paste this on a node with quorum and its shared storages:
-stranded/wait | while grep -qw {service} /etc/pve/ha/manager_status; do sleep 2; done
 recover-refused/gone-doubt | {node} is offline. If it is only cut off, guest {guest} still runs there
     -> start {node}; if it is gone for good, first do what the other errors say
 recover-refused/gone-no-copy | {node} is offline, and no copy of guest {guest} was found
