@@ -245,7 +245,8 @@ def test_half_of_the_votes_moves_nothing(world):
     """The others may have quorum together, or get it from a master of their own."""
     world.sim.silent |= {"pve3", "pve4"}
     world.sim.dead.add("vrack")
-    assert look(world)["result"] == "watch-silent" and set(list_work(world)) == {"corosync.ping"}
+    assert look(world)["result"] == "watch-silent"
+    assert set(list_work(world)) == {"corosync.ping", "corosync.note_watch"}
 
 
 def test_a_node_that_has_not_joined_yet_is_no_silent_one(world):
