@@ -72,6 +72,7 @@ def pair(lab_prefix):
         yield lab
 
 
+@pytest.mark.timeout(1200)
 def test_a_dead_node_is_replaced_and_the_survivor_keeps_quorum(pair):
     lab = pair
     refuse_beside_a_node_that_only_the_arbiter_sees(lab)
