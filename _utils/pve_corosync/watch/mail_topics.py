@@ -35,8 +35,11 @@ def note_topics(
     awaits_repair = False
     if has_outage(seen.diagnosis):
         topics |= {OUTAGE} if seen.diagnosis.quorate else {OUTAGE, NO_QUORUM}
-    if not all(node.runs for node in seen.diagnosis.nodes.values()) and decision.do == "wait":
-        topics.update(kept.since)  # a busy daemon reports no links
+    running = [node.runs for node in seen.diagnosis.nodes.values()]
+    if not running or (not all(running) and decision.do == "wait"):  # a busy daemon reports no links
+        topics.update(kept.since)
+    elif sum(running) < 2:  # it takes two nodes to see a network's repair
+        topics |= told - {OUTAGE, NO_QUORUM, REPAIRED}
     if pin:
         networks = pin.list_left(config.networks)
         left = {f"down:{name}" for name in networks}

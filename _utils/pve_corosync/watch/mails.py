@@ -35,7 +35,9 @@ SAME_NEWS_S = 120
 
 def note_senders(state: State, policy: WatchPolicy, observed: Cluster) -> State:
     """Return the state with the minions that can send a mail now, the best first; none without mails."""
-    nodes = [*observed.answered.values()] if policy.failover and policy.mail else []
+    if not (policy.failover and policy.mail):
+        return replace(state, senders=[], mail=replace(state.mail, move="", notes=[]))
+    nodes = [*observed.answered.values()]
     nodes.sort(key=lambda node: (node.lacks_sendmail, not node.quorate, node.name))
     return replace(state, senders=[node.minion for node in nodes if node.minion])
 
