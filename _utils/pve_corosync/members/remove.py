@@ -88,15 +88,15 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     no_quorum = any(item["code"] == "remove-no-quorum" for item in findings)
     if not errors(findings, force):
         member = choose_writer(others, cluster)
-    # a reinstalled node runs no guest, and keeps its own for a recovery
-    if member and not (no_quorum and _is_reinstalled(node, cluster)):
+    if member and not _is_reinstalled(node, cluster):
         # once the others have left the arbiter, it votes for a node that is only cut off
-        if no_quorum or (with_device and not _is_reinstalled(node, cluster)):
+        if no_quorum or with_device:
             findings += _only_cut_off(run, node, member, addresses)
+        if cluster.view.qdevice and not errors(findings, force):
+            findings.append(arbiter.check_leaving_node(run, node, cluster))
+    # a node that is alive may run its guests, and a reinstalled one keeps its own for a recovery
+    if not errors(findings, force) and not (no_quorum and _is_reinstalled(node, cluster)):
         findings += _check_guests(run, cluster, node, member, no_quorum)
-    is_alive = any(item["code"] == "remove-alive" for item in findings)
-    if cluster.view.qdevice and member and not is_alive and not _is_reinstalled(node, cluster):
-        findings.append(arbiter.check_leaving_node(run, node, cluster))
     if run.refused([yielding(item, force) for item in findings]):
         return "refused"
     absent = _list_absent(node, cluster)
@@ -320,7 +320,8 @@ def _check_guests(run: Procedure, cluster: Cluster, node: str, member: str, lost
     to_it = []
     for name, job in sorted(jobs.items()):
         # within a minute, the scheduler reverses the job of a guest that was recovered on its target
-        if job["target"] in (node, paths.get(name.partition("-")[0], "").partition("/")[0]):
+        guest_path = paths.get(name.partition("-")[0], "")
+        if job["target"] == node or guest_path.startswith(f"{job['target']}/"):
             to_it.append(name)
     findings = []
     if own:

@@ -77,7 +77,7 @@ remove-in-pillar | the pillar still has {node}
 remove-alive/ssh | {node} answers on {address}: it is only cut off, and its guests may run
     -> repair its network; or power it off at its console, if you do not need it any more
 remove-alive/arbiter | {node} is connected to the arbiter {host}: it is only cut off, and its guests may run
-    -> repair its network; or power it off at its console, if you do not need it any more
+    -> repair its network; or power it off at its console, if you do not need it any more. If it has only just gone off, repeat this command in a minute
 remove-keep-off | if {node} runs after its removal, an arbiter can give it a quorum of its own, and guests could run twice
     -> keep {node} off: never boot its old disk on the network again
 remove-keep-off/unasked | the arbiter could not be asked whether {node} still runs ({error}). If it does, both sides can have quorum after its removal

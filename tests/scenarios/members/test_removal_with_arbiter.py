@@ -91,3 +91,12 @@ def test_a_node_that_was_removed_by_hand_must_stay_off_too(member_site):
     site.lose("pve2")
     site.world.nodes.pvecm_delnode("pve1", name="pve2")
     find_finding(lambda: site.succeed(REMOVE), "remove-keep-off")
+
+
+def test_nothing_advises_moving_the_guests_of_a_node_that_is_seen_alive(member_site):
+    site = open_site(member_site)
+    site.world.nodes.returns["pvecm.guests", "pve1"] = {"pve2/qemu-server/200.conf": "0" * 64}
+    isolate(site, "pve2")
+    assert list_errors(site.type(REMOVE)) == ["remove-alive"]
+    site.lose("pve2")
+    assert list_errors(site.type(REMOVE)) == ["remove-guests"]
