@@ -41,15 +41,8 @@ def _install_pip(python: Path) -> None:
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         (folder / "lists/partial").mkdir(parents=True)
-        apt = [
-            "env",
-            "-C",
-            name,
-            "apt-get",
-            "-qq",
-            f"-oDir::State::Lists={name}/lists",
-            f"-oDir::Cache={name}",
-        ]
+        own_folders = [f"-oDir::State::Lists={name}/lists", f"-oDir::Cache={name}"]
+        apt = ["env", "-C", name, "apt-get", "-qq", *own_folders]
         run([*apt, "update"], timeout=300)
         run([*apt, "download", "python3-pip-whl"], timeout=300)
         run(["dpkg-deb", "--extract", *folder.glob("*.deb"), folder], timeout=60)

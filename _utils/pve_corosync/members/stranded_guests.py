@@ -39,11 +39,12 @@ def advise_on_guest(
     elif guest["ha"] and guest["ha"]["requested"] != "ignored" and survey.inventory["is_disarmed"]:
         text = format_message("stranded/disarmed")
         lines.append(commands.salt([cluster.get_minion(min(cluster.with_quorum))], "ha_manager.arm"))
+    elif loss:
+        text = format_message("stranded/copy", **list_words(loss))
+        lines = _plan_move(vmid, guest, loss.holder)
     else:
-        text = (
-            format_message("stranded/copy", **list_words(loss)) if loss else format_message("stranded/shared")
-        )
-        lines = _plan_move(vmid, guest, loss.holder if loss else None)
+        text = format_message("stranded/shared")
+        lines = _plan_move(vmid, guest, None)
     return "\n  ".join([text, *lines])
 
 

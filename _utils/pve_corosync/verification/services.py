@@ -34,11 +34,8 @@ def _check_ha_manager(cluster: Cluster) -> list[Finding]:
         if node.ha.get("lacks_manager") and (manager := node.ha.get("late_manager")):
             is_member = node.nodelist.get(manager, {}).get("nodeid") in node.members
             if not is_member or cluster.node(manager).ha.get("late_manager"):
-                return [
-                    found(
-                        "ha-manager-stuck", node=manager, words={"place": manager if is_member else node.name}
-                    )
-                ]
+                place = manager if is_member else node.name
+                return [found("ha-manager-stuck", node=manager, words={"place": place})]
     return []
 
 
