@@ -644,7 +644,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     def pve_probe_links(self, name, txn, links, seconds=None):
         found = {}
         for key, link in links.items():
-            if name not in link["addresses"]:
+            if link["addresses"].get(name) not in self.sim.nets:
                 found[key] = {"error": "0 and not 1 of the addresses are on this node"}
                 continue
             sockets = {node: (address, link["port"]) for node, address in link["addresses"].items()}
