@@ -106,7 +106,7 @@ def move_primary(
     the names.
 
     layout
-        The name of a layout. Default: the pillar's, if its links run and its networks are up; otherwise
+        The name of a layout. Default: the pillar's, if its links run and its networks are sound; otherwise
         the active one.
 
     test

@@ -7,6 +7,7 @@ from pve_corosync.findings import errors
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.rules.entered_networks import check_entered_networks
+from pve_corosync.rules.networks import check_stability
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.survey import complete_facts
@@ -28,9 +29,9 @@ def select_phase_layout(request: Request, backend: MasterBackend, moves_names: b
 
 
 def _can_move_names(request: Request, backend: MasterBackend, observed: Cluster) -> bool:
-    """Return whether a layout's links run, and the networks that it would use again are not down."""
+    """Return whether a layout's links run, and the networks that it would use again are sound."""
     items = check_layout(request.view(observed))[0]
     if "links-not-ready" not in request.force and not all(item["ok"] for item in items):
         return False
     cluster = request.view(complete_facts(request, backend, observed))
-    return not errors(list(check_entered_networks(cluster)), request.force)
+    return not errors([*check_entered_networks(cluster), *check_stability(cluster)], request.force)

@@ -83,3 +83,14 @@ def test_a_named_layout_that_does_not_run_is_refused_in_plain_words():
         report = line.world.run("corosync.move_primary", "nominal")
         (text,) = [item["text"] for item in report["findings"] if item["code"] == "links-not-ready"]
         assert "knet_link_priority 2" in text and "{" not in text
+
+
+@pytest.mark.parametrize("network", ["lan", pytest.param("bulk", marks=pytest.mark.nightly)])
+def test_nothing_returns_to_a_network_that_loses_packets(network):
+    with open_watched_cluster("recommended/2") as line:
+        layout = fail_over(line, network)
+        routes = list_routes(line.world)
+        line.sim.lose(network, 20)
+        line.bring_up(network)
+        report = line.world.run("corosync.move_primary")
+        assert (report["retcode"], report["layout"], list_routes(line.world)) == (0, layout, routes)
