@@ -398,6 +398,7 @@ FACT_FORMS = {
     "combines_calls lacks_exchange": flag,
     "filtered": TEXTS,
     "write_error": text,
+    "stalls_unknown": flag,
     "exit": EXIT,
 }
 FACTS = translated(FACT_FORMS, compat.convert_facts)

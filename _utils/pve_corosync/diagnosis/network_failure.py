@@ -122,9 +122,8 @@ def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
     awaited = {name: pairs for name, pairs in (view.slow | view.down).items() if name in view.left}
     # storage stays on an unstable network, and so do names and data traffic if no other is better
     used = {name for name, usage in view.usage.items() if usage.has_movable_users or usage.storages}
-    endured = {
-        name: pairs for name, pairs in view.harmful.items() if name in {*used, *view.slow}
-    } | view.bypassed
+    used.update(view.slow)
+    endured = {name: pairs for name, pairs in view.harmful.items() if name in used} | view.bypassed
     full = load.list_full(view)
     missed = {name: row for name, row in (endured | diagnosis.failed_networks).items() if name not in full}
     down = awaited | missed

@@ -21,9 +21,10 @@ def add_stalls(backend: RunBackend, cluster: Cluster, wait_s: float = 0) -> Clus
     if not nodes:
         return cluster
     answers = backend.call_nodes(nodes, "pvesr.stalled", {}, wait_s or backend.settings["exit_timeout"])
-    for name, answer in phases.values(nodes, answers)[0].items():
-        stalls = response_schemas.checked(answer, [response_schemas.STALL])[0]
-        cluster = cluster.with_nodes(cluster.node(name).with_facts(stalls=stalls))
+    values = phases.values(nodes, answers)[0]
+    for node in map(cluster.node, nodes):
+        stalls = response_schemas.checked(values.get(node.name), [response_schemas.STALL])[0]
+        cluster = cluster.with_nodes(node.with_facts(stalls=stalls, stalls_unknown=stalls is None))
     return cluster
 
 

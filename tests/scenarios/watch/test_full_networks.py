@@ -131,12 +131,19 @@ def test_loss_beside_a_transfer_is_only_reported_until_it_outlasts_that(task_typ
         assert locate_names(line.world) == "public"
 
 
-@pytest.mark.parametrize("fault", ["hang", nightly("cut"), nightly("size limit"), nightly("no transfer")])
+@pytest.mark.parametrize(
+    "fault", ["hang", *map(nightly, ["cut", "size limit", "no transfer", "heavy loss", "no answer"])]
+)
 def test_a_transfer_excuses_nothing_but_loss(fault):
     with open_loaded_cluster("qmsnapshot" if fault == "no transfer" else REPLICATION) as (line, task):
         task.hangs = fault == "hang"
         if fault == "cut":
             line.cut_network("private")
+        if fault == "heavy loss":
+            line.sim.lose("private", 50, "pve2")
+        if fault == "no answer":
+            line.world.nodes.pvesr_stalled = lambda _name: "timed out"
+            line.world.nodes.pvesr_end_stalled = lambda _name, **_options: "timed out"
         if fault == "size limit":
             line.sim.drop_large("private")
         assert "failover" in line.world.ask_status()
@@ -184,3 +191,14 @@ def test_only_the_network_that_was_down_is_called_up_again():
         report = line.world.run("corosync.watch_look")
         assert report["result"] == "watch-healing"
         assert "lan" in report["summary"] and "ring0" not in report["summary"]
+
+
+def test_a_job_that_runs_every_minute_hides_no_loss_that_outlasts_it():
+    with open_watched_cluster("guide/2", protect=True, primary_hold=30) as line:
+        nodes = line.world.nodes
+        task = nodes.start_task("pve1", REPLICATION)
+        nodes.list_running_tasks = lambda name: [task] if name == "pve1" and line.now % 60 < 35 else []
+        line.sim.lose("private", 10)
+        line.settle()
+        line.watch(200, lambda: line.world.watch_runs)
+        assert locate_names(line.world) == "public"

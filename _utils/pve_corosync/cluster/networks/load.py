@@ -13,6 +13,9 @@ from pve_corosync.cluster.networks.flapping import are_single
 from pve_corosync.cluster.networks.quality import SLIGHT_LOSS
 from pve_corosync.cluster.networks.reach import NetworkView
 
+#: TCP backs off long before it loses this share. A transfer then crawls for hours, and need not hang.
+HEAVY_LOSS = 0.3
+
 
 def list_full(view: NetworkView) -> list[str]:
     """Return the congested networks that have no worse fault between other nodes, or the loaded ones."""
@@ -39,16 +42,16 @@ def can_failback_wait(view: NetworkView) -> bool:
 
 
 def list_loaded(view: NetworkView) -> list[str]:
-    """Return the networks that only lose packets, beside transfers of which none is known to hang."""
+    """Return the networks that only lose packets, beside transfers that still move."""
     nodes = view.cluster.members.values()
-    if view.is_outage or not _do_writes_pass(view) or any(node.stalls for node in nodes):
+    if view.is_outage or not _do_writes_pass(view) or any(n.stalls or n.stalls_unknown for n in nodes):
         return []
     kinds = {"replication" if row["job"] else row["kind"] for node in nodes for row in node.transfers}
     loaded = []
     for name in view.harmful:
         # nothing shows which network a backup takes
         has_transfer = not kinds.isdisjoint(["backup", *view.usage[name].bulk_users])
-        if has_transfer and _is_loss_below(view, name, 1):
+        if has_transfer and _is_loss_below(view, name, HEAVY_LOSS):
             loaded.append(name)
     return loaded
 
