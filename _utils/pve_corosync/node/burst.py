@@ -168,9 +168,7 @@ class Echo:
         """Read replies for some time. Those that have arrived count however late this process reads them."""
         end = time.monotonic() + seconds
         while not is_complete() and select.select([self.sock], [], [], max(0, end - time.monotonic()))[0]:
-            with contextlib.suppress(
-                OSError, LookupError, struct.error
-            ):  # an ICMP error, or a stranger's packet
+            with contextlib.suppress(OSError, LookupError, struct.error):  # an ICMP error, or a stray packet
                 data, stamps, *_ = self.sock.recvmsg(128, socket.CMSG_SPACE(_TIMEVAL.size))
                 offset = (data[0] & 0xF) * 4 if self.is_ipv4 else 0
                 kind, _code, _checksum, identifier, number = _HEADER.unpack_from(data, offset)

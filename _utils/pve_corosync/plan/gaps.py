@@ -84,32 +84,32 @@ def list_late(
         return {}
     view = reach.view_networks(request.view(observed))
     silent = {name for name in view.cut if not view.linked[name] and not view.list_unplugged(name)}
-    linked = {link.network for link in request.layout.links.values()}
+    late: set[str] = set()
     if view.is_outage:
+        linked = {link.network for link in request.layout.links.values()}
         options = linked if purpose is Purpose.CHANGE else {*view.pairs}
-        is_hopeless = all(
-            view.cut.get(name, []) == [*view.pairs[name]] for name in options - {*view.disturbing}
-        )
-        late = silent & options if is_hopeless else set()
+        dead = {name for name, pairs in view.pairs.items() if view.cut.get(name, []) == [*pairs]}
+        if options <= dead.union(view.disturbing):
+            late = silent & options
     elif is_patient:
         late = {name for name in silent if view.usage[name].has_movable_users}
         if purpose is not Purpose.CHOICE:  # the watch would wait in each check, for as long as a cut lasts
             late |= silent.intersection(view.left)
         late.update(name for name in view.pairs if _has_only_heard(view, name))
-    else:
-        entered = find_entered(view) if purpose is Purpose.CHANGE else {}
-        late = {name for name in entered if name in silent or _has_only_heard(view, name)}
+    elif purpose is Purpose.CHANGE:
+        late = {name for name in find_entered(view) if name in silent or _has_only_heard(view, name)}
     return {name: view.get_addresses(name) for name in sorted(late)}
 
 
 def _has_only_heard(view: reach.NetworkView, network: str) -> bool:
     """Return whether two nodes got each other's test packets, but no answers in time."""
     addresses = view.get_addresses(network)
-    ways = itertools.permutations(addresses, 2)
-    heard = [
-        (one, two) for one, two in ways if view.cluster.node(one).round_trips.get(addresses[two], 0) is None
-    ]
-    return any(way[::-1] in heard or network in view.left for way in heard)
+    for pair in itertools.combinations(addresses, 2):
+        ways = itertools.permutations(pair)
+        trips = [view.cluster.node(name).round_trips.get(addresses[peer], 0) for name, peer in ways]
+        if trips == [None, None] or (None in trips and network in view.left):
+            return True
+    return False
 
 
 def list_writers(request: Request, observed: Cluster, purpose: Purpose) -> list[str]:

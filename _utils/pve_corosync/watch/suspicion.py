@@ -64,7 +64,7 @@ def judge_fault(
             recorded_s = 0  # beside a backup, one burst may read twice the true loss
     else:  # an answer needs both directions and both ends, so the end that knows longer counts
         known = [[seconds or 0 for seconds in ends] for ends in downtimes if not is_measured] or [[0]]
-        since = now - min(hold, *map(max, known))
+        since = asked if is_measured else now - min(hold, *map(max, known))
         recorded_s = min(map(min, known)) - (now - asked)
     since, first = (min(before.since, since), before.first) if before else (since, asked)
     due = max(since + hold, first + second)

@@ -260,3 +260,29 @@ def test_neither_a_rescue_nor_a_healthy_status_waits_for_late_answers(down, call
         cut(world, down)
         succeed(world, call)
         assert "pve_probe.links" not in [function for function, *_ in world.calls]
+
+
+def test_the_wait_for_late_answers_counts_toward_the_hold():
+    def time_rescue(exchange_s):
+        with open_cluster("recommended/2", protect=False) as world:
+            edit_exchanges(world, lambda _name, _row: world.nodes.sleep(exchange_s / 2))
+            world.pillar["watch"] = {"failover": "auto", "boot_grace": 0}
+            cut(world, "lan")
+            start = world.now
+            assert run(world, "watch_look")["decision"]["do"] == "failover"
+            return world.now - start
+
+    assert time_rescue(4) == pytest.approx(time_rescue(0), abs=1)
+
+
+@pytest.mark.nightly
+def test_consoles_restore_quorum_over_a_slow_network_without_the_fast_ping():
+    with open_cluster(protect=False) as world:
+        world.pillar["fast_ping"] = {}
+        world.sim.routed = frozenset(["public"])
+        for name in world.running:
+            world.highstate(name)
+        delay(world, "public", 800)
+        cut(world, "private")
+        world.type("salt-call --local corosync.apply degraded=True", ["pve1", "pve2"])
+        assert world.sim.partitions() == [["pve1", "pve2"]]

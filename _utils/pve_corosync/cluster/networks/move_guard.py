@@ -72,6 +72,8 @@ class MoveGuard:
         users = format_message("move-refused/names")
         peers = [peer for peer in self.names if peer != self.node and peer not in self.offline]
         answers = self._ping_target(self.names, peers)
+        if not any(answers.values()):
+            answers = self._ping(self.names, peers, FIRST_ANSWER_S)
         if answers and not any(answers.values()):
             silent = [self.names[peer] for peer in answers]
             key = self._choose_message("move-refused/silent", answers.values())
@@ -113,8 +115,10 @@ class MoveGuard:
             if peer in target and any(source.get(end) != target[end] for end in (self.node, peer))
         ]
         # the failover admits the nodes only on the network of their names
-        answers = self._ping_target(target, moving, has_names=not subnet)
+        answers = self._ping(target, moving) if subnet else self._ping_target(target, moving)
         lost = self._list_reachable(source, [peer for peer in moving if not answers.get(peer)])
+        late = self._ping(target, lost, FIRST_ANSWER_S)  # only a refusal is worth this wait
+        lost = [peer for peer in lost if not late.get(peer)]
         if not lost:
             return ""
         old, new = ([addresses[peer] for peer in lost] for addresses in (source, target))
@@ -125,16 +129,10 @@ class MoveGuard:
         is_firewall = self.admission is not Admission.UNFILTERED and False not in answers
         return "move-refused/firewall" if is_firewall else key
 
-    def _ping_target(
-        self, addresses: Addresses, peers: list[str], has_names: bool = True
-    ) -> dict[str, bool | None]:
-        """Wait for late answers before a refusal: a slow network may be the only one left."""
+    def _ping_target(self, addresses: Addresses, peers: list[str]) -> dict[str, bool | None]:
+        silence = True if self.admission is Admission.PLANNED else None
         answers = self._ping(addresses, peers)
-        if has_names and self.admission is Admission.PLANNED:
-            answers = {peer: answer is not False for peer, answer in answers.items()}
-        return answers | self._ping(
-            addresses, [peer for peer in answers if not answers[peer]], FIRST_ANSWER_S
-        )
+        return {peer: silence if answer is None else answer for peer, answer in answers.items()}
 
     def _list_reachable(self, addresses: Addresses, peers: list[str]) -> list[str]:
         return [peer for peer, answered in self._ping(addresses, peers).items() if answered]

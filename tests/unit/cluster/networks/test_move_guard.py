@@ -97,3 +97,20 @@ def test_a_node_of_an_earlier_release_gets_only_the_arguments_that_it_knows():
         (["pve1"], {"layout": "nominal"}),
         (["pve2"], call),
     ]
+
+
+@pytest.mark.parametrize("names", [LAN, SPARE])
+def test_a_move_that_goes_ahead_anyway_waits_for_no_late_answer(names):
+    def ping(networks, extra_s):
+        assert not extra_s
+        return {at: at == SPARE["pve2"] for at in networks[0].values()}
+
+    assert not make_guard(ping=ping, names=names).check_names(SPARE)
+
+
+@pytest.mark.parametrize("names", [LAN, SPARE])
+def test_a_late_answer_averts_a_refusal(names):
+    def ping(networks, extra_s):
+        return {at: at in LAN.values() or extra_s > 0 for at in networks[0].values()}
+
+    assert not make_guard(ping=ping, names=names).check_names(SPARE)
