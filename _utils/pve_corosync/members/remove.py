@@ -86,16 +86,17 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     with_device = _drops_device(request) and bool(find_device_users(get_running_peers(cluster, node)))
     member = ""
     no_quorum = any(item["code"] == "remove-no-quorum" for item in findings)
-    if not errors(findings, force):
+    tolerated = [*force, "remove-qdevice"]  # so that one refusal names all that is to do
+    if not errors(findings, tolerated):
         member = choose_writer(others, cluster)
     if member and not _is_reinstalled(node, cluster):
         # once the others have left the arbiter, it votes for a node that is only cut off
-        if no_quorum or with_device:
+        if no_quorum or with_device or errors(findings, force):
             findings += _only_cut_off(run, node, member, addresses)
-        if cluster.view.qdevice and not errors(findings, force):
+        if cluster.view.qdevice and not errors(findings, tolerated):
             findings.append(arbiter.check_leaving_node(run, node, cluster))
     # a node that is alive may run its guests, and a reinstalled one keeps its own for a recovery
-    if not errors(findings, force) and not (no_quorum and _is_reinstalled(node, cluster)):
+    if not errors(findings, tolerated) and not (no_quorum and _is_reinstalled(node, cluster)):
         findings += _check_guests(run, cluster, node, member, no_quorum)
     if run.refused([yielding(item, force) for item in findings]):
         return "refused"
@@ -330,6 +331,8 @@ def _check_guests(run: Procedure, cluster: Cluster, node: str, member: str, lost
         except Stopped:  # it only serves the advice
             inventory = Inventory(guests={}, pools={}, is_disarmed=False)
         advice = [advise_on_guest(GuestSurvey(inventory, {}), cluster, vmid, may_move=False) for vmid in own]
+        if not lost:
+            advice += _advise_on_jobs(node, own, jobs)
         words: dict[str, Any] = {"node": node, "advice": "\n".join(["", *advice])}
         case = "lost" if lost else ""
         findings.append(found("remove-guests", case, severity=severity, paths=[*own.values()], words=words))
@@ -337,3 +340,15 @@ def _check_guests(run: Procedure, cluster: Cluster, node: str, member: str, lost
         words = {"node": node, "commands": [format_message("delete-job", job=name) for name in to_it]}
         findings.append(found("remove-replication", severity=severity, jobs=to_it, words=words))
     return findings
+
+
+def _advise_on_jobs(node: str, guests: Collection[str], jobs: Collection[str]) -> list[str]:
+    """Return the lines on the jobs that will go to the node once its guests have moved to their replicas."""
+    lines = []
+    for vmid in guests:
+        names = [name for name in jobs if name.partition("-")[0] == vmid]
+        if len(names) == 1:  # among several, it depends on where the guest goes
+            lines.append("  " + format_message("delete-job", job=names[0]))
+    if lines:
+        lines.insert(0, format_message("delete-reversed-jobs", node=node))
+    return lines

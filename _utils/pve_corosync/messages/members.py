@@ -65,15 +65,16 @@ remove-alive/member | {node} is still a member: power it off before you remove i
     -> take it out of HA's rules and migrate its guests, then: salt {minion} system.poweroff; if its minion does not answer, use its console
 remove-answers | {node} answers: it must never start Corosync with its old files again
     -> power it off: salt {minion} system.poweroff
-remove-guests | /etc/pve/nodes still has guests of {node}: {paths}. Do not delete their replication jobs
+remove-guests | /etc/pve/nodes still has guests of {node}: {paths}. Do not delete their replication jobs before they have moved
     -> repeat this command once they have moved; to keep them there: {add:force=remove-guests}{advice}
 remove-guests/lost |
     -> {node} must stay off.{advice}
 remove-replication | replication jobs go to {node}: {jobs}
     -> {commands:;}; that takes up to a minute, and deletes no disk. To keep the jobs (they will fail): {add:force=remove-replication}
+delete-reversed-jobs | Once they have moved, their jobs go to {node}. Only then type this on a node, and wait a minute:
 delete-job | pvesr delete {job} --keep
 remove-in-pillar | the pillar still has {node}
-    -> remove it from corosync:nodes, then: salt '*' saltutil.refresh_pillar; {salt-run:corosync.verify}
+    -> remove it from corosync:nodes and delete its Salt key, then: salt '*' saltutil.refresh_pillar; {salt-run:corosync.verify}
 remove-alive/ssh | {node} answers on {address}: it is only cut off, and its guests may run
     -> repair its network; or power it off at its console, if you do not need it any more
 remove-alive/arbiter | {node} is connected to the arbiter {host}: it is only cut off, and its guests may run

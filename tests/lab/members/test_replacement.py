@@ -81,7 +81,7 @@ def test_a_dead_node_is_replaced_and_the_survivor_keeps_quorum(pair):
     wait_for(lambda: lab.members("pve1") == ["pve1"] and lab.writable("pve1"), 60, what="pve1 to go on")
 
     with QuorumMonitor(lab) as removal:
-        assert codes(run(lab, "corosync.remove", "pve2")[1]) == ["remove-qdevice"]
+        assert {*codes(run(lab, "corosync.remove", "pve2")[1])} == {"remove-qdevice", "remove-replication"}
         arbiter.wanted(lab, False, ["pve1"])
         report = run(lab, "corosync.remove", "pve2")[1]
         assert codes(report) == ["remove-replication"]

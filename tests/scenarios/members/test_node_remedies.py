@@ -215,7 +215,14 @@ def test_the_guests_of_a_dead_node_are_moved(open_cluster):
     premises = open_cluster()
     premises.guests.add("100", "pve3", replica="pve2")
     premises.lose("pve3")
-    follow_remedy(premises, REMOVE, "remove-guests", is_last=False)
+    follow_remedy(premises, REMOVE, "remove-guests")
+    assert (premises.guests.homes, premises.guests.copies) == ({"100": "pve2"}, {"100": {"pve2", "pve3"}})
+
+
+def test_the_jobs_to_a_dead_node_are_deleted(open_cluster):
+    premises = open_cluster()
+    premises.guests.add("100", "pve2", replica="pve3")
+    premises.lose("pve3")
     follow_remedy(premises, REMOVE, "remove-replication")
     assert (premises.guests.homes, premises.guests.copies) == ({"100": "pve2"}, {"100": {"pve2", "pve3"}})
 
