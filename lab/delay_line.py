@@ -20,7 +20,7 @@ import time
 from pathlib import Path
 
 from lab import cgroups, host
-from lab.shell import LabError
+from lab.shell import LabError, run
 
 MARK = 1
 #: of linux/if_tun.h.
@@ -33,15 +33,20 @@ def name_tap(port: str) -> str:
 
 
 def set_delays(prefix: str, hub: str, delays: dict[str, int]) -> None:
-    """Have exactly these lines run: ``{port: round trip in ms}``. Each has a cgroup below the lab's."""
-    wanted = {f"delay-{port}-{ms}": port for port, ms in delays.items()}
+    """Have exactly these lines run: ``{port: round trip in ms}``. Each has a cgroup below the lab's.
+
+    A line reads its delay from the alias of its port, so that a change loses no frame.
+    """
+    for port, round_trip_ms in delays.items():
+        run(["ip", "-n", hub, "link", "set", port, "alias", round_trip_ms])
+    wanted = {f"delay-{port}": port for port in delays}
     for cgroup in Path(cgroups.root() or "/", prefix).glob("delay-*"):
         if not wanted.pop(cgroup.name, None):
             cgroups.kill(cgroup)
     for name, port in wanted.items():
         cgroup = cgroups.make(f"{prefix}/{name}")
         line = subprocess.Popen(
-            ["ip", "netns", "exec", hub, sys.executable, "-B", "-m", __name__, port, str(delays[port])],
+            ["ip", "netns", "exec", hub, sys.executable, "-B", "-m", __name__, port],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -55,18 +60,21 @@ def set_delays(prefix: str, hub: str, delays: dict[str, int]) -> None:
             raise LabError(f"no delay on {port}: {error.splitlines()[-1]}; lab/lab heal takes it back")
 
 
-def forward_frames(tap: int, cable: socket.socket, port: str, hold_s: float) -> None:
+def forward_frames(tap: int, cable: socket.socket, port: str) -> None:
     held: collections.deque[tuple[float, bytes]] = collections.deque()
     while True:
         wait_s = max(0, held[0][0] - time.monotonic()) if held else None
         if select.select([tap], [], [], wait_s)[0]:
-            held.append((time.monotonic() + hold_s, os.read(tap, 65536)))
+            frame = os.read(tap, 65536)
+            with contextlib.suppress(OSError, ValueError):  # the cable is being laid anew
+                round_trip_ms = int(Path("/sys/class/net", port, "ifalias").read_bytes())
+                held.append((time.monotonic() + round_trip_ms / 2000, frame))
         while held and held[0][0] <= time.monotonic():
             with contextlib.suppress(OSError):  # the cable is cut, or another fault drops the frame
                 cable.sendto(held.popleft()[1], (port, 0))
 
 
-def main(port: str, round_trip_ms: str) -> None:
+def main(port: str) -> None:
     """Make the device, and go on in the background."""
     tap = os.open("/dev/net/tun", os.O_RDWR)
     fcntl.ioctl(tap, TUNSETIFF, struct.pack("16sH22x", name_tap(port).encode(), IFF_TAP_NO_PI))
@@ -75,7 +83,7 @@ def main(port: str, round_trip_ms: str) -> None:
     cable.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
     if not os.fork():
         os.closerange(1, 3)
-        forward_frames(tap, cable, port, int(round_trip_ms) / 2000)
+        forward_frames(tap, cable, port)
 
 
 if __name__ == "__main__":

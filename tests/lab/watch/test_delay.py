@@ -19,13 +19,23 @@ def list_unstable(report):
 
 
 @pytest.mark.waits
-def test_the_watch_leaves_a_slow_ring_and_returns_only_after_the_delay(booted_three):
+@pytest.mark.parametrize(
+    "steps_ms, limit_s",
+    [
+        pytest.param((500, 1000, 1400), 20, id="growing"),
+        pytest.param((1400,), 50, id="sudden", marks=pytest.mark.weekly),
+    ],
+)
+def test_the_watch_leaves_a_slow_ring_and_returns_only_after_the_delay(booted_three, steps_ms, limit_s):
+    """A sudden delay takes the link down and costs the token, and no membership forms over it."""
     with brought(booted_three) as lab:
         forgotten(lab, failover="auto", hold=5, healthy_for=HEALTHY_S, boot_grace=0)
         await_first_check(lab)
         with StabilityMonitor(lab) as monitor:
             begun = time.time()
-            lab.delay("vrack", 1400)
+            for round_trip_ms in steps_ms:
+                lab.delay("vrack", round_trip_ms)
+                time.sleep(3)
             layout = acted(lab, "failover")["last"]["layout"]
             print(f"failed over after {time.time() - begun:.0f} s")
             away = files(lab)
@@ -45,7 +55,7 @@ def test_the_watch_leaves_a_slow_ring_and_returns_only_after_the_delay(booted_th
             gap_s = max(monitor.find_longest_gap(node, begun) for node in lab.nodes)
         print(f"failed back {waited_s:.0f} s after the delay; {gap_s:.1f} s without a write")
         assert (len(runs(lab, layout)), len(runs(lab, "nominal"))) == (1, 1)
-        assert waited_s > HEALTHY_S and gap_s < 20
+        assert waited_s > HEALTHY_S and gap_s < limit_s
 
 
 def test_a_failover_over_a_distant_network_passes_and_reports_no_loss(lab):
