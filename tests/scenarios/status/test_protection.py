@@ -85,8 +85,9 @@ def test_two_links_get_one_tip_for_the_key_and_the_watch(site):
 @two_links
 def test_the_pillar_of_the_manual_gives_the_whole_protection(site):
     page = (REPO / "docs/install.md").read_text(encoding="utf-8")
+    own = {key: site.pillar[key] for key in ("cluster_name", "nodes")}
     site.pillar.clear()
-    apply(site, **yaml.safe_load(re.search(r"```yaml\n(.*?)```", page, re.S)[1])["corosync"])
+    apply(site, **own, **yaml.safe_load(re.search(r"```yaml\n(.*?)```", page, re.S)[1]))
     receive_beacons(site)
     status = site.status()
     assert summarize(status) == ("lossy-links", 1, []) and not select(status, "ha-unprotected")
