@@ -1,7 +1,5 @@
-"""Mail to root on real daemons. A stand-in for sendmail in each node keeps the mails in a folder there."""
+"""Mail to root on real daemons."""
 
-import email
-import email.policy
 import time
 
 import pytest
@@ -11,15 +9,12 @@ from pve_corosync.node import mail, watch_timer
 from lab.cluster import wait_for
 from lab.seed import MASTER
 from tests.lab.support.links import DEGRADED
+from tests.lab.support.mailbox import MAILBOX, install_sendmail, read_mails
 from tests.lab.support.phases import run
-from tests.lab.support.watching import KEPT, acted, await_first_check, brought, forgotten, in_force
+from tests.lab.support.watching import KEPT, acted, await_first_check, brought, forgotten, in_force, watch
 
 pytestmark = [pytest.mark.waits, pytest.mark.nightly]
 
-MAILBOX = "/run/lab-mails"
-SENDMAIL = (
-    f'#!/bin/sh\nmkdir -p {MAILBOX} && cat > {MAILBOX}/.new && mv {MAILBOX}/.new "{MAILBOX}/$(date +%s%N)"\n'
-)
 SERVICE = watch_timer.TIMER.replace(".timer", ".service")
 #: the timer fires so often in these tests.
 TICK_S = 4
@@ -39,9 +34,7 @@ def watched(with_watch, lab):
     forgotten(lab, home="ask")
     # a reset deletes the timer's program
     lab.salt("-L", ",".join(lab.nodes), "corosync.set_watch_timer", "True", check=True)
-    for node in lab.nodes:
-        lab.write(node, mail.SENDMAIL, SENDMAIL)
-        lab.exec(node, ["chmod", "+x", mail.SENDMAIL], check=True)
+    install_sendmail(lab)
     await_first_check(lab)
     yield lab
     for node in lab.nodes:
@@ -66,13 +59,6 @@ def set_limit(lab, seconds):
             lab.exec(node, ["mkdir", "-p", folder], check=True)
             lab.write(node, f"{folder}/lab.conf", text)
         lab.exec(node, ["systemctl", "daemon-reload"], check=True)
-
-
-def read_mails(lab):
-    """Return the mails of all nodes, the oldest first."""
-    names = [(name, node) for node in lab.nodes for name in lab.exec(node, ["ls", MAILBOX]).stdout.split()]
-    texts = [lab.exec(node, ["cat", f"{MAILBOX}/{name}"], check=True).stdout for name, node in sorted(names)]
-    return [email.message_from_string(text, policy=email.policy.default) for text in texts]
 
 
 def await_mails(lab, count):
@@ -133,7 +119,20 @@ def test_a_failover_by_the_watch_sends_exactly_one_mail(watched):
     in_force(lab, DEGRADED, 180)
     acted(lab, "failover", "go-on")
     await_mails(lab, 1)
-    cluster = run(lab, "corosync.watch_look")[1]["cluster"]
+    run(lab, "corosync.watch_look")
     (message,) = read_mails(lab)
-    assert message["Subject"] == format_message("mail-move/failover", cluster=cluster, layout="degraded")
+    assert run(lab, "corosync.status")[1]["verdict"]["text"].startswith(message["Subject"].strip())
+    assert format_message("mail-move/failover", layout="degraded") in message.get_content()
     assert "pvenode cert info" in message.get_content()
+
+
+def test_an_outage_that_the_watch_cannot_end_sends_a_mail_within_five_minutes(watched):
+    lab = watched
+    forgotten(lab, home="ask", boot_grace=0)
+    lab.exec("pve2", ["systemctl", "stop", "corosync"], check=True)
+    (message,) = wait_for(lambda: read_mails(lab), 300, every=5, what="the mail")
+    print(message)
+    status = run(lab, "corosync.status")[1]
+    assert format_message("quorum/none") in message["Subject"]
+    assert status["verdict"]["command"] in message.get_content()
+    assert status["watch"]["state"] == watch(lab)["state"] == "blocked"
