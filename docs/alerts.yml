@@ -144,6 +144,7 @@ groups:
           summary: 'the watch has not checked {{ $labels.instance }} for a day: it would do nothing in an outage'
           action: 'salt-run corosync.watch'
       - alert: CorosyncWatchBlocked
+        # also in an outage that it cannot end
         expr: pve_corosync_watch_blocked == 1
         for: 15m
         labels: {severity: warning}
