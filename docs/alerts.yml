@@ -144,12 +144,11 @@ groups:
           summary: 'the watch has not checked {{ $labels.instance }} for a day: it would do nothing in an outage'
           action: 'salt-run corosync.watch'
       - alert: CorosyncWatchBlocked
-        # also in an outage that it cannot end
         expr: pve_corosync_watch_blocked == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: 'the watch of {{ $labels.instance }} could not act if a network failed'
+          summary: 'the watch of {{ $labels.instance }} cannot end an outage'
           action: 'salt-run corosync.watch'
       - alert: CorosyncMetricsOld
         expr: time() - pve_corosync_written_time_seconds > 300

@@ -43,7 +43,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: pve2}
             exp_annotations:
-              summary: 'the watch of pve2 could not act if a network failed'
+              summary: 'the watch of pve2 cannot end an outage'
               action: 'salt-run corosync.watch'
       - {eval_time: 30m, alertname: CorosyncNotRunning, exp_alerts: []}
       - {eval_time: 30m, alertname: CorosyncDrift, exp_alerts: []}
