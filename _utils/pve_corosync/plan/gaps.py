@@ -164,7 +164,8 @@ def may_hide_delay(request: Request, observed: Cluster) -> bool:
         return False
     view = reach.view_networks(request.view(observed))
     measured = {name for name, pairs in view.pairs.items() if all(view.measure(name, pair) for pair in pairs)}
-    is_planned = all(name in measured or view.is_up(name) for name in list_sources(view))
+    sources = list_sources(view)
+    is_planned = bool(request.purpose) or all(name in measured or view.is_up(name) for name in sources)
     return is_planned and not (primary in measured or view.needs_failover or view.usage[primary].names)
 
 

@@ -286,3 +286,11 @@ def test_consoles_restore_quorum_over_a_slow_network_without_the_fast_ping():
         cut(world, "private")
         world.type("salt-call --local corosync.apply degraded=True", ["pve1", "pve2"])
         assert world.sim.partitions() == [["pve1", "pve2"]]
+
+
+def test_announced_work_moves_no_name_onto_a_slow_network_behind_a_filter_for_echoes():
+    with open_cluster("recommended/2", protect=False) as world:
+        world.sim.no_echo = frozenset(["lan", "bulk"])
+        delay(world, "bulk", 800)
+        assert list_errors(run(world, "failover avoid-lan-via-bulk until=2h")) == ["network-unstable"]
+        assert list_name_networks(world) == {"lan"}
