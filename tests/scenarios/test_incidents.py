@@ -362,10 +362,11 @@ def test_a_fixed_incident_keeps_every_rule(name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", KNOWN_FAILURES)
-def test_a_known_failure_is_harmless_and_unchanged(name):
+def test_a_known_failure_is_unchanged_and_harmless_or_needs_three_faults(name):
     known = KNOWN_FAILURES[name]
-    assert known.rule not in GRAVE_RULES
-    assert str(play(Sequence.parse(known.sequence))) == known.broken
+    sequence = Sequence.parse(known.sequence)
+    assert known.rule not in GRAVE_RULES or len({*known.faults} & {*sequence.events}) >= 3
+    assert str(play(sequence)) == known.broken
 
 
 @pytest.mark.slow

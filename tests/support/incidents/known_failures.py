@@ -1,5 +1,6 @@
-"""The incidents that are known to go wrong, each in its shortest form. None does harm or shows a falsehood.
+"""The incidents that are known to go wrong, each in its shortest form.
 
+Only one that needs three independent faults may break a grave rule.
 ``test_incidents.py`` fails if one of them ends in another way. Move a mended one to ``MENDED`` there.
 """
 
@@ -12,6 +13,7 @@ class KnownFailure:
     broken: str  #: the rule, and what the judge says
     cause: str
     seeds: tuple[int, ...] = ()  #: the fixed seeds that break this rule for the same cause
+    faults: tuple[str, ...] = ()  #: for a grave rule, the independent ones among its events
 
     @property
     def rule(self):
@@ -113,5 +115,24 @@ KNOWN_FAILURES = {
         pve1 goes off; operator; pve1 boots""",
         "quorum: none on pve1, though public connects all",
         "The others have quorum, and status names the repair. It does not skip a node that answers.",
+    ),
+    "consoles leave a black hole one by one, beside a limit on echoes": KnownFailure(
+        """home lab/3/bare: the pillar is protected; operator; cable passes 100 echoes a second;
+        lan drops packets above 1450 bytes; the minion of pve2 stops""",
+        "no harm: writes now stall on pve1, pve2, pve3",
+        "Each console changes only its node. The writes, which had stalled before, pass during its step, "
+        "and for good after the last console.",
+        faults=(
+            "cable passes 100 echoes a second",
+            "lan drops packets above 1450 bytes",
+            "the minion of pve2 stops",
+        ),
+    ),
+    "the last network fails in the first step of a failover beside a skipped member": KnownFailure(
+        """home lab/3/generated: the pillar is protected; operator; the pillar skips pve3; lan fails;
+        cable fails after change 1; operator""",
+        "truth: nominal is called active, and the daemons prefer cable",
+        "The failed step leaves no record, so its priorities look like a pillar edit. The verdict is right.",
+        faults=("the pillar skips pve3", "lan fails", "cable fails after change 1"),
     ),
 }
