@@ -53,8 +53,8 @@ task-hangs/can-stop |
 migration-target | the target
 task-hangs/backup | a backup runs on {node}, and the server {address} has not answered for {seconds} s. It holds /var/run/vzdump.lock and its guest's lock `backup`, and a VM's writes may wait for it
     -> on {node}: pvenode task log '{task}'; to give it up: pvesh delete '/nodes/{node}/tasks/{task}'
-replication-held | the replication jobs are left to their schedule: HA is armed, and they share Corosync's last link
-    -> to run them now: {command}
+replication-held | HA is armed, so replication is left to its schedule
+    -> to run it now beside Corosync: {command}
 replication-astray | job {job} on {node}: {error}
     -> first: {first}
 
