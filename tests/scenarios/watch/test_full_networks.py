@@ -202,3 +202,24 @@ def test_a_job_that_runs_every_minute_hides_no_loss_that_outlasts_it():
         line.settle()
         line.watch(200, lambda: line.world.watch_runs)
         assert locate_names(line.world) == "public"
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("percent", [2, 5, 10])
+def test_loss_that_would_follow_the_replication_uses_up_no_failover(percent):
+    with open_watched_cluster("guide/3", protect=True, primary_hold=10, at_most=1) as line:
+        world = line.world
+        for minute in range(1, 4):
+            task = world.nodes.start_task("pve1", REPLICATION)
+            line.sim.losses = {}
+            line.sim.lose(locate_names(world), percent, "pve2")
+            line.settle()
+            line.watch(60 * minute)
+            assert not any(map(line.sim.is_disturbed, world.running))
+            task.ends = 0
+        assert line.is_unchanged
+
+        line.sim.losses = {}
+        line.cut_network("private")
+        line.watch(90, lambda: world.watch_runs)
+        assert locate_names(world) == "public" and not line.outsiders
