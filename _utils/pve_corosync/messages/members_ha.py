@@ -1,7 +1,7 @@
 """Messages about HA's manager, and about guests and HA during a reboot."""
 
 TEXT = """
-ha-manager-stuck | HA has services, but no manager at work (the last was on {node}): it starts, moves and recovers no guest
+ha-manager-stuck | HA has no manager at work (the last was on {node}), so it starts, moves and recovers no guest
     -> on {place}: journalctl -u pve-ha-crm -n 20. If that misses a guest's configuration file, move the file back there
 reboot-unread/watchdog | not known whether HA is armed on {members:and}, and resets {members:it|them} without quorum
     -> bring back {members:and} first: {salt-run:corosync.status}
