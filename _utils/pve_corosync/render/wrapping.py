@@ -13,7 +13,7 @@ _CURRENT_WIDTH = contextvars.ContextVar("width", default=WIDTH)
 #: a short command, which is never wrapped, even in text from a node or an older release.
 _COMMAND = re.compile(
     r"pillar='[^']*'|systemctl \w+ \S+|salt (?:-L )?\S+ \w+\.\w+(?: SHA256:\S+)?"
-    r"|pvesr delete \S+ --\w+(?: 1\b)?"
+    r"|pvesr \w+ \S+ --\w+(?: 1\b)?"
     r"|(?:salt-run|salt-call --local) [\w.]+(?: [\w.-]+)?(?: \w+=[^\s';]+)*"
 )
 #: a word of a command line, including its quoted parts.
