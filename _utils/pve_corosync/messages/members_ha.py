@@ -2,7 +2,7 @@
 
 TEXT = """
 ha-manager-stuck | HA has no manager at work (the last was on {node}), so it starts, moves and recovers no guest
-    -> on {place}: journalctl -u pve-ha-crm -n 20. If that misses a guest's configuration file, move the file back there
+    -> on {place}: journalctl -u pve-ha-crm -n 20. If it says that a guest's configuration file does not exist, move the file back there
 reboot-unread/watchdog | not known whether HA is armed on {members:and}, and resets {members:it|them} without quorum
     -> bring back {members:and} first: {salt-run:corosync.status}
 reboot-fence | without quorum, HA resets {nodes:and} after 60 s
