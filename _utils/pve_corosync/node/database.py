@@ -4,8 +4,10 @@ One table ``tree``, a row for each file and directory of ``/etc/pve``; the row o
 the time of the last change of all (pve-cluster ``src/pmxcfs/database.c``). It is read by SQLite's own means
 beside the running pmxcfs, which writes every change to it before it answers.
 
-Open it read-only. pmxcfs holds no lock on it after its fork, so any other connection would delete the
-write-ahead log when it closes, and a crash would then lose all later changes (seen with pve-cluster 9.1.6).
+pmxcfs holds no lock on it after its fork, so SQLite takes any other connection for the only one. Unless that
+is read-only, it deletes the write-ahead log when it closes, and a crash then loses all later changes. Unless
+it has ``readonly_shm`` too, it truncates the log's index, which pmxcfs has mapped: a write at that moment
+kills pmxcfs with SIGBUS (both seen with pve-cluster 9.1.6).
 """
 
 from __future__ import annotations
@@ -95,8 +97,11 @@ def _open(path: str, mode: str = "ro") -> Iterator[Any]:
         import sqlite3  # every job of a node loads this file, and hardly one asks for the database
     except ImportError:
         raise DatabaseError(f"{path} cannot be read: this Python has no sqlite3") from None
+    uri = f"file:{path}?mode={mode}"
+    if mode == "ro" and os.path.exists(f"{path}-shm"):  # without that file, no pmxcfs runs
+        uri += "&readonly_shm=1"
     try:
-        database = sqlite3.connect(f"file:{path}?mode={mode}", uri=True, timeout=BUSY_S)
+        database = sqlite3.connect(uri, uri=True, timeout=BUSY_S)
         with contextlib.closing(database):
             yield database
     except sqlite3.Error as exc:

@@ -1,5 +1,6 @@
 """The database of /etc/pve on disk: SQLite, table `tree`, a row an inode, row 0 for the root's version."""
 
+import os
 import sqlite3
 
 SCHEMA = """CREATE TABLE IF NOT EXISTS tree (
@@ -19,6 +20,9 @@ class Store:
         self.connection.execute("PRAGMA journal_mode=WAL")
         self.connection.execute("PRAGMA synchronous=NORMAL")
         self.connection.execute(SCHEMA)
+        # The real one opens the database before its fork, and so loses its locks. Any close does that, too.
+        for locked in (path, f"{path}-shm"):
+            os.close(os.open(locked, os.O_RDONLY))
 
     def rows(self):
         """Return all rows, each as in COLUMNS."""
