@@ -81,6 +81,26 @@ def test_the_watch_leaves_a_ring_whose_writes_hang_and_returns_only_after_the_de
 
 
 @vary(
+    "setup, ms, nodes",
+    ("guide/3", 1400, ["pve1", "pve2", "pve3"]),
+    ("guide/3", 1400, ["pve3"]),
+    ("guide/2", 600, ["pve2"]),
+    ("guide/3", 2500, []),
+)
+@vary("is_typed", False, True)
+def test_a_slow_ring_over_which_no_membership_forms_is_left(setup, ms, nodes, is_typed):
+    with open_cluster(setup, protect=False) as world:
+        world.sim.without_mtu = frozenset(("private", name) for name in nodes)
+        delay(world, "private", ms)
+        assert len(world.sim.partitions()) > 1
+        if is_typed:
+            world.follow(world.ask_status()["command"])
+        else:
+            assert watch(world, 2) == ["failover"]
+        assert (world.sim.partitions(), get_carrier(world)) == ([[*world.running]], "public")
+
+
+@vary(
     "setup, protect, network, ms",
     ("guide/2", False, "private", 600),
     ("guide/2", True, "private", 800),

@@ -46,6 +46,8 @@ class Networks:
     size_limits: dict = {}
     #: ``{network: round trip in ms}``; it holds ARP back, too.
     delays: dict = {}
+    #: ``(network, node)`` whose links are connected, but carry nothing: a sudden delay fails MTU discovery.
+    without_mtu: frozenset = frozenset()
     #: networks whose firewall drops ICMP, and ``{network: echoes a second}`` where it limits their rate.
     no_echo: frozenset = frozenset()
     echo_rates: dict = {}
@@ -83,6 +85,7 @@ class Networks:
         self.dead = {row for row in self.dead if net not in (row, row[0])}
         self.losses = {key: percent for key, percent in self.losses.items() if key[0] != net}
         self.delays = {key: ms for key, ms in self.delays.items() if key != net}
+        self.without_mtu = frozenset(row for row in self.without_mtu if row[0] != net)
         self.flaps = {key: count for key, count in self.flaps.items() if key != net}
         self.size_limits = {key: size for key, size in self.size_limits.items() if key != net}
 

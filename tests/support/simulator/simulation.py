@@ -231,7 +231,15 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
 
     def rank_connected(self, one, two):
         """The networks of the links between two nodes; the first carries the traffic."""
-        return self.rank_networks(one, self.up(one, two))
+        return self.rank_networks(one, self.list_usable(one, two))
+
+    def list_usable(self, one, two):
+        """Numbers of the links that knet sends on between two nodes."""
+        numbers = self.up(one, two)
+        for net, name in self.without_mtu:
+            if name in (one, two):
+                numbers = {n for n in numbers if self.nets[self.daemons[one].links[n][one]] != net}
+        return numbers
 
     def get_packet_size(self, name):
         """The size to which a daemon cuts its messages: the lowest MTU of its connected links."""
@@ -329,7 +337,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
         for node in self.daemons:
             if not self.daemons[node].runs:
                 continue
-            home = next((g for g in groups if all(self.up(node, other) for other in g)), None)
+            home = next((g for g in groups if all(self.list_usable(node, other) for other in g)), None)
             if home is None:
                 groups.append([node])
             else:

@@ -95,7 +95,7 @@ def measure_path(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
     :param ends: ``{node: address}`` of the two nodes.
     """
     measured = _measure_packets(cluster, ends)
-    hangs = any(cluster.node(name).write_hangs for name in ends)
+    hangs = any(cluster.node(name).write_hangs for name in ends) or _is_split_by_delay(cluster, ends)
     if hangs and not (measured and measured.is_unstable) and ends in list_disturbing_paths(cluster):
         measured = Quality(stalls=True)
     if is_slow(cluster, ends):
@@ -105,6 +105,18 @@ def measure_path(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
 
 def is_slow(cluster: Cluster, addresses: Mapping[str, str]) -> bool:
     return paths.measure_round_trip(cluster, addresses) >= SLOW_MS
+
+
+def _is_split_by_delay(cluster: Cluster, ends: Mapping[str, str]) -> bool:
+    """Return whether two daemons have no common membership over a slow path; no write can be timed then.
+
+    After a sudden delay, knet calls the link connected, but fails to find its MTU and sends nothing on it
+    (seen with kronosnet 1.31 at 1.4 s).
+    """
+    nodes = [*map(cluster.node, ends)]
+    are_apart = any(peer.nodeid not in node.members for node, peer in itertools.permutations(nodes))
+    is_known = all(node.runs and node.members for node in nodes)
+    return are_apart and is_known and is_slow(cluster, ends) and not _has_paused(cluster, ends)
 
 
 def _measure_packets(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
@@ -210,7 +222,7 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
 
     One whose link is down may count; see ``traffic.list_usable``.
     If the writes of all members hang and no burst shows where, ``blame.py`` decides on each path that
-    carries them.
+    carries them. A slow path counts if no membership forms over it.
     """
     measured, stalled = [], []
     for node in cluster.answered.values() if has_losses(cluster) else ():
@@ -224,6 +236,7 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
             ]
             chosen = traffic.choose_links(node, traffic.list_usable(node, peer, ends, unstable))
             measured += [ends[number] for number in chosen if number in unstable]
+            stalled += [ends[number] for number in chosen if _is_split_by_delay(cluster, ends[number])]
             pinged = [n for n in ends if node.pings.get(ends[n][peer]) and n not in node.slow_links]
             alive = [n for n in ends if links.get(n) or n in pinged] if is_stalled else []
             stalled += [
