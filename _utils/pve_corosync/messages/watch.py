@@ -97,7 +97,7 @@ watch-ha/late | the change may cost {loss:g} s of quorum, and the HA watchdog on
 
 # nothing to do
 watch-healthy | layout {layout} is healthy; no action needed
-watch-backup-dead/slight | {cause}; that is too little for a failover
+watch-backup-dead/slight | {cause}; that alone starts no failover
     -> {salt-run:corosync.status}
 watch-backup-dead/congested | {cause}; only single packets are lost, and writes work
     -> {salt-run:corosync.status}
