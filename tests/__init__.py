@@ -1,1 +1,1 @@
-"""The tests; docs/lab.md says what is real in each folder."""
+"""The tests; docs/dev/lab.md says what is real in each folder."""

@@ -1,4 +1,4 @@
-"""The core of pve-corosync: decisions on plain data. docs/architecture.md describes the packages."""
+"""The core of pve-corosync: decisions on plain data. docs/dev/architecture.md describes the packages."""
 
 __version__ = "0.14.0.dev0"
 

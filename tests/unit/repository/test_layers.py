@@ -1,4 +1,4 @@
-"""The layers of docs/architecture.md: which package may import which, and where I/O is done."""
+"""The layers of docs/dev/architecture.md: which package may import which, and where I/O is done."""
 
 import ast
 import functools

@@ -16,7 +16,7 @@ from tests.support.simulator.network_designs import DESIGNS, build_site
 
 REPO = Path(__file__).resolve().parents[3]
 DOCS = REPO / "docs"
-PAGES = sorted([*REPO.glob("*.md"), *DOCS.glob("*.md")])
+PAGES = sorted([*REPO.glob("*.md"), *DOCS.rglob("*.md")])
 #: The design behind each example of pillar.md, in the page's order.
 EXAMPLES = ("guide", "rented, private migration", "home lab, cable as link 1", "minimum", "recommended")
 
@@ -50,7 +50,7 @@ def test_every_link_leads_to_a_file_and_a_heading():
 
 def test_the_index_lists_every_page():
     listed = set(re.findall(r"\((\S+\.md)\)", (DOCS / "README.md").read_text()))
-    assert listed | {"README.md"} == {page.name for page in DOCS.glob("*.md")}
+    assert listed | {"README.md"} == {str(page.relative_to(DOCS)) for page in DOCS.rglob("*.md")}
 
 
 def test_the_readme_installs_with_the_four_commands_that_the_lab_types():
@@ -140,4 +140,4 @@ def test_every_page_that_the_product_refers_to_exists():
     texts = [path.read_text() for path in files if path.suffix in (".py", ".sls", ".jinja")]
     texts += [path.read_text() for path in DOCS.iterdir() if path.suffix in (".yml", ".example", ".conf")]
     pages = {page for text in texts for page in re.findall(r"\b([a-z][a-z-]+\.md)\b", text)}
-    assert "runbook.md" in pages and [page for page in pages if not (DOCS / page).exists()] == []
+    assert "runbook.md" in pages and [page for page in pages if not any(DOCS.rglob(page))] == []
