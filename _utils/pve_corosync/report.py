@@ -240,6 +240,7 @@ class Report(TypedDict, total=False):
 
     # the end of a run
     verdict: Verdict
+    verdicts: dict[str, Verdict]  #: of setup: those of the clusters that are not healthy, by name
     choice: str  #: why a failover without a layout took this one, if it is not the usual one
     phases: list[PhaseRow]
     failed: str  #: the phase that failed

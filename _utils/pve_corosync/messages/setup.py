@@ -5,6 +5,7 @@ TEXT = """
 setup/survey | check the master and the nodes
 setup/waiting | still at work: {step}
 setup/verify | check what the nodes get from the top files
+setup/status | check the state of cluster {cluster}
 setup/serve | serve version {version} from {path}
 setup/write | write {path}
 setup/delete | delete {path}
@@ -30,6 +31,8 @@ setup/do-it | do it: {command}
 setup/again | after the edit: {command}
 setup/apply | read the pillar, then apply it: {command}
 setup/probe | then rehearse the failover: {salt-run:corosync.probe cluster={cluster}}
+setup/apply-later | after that, read the pillar and apply it: {command}
+setup/probe-later | after the repair, rehearse the failover: {salt-run:corosync.probe cluster={cluster}}
 setup/check | check the cluster: {salt-run:corosync.status cluster={cluster}}
 setup/uninstall | remove the package: salt-pip uninstall saltext.pve-corosync
 setup/by-hand | This master has no files of setup. For an installation by hand, see upgrade.md in the manual.
@@ -83,6 +86,8 @@ setup-target/others | {target!r} also matches {minions:and}, which {minions:has|
     -> name only the nodes, such as '{target} and not {minions[0]}'
 setup-skipped | {minions:and} did not answer, and {minions:is|are} skipped
     -> for a node, repeat the command when it is back
+setup-unchecked | the state of cluster {cluster} is not known: {error}
+    -> check it before the highstate: {salt-run:corosync.status cluster={cluster}}
 setup-node | {minion}: {function} failed: {error}
     -> salt {minion} test.ping; then repeat the command
 setup-node/code | {minions:and} did not get this release's code

@@ -37,7 +37,7 @@ def run_command(name: str, folder: str, arguments: dict[str, Any]) -> Report:
         with _working_in(folder):
             change = prepare(**PublicFunction(prepare).parse_arguments((), arguments).arguments)
             is_preview = change.test
-            report |= {"done": change.done, "findings": change.findings}
+            report |= {"done": change.done, "findings": change.findings, "verdicts": change.verdicts}
             report["next"] = change.run()
         result = "test" if is_preview else "done"
         result = result if change.done else "already"

@@ -64,6 +64,9 @@ class Setup(MasterChange):
         )
         generated = {minion for pillar in plan.pillars for minion in pillar.minions}
         lacks_protection = self.protect and self._check_protection(nodes, generated)
+        for cluster in group_clusters(nodes):
+            if not self.test and not cluster.list_lacking():
+                self._check_health(cluster.name)
         return self._list_next_steps(plan, nodes, has_edit=plan.lacks_pillar or lacks_protection)
 
     def _survey(self, own: salt_config.MasterFiles) -> MasterSurvey:
@@ -202,6 +205,20 @@ class Setup(MasterChange):
                 is_lacking = True
         return is_lacking
 
+    def _check_health(self, cluster: str) -> None:
+        """Keep the verdict of status, unless the cluster is healthy or only waits for its highstate."""
+        self.begin_step(format_message("setup/status", cluster=cluster))
+        try:
+            status = self.cli.run("corosync.status", f"cluster={cluster}")
+        except files.Failed as exc:  # the master is set up all the same
+            status = {"summary": files.why(exc)}
+        verdict = status.get("verdict")
+        if not verdict:
+            words = {"error": status.get("summary", "")}
+            self.findings.append(found("setup-unchecked", cluster=cluster, words=words))
+        elif not verdict["ok"] and verdict["kind"] != "pillar-changed":
+            self.verdicts[cluster] = verdict
+
     def _list_next_steps(self, plan: SetupPlan, nodes: list[NodeSurvey], has_edit: bool) -> list[str]:
         if self.test or has_edit:
             command = f"salt-call --local corosync_master.setup {shlex.quote(self.target)}"
@@ -213,5 +230,8 @@ class Setup(MasterChange):
             return [format_message("setup/check", cluster=name) for name in clusters]
         call = f"state.apply {','.join(STATES)}" if plan.has_other_states else "state.apply"
         command = self.format_salt(f"{call} {BRIEF_OUTPUT}")
-        probes = [format_message("setup/probe", cluster=name) for name in clusters]
-        return [format_message("setup/apply", command=command), *probes]
+        steps = [format_message("setup/apply-later" if self.verdicts else "setup/apply", command=command)]
+        for name in clusters:
+            key = "setup/probe-later" if name in self.verdicts else "setup/probe"
+            steps.append(format_message(key, cluster=name))
+        return steps

@@ -17,7 +17,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.node import files, subprocesses
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import ClusterConfig, load_config
-from pve_corosync.report import DoneRow
+from pve_corosync.report import DoneRow, Verdict
 from pve_corosync.setup import nodes
 from pve_corosync.setup.deployment import Deployment, MasterDisk
 from pve_corosync.setup.nodes import NodeSurvey
@@ -45,6 +45,7 @@ class MasterChange(BaseBackend):
         self.offline: list[str] = []  #: the other minions that the target matches
         self.done: list[DoneRow] = []  #: the changes, or in a preview those that are due
         self.findings: list[Finding] = []
+        self.verdicts: dict[str, Verdict] = {}  #: of the clusters that are not healthy, by name
         self.step = format_message("setup/survey")
         self.reported_at = 0.0
 

@@ -187,6 +187,8 @@ class ImitatedMaster:
     def run(self, function, *_arguments):
         if function == "corosync.about":
             return {"nodes": {name: {"cluster": name} for name in self.other_clusters}}
+        if function == "corosync.status":
+            return {"verdict": {"kind": "healthy", "ok": True}}
         return self.in_git
 
     def ask(self, target, *_call):
