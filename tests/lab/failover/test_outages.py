@@ -153,10 +153,10 @@ def test_no_failback_leads_migration_onto_a_routed_network_that_is_down(guide):
 def test_a_console_moves_the_names_when_the_lan_is_lost_with_the_master(recommended):
     lab = recommended
     lab.cut("public")
-    code, said = typed(lab, "Master cut off", 0, on="pve2")
+    code, said = typed(lab, "Master cut off", 1, on="pve2")
     assert code == 1 and "public is down" in said
     assert len({ask_console(lab, node)["command"] for node in lab.nodes}) == 1
-    assert typed(lab, "Master cut off", 1, on="pve2")[0] == 0
+    assert typed(lab, "Master cut off", 0, on="pve2")[0] == 0
     assert all(map(lab.healthy, lab.nodes)) and has_names_on(lab, "third")
     heal(lab)
     failback = ask_console(lab, "pve3")["command"]
@@ -169,7 +169,7 @@ def test_three_consoles_end_the_loss_of_both_rings_and_the_lan(recommended):
     lab = recommended
     lose_quorum(lab, "public", *RINGS)
     (command,) = {ask_console(lab, node)["command"] for node in lab.nodes}
-    screens = type_in_turn(lab, shlex.split(commands("Master cut off")[1]))
+    screens = type_in_turn(lab, shlex.split(commands("Master cut off")[0]))
     for node, (code, screen) in screens.items():
         print(f"--- {node}: exit code {code}", screen, sep="\n")
     first, second, third = (flat(screens[node][1]) for node in lab.nodes)

@@ -212,7 +212,7 @@ def test_a_node_alone_does_its_part_and_the_last_one_finishes(lab):
         assert row["result"] is False and not row["changes"], row
         assert "salt-call --local corosync.apply degraded degraded=True" in row["comment"], row
         assert files(lab) == before
-        _, said = typed(lab, "Master cut off", 0, on="pve1")
+        _, said = typed(lab, "Master cut off", 1, on="pve1")
         assert "NO QUORUM" in said and said.count("corosync.apply degraded degraded=True") == 1, said
         code, report = local(lab, "pve1", "corosync.apply", "degraded")
         assert (code, report["result"]) == (1, "refused") and "alone-no-quorum" in [
@@ -224,7 +224,7 @@ def test_a_node_alone_does_its_part_and_the_last_one_finishes(lab):
         assert tested["diffs"] == report["diffs"] and set(report["diffs"]) == {"pve1"}
         code, status = local(lab, "pve1", "corosync.status")
         assert status["matrix"]["pve1"]["pve2"] == {"0": "down", "2": "down"} and status["result"] == "errors"
-        _, said = typed(lab, "Master cut off", 1, on="pve2")
+        _, said = typed(lab, "Master cut off", 0, on="pve2")
         assert "reached, and verified" in said, said
         code, report = local(lab, "pve1", "corosync.apply", "degraded")
         assert (code, report["result"]) == (0, "already"), report

@@ -58,6 +58,9 @@ RUN_ELSEWHERE = {
 #: ``{command: why no test runs it}``
 NOT_RUN = {
     "tests/run": "it runs these tests",
+    "salt-key -L": "it only lists Salt's keys",
+    "salt-key -d pve2": "it is interactive",
+    "salt-key -a pve2": "it is interactive",
     "pvecm expected 1": "the page forbids it",
     "systemctl stop corosync": "the operator's own work on a node; a simulated old file hangs no pmxcfs",
     "ifreload -a": "the operator's own work on a node; the situation changes the simulated addresses instead",
@@ -135,14 +138,19 @@ def play_installation(operator):
     operator.type("salt-run corosync.probe", "done")
 
 
-@situation(README, "Every day")
-def play_overview(operator):
+@situation(README, "The three main uses")
+def play_main_uses(operator):
     operator.start()
-    operator.type("salt-run corosync.status", "ok")
     operator.cut("private")
     operator.type("salt-run corosync.failover", "reached")
     operator.cut()
     operator.type("salt-run corosync.failback", "reached")
+
+
+@situation(README, "Every day")
+def play_overview(operator):
+    operator.start()
+    operator.type("salt-run corosync.status", "ok")
     operator.edit_links("nominal", "private", "public")
     operator.type("salt-run corosync.apply", "reached")
     assert operator.read_links() == ["private", "public"]
@@ -185,7 +193,7 @@ def play_link_down(operator):
 def play_packet_loss(operator):
     world = operator.start()
     world.sim.lose("private", 20)
-    assert operator.type("salt-run corosync.status", "errors")["verdict"]["kind"] == "unstable"
+    assert world.ask_status()["kind"] == "unstable"
     operator.type("salt-run corosync.failover", "reached")
     assert not world.sim.is_disturbed("pve1")
     operator.type("salt-run corosync.failback", "refused")
@@ -207,7 +215,6 @@ def play_master_cut_off(operator):
     world = operator.start()
     world.has_master = False
     operator.cut("private")
-    operator.type("salt-call --local corosync.status", "errors", on=["pve1"])
     failover = "salt-call --local corosync.apply degraded=True"
     operator.type(failover, "waiting", on=["pve1"])
     assert operator.run(failover, on=["pve2", "pve3"])["retcode"] == 0
@@ -220,6 +227,8 @@ def play_master_cut_off(operator):
     world.has_master = False
     world.power_off("pve3")
     operator.cut("private")
+    status = operator.type("salt-call --local corosync.status", "errors", on=["pve1"])
+    assert "skip=pve3" in status["verdict"]["command"]
     operator.run(f"{failover} skip=pve3", on=["pve1", "pve2"])
     world.boot("pve3")
     operator.type("salt-call --local corosync.apply rejoin=True", "reached", on=["pve3"])
@@ -228,8 +237,12 @@ def play_master_cut_off(operator):
     world = operator.start("recommended/3/generated")
     world.has_master = False
     operator.cut("lan")
+    operator.type("salt-call --local corosync.status", "errors", on=["pve1"])
     assert operator.type(failover, "reached", on=["pve1"])["layout"] == "avoid-lan-via-bulk"
     assert {world.sim.nets[daemon.published] for daemon in world.sim.daemons.values()} == {"bulk"}
+    world.has_master = True
+    operator.cut()
+    operator.type("salt-run corosync.failback", "reached")
 
 
 @situation(RUNBOOK, "One node unreachable")
@@ -250,26 +263,50 @@ def play_lost_node(operator):
     world.power_off("pve2")
     operator.type("salt-run corosync.status", "errors")
     assert not world.sim.has_quorum("pve1")
-    operator.type("salt-run corosync.remove pve2 force=remove-no-quorum", "removed")
-    assert world.sim.has_quorum("pve1")
 
-    operator.stack.close()
-    premises = operator.stack.enter_context(open_premises("2Q", "plain"))
+
+def lose_node_with_guests(operator, cluster):
+    """Destroy pve2, which has the HA guest 100 and the guest 101; return the premises."""
+    premises = operator.stack.enter_context(open_premises(cluster, "plain"))
     operator.world = premises.world
     guests = premises.guests
     guests.add("100", "pve2", replica="pve1", has_ha=True)
     guests.add("101", "pve2", replica="pve1")
     premises.lose("pve2")
-    premises.pillar["device"] = False
+    return premises
+
+
+def recover_guests(operator, guests):
     (item,) = operator.type("salt-run corosync.recover 101", "refused")["findings"]
     assert "/etc/pve/nodes/pve1/qemu-server/101.conf" in item["remedy"]
     guests.move("101", "pve1")
     assert guests.is_recovered("100", "pve1")
+
+
+@situation(RUNBOOK, "The survivor has no quorum")
+def play_survivor_without_quorum(operator):
+    premises = lose_node_with_guests(operator, "2")
+    assert premises.list_quorate() == []
+    operator.type("salt-run corosync.remove pve2 force=remove-no-quorum", "removed")
+    assert premises.list_quorate() == ["pve1"]
+    recover_guests(operator, premises.guests)
+    premises.forget("pve2")
+    assert premises.world.ask_status()["kind"] == "healthy"
+
+
+@situation(RUNBOOK, "The survivor has quorum")
+def play_survivor_with_quorum(operator):
+    premises = lose_node_with_guests(operator, "2Q")
+    guests = premises.guests
+    recover_guests(operator, guests)
     for job in ("100-0", "101-0"):
         guests.delete_job(job, "--keep")
     operator.typed.add("pvesr delete 100-0 --keep")
     guests.run_scheduler()
+    premises.pillar["device"] = False
     operator.type("salt-run corosync.remove pve2", "removed")
+    premises.forget("pve2")
+    assert premises.world.ask_status()["kind"] == "healthy"
 
 
 @situation(RUNBOOK, "Split brain")

@@ -1,4 +1,4 @@
-"""The README and docs/install.md show the pillars that setup writes, and docs/uses.md their failovers."""
+"""The README shows the pillar that setup writes, and docs/uses.md their failovers."""
 
 import re
 
@@ -45,13 +45,14 @@ def describe_failover(world, networks):
     return f"`{report['layout']}` | {', '.join(moved)}"
 
 
-@pytest.mark.parametrize(("page", "setup"), [("README.md", "guide/2/generated"), ("docs/install.md", SETUP)])
-def test_the_installed_pillar_is_the_one_that_setup_writes(install, page, setup):
-    _world, text = install(setup)
+def test_the_installed_pillar_is_the_one_that_setup_writes(install):
+    _world, text = install("guide/2/generated")
     written = yaml.safe_load(text.replace("private", "vrack"))["corosync"]
-    shown = yaml.safe_load(re.search(r"(?s)```yaml\n(.*?)```", (REPO / page).read_text(encoding="utf-8"))[1])
+    shown = yaml.safe_load(
+        re.search(r"(?s)```yaml\n(.*?)```", (REPO / "README.md").read_text(encoding="utf-8"))[1]
+    )
     site = {"cluster_name": None, "nodes": None}
-    assert shown.get("corosync", shown) | site == written | site
+    assert shown["corosync"] | site == written | site
 
 
 def test_the_failovers_of_the_installed_pillar_are_those_that_run(install):

@@ -84,10 +84,14 @@ def test_two_links_get_one_tip_for_the_key_and_the_watch(site):
 
 @two_links
 def test_the_pillar_of_the_manual_gives_the_whole_protection(site):
-    page = (REPO / "docs/install.md").read_text(encoding="utf-8")
+    page = (REPO / "README.md").read_text(encoding="utf-8")
+    block = re.search(r"```yaml\n(.*?)```", page, re.S)[1]
+    shown = yaml.safe_load(block.replace("vrack", "ring0").replace("public", "ring1"))["corosync"]
+    for layout in shown["layouts"].values():
+        layout["primary"] = "lan"
     own = {key: site.pillar[key] for key in ("cluster_name", "nodes")}
     site.pillar.clear()
-    apply(site, **own, **yaml.safe_load(re.search(r"```yaml\n(.*?)```", page, re.S)[1]))
+    apply(site, **shown | own)
     receive_beacons(site)
     status = site.status()
     assert summarize(status) == ("lossy-links", 1, []) and not select(status, "ha-unprotected")

@@ -58,10 +58,11 @@ def test_the_readme_installs_with_the_four_commands_that_the_lab_types():
 
 
 def test_the_readme_shows_the_three_main_uses_that_the_lab_types():
-    failover, rebuild, failback = read_commands("README.md")["The three main uses"]
-    assert failover in commands("Fail over", "uses.md")
+    failover, rebuild, failback, orchestration = read_commands("README.md")["The three main uses"]
+    assert failover in commands("Quorum lost")
+    assert orchestration in commands("Fail over", "uses.md")
     assert rebuild in commands("Rebuild a node", "uses.md")
-    assert failback in commands("Return by the pillar", "uses.md")
+    assert failback in commands("Network down with quorum")
 
 
 def test_the_pillar_of_the_readme_loads():

@@ -8,12 +8,13 @@ import shlex
 
 import pytest
 
+from lab.runbook import commands
 from tests.support.printed_commands import SIDES, exists
 
 REPO = pathlib.Path(__file__).resolve().parents[3]
 PAGE = (REPO / "docs" / "runbook.md").read_text()
 SECTIONS = dict(re.findall(r"^## (.+?)\n(.*?)(?=^## |\Z)", PAGE, re.M | re.S))
-COMMANDS = [line.strip() for line in PAGE.splitlines() if line.startswith("    ")]
+COMMANDS = [line for name in SECTIONS for line in commands(name)]
 MASTERS = {"saltutil"}  # what Salt brings
 
 
@@ -35,8 +36,8 @@ def accepted():
 
 def test_every_situation_begins_with_a_command():
     assert len(SECTIONS) >= 12
-    for name, text in SECTIONS.items():
-        assert re.search(r"^    salt", text, re.M), name
+    for name in SECTIONS:
+        assert commands(name)[0].startswith("salt"), name
 
 
 @pytest.mark.parametrize("command", COMMANDS)
@@ -61,8 +62,20 @@ def test_every_line_of_the_table_leads_somewhere():
 
 
 def test_the_way_out_is_one_command():
-    (command,) = re.findall(r"^    (.+)$", SECTIONS["Quorum lost"], re.M)
+    (command,) = commands("Quorum lost")
     assert command == "salt-run corosync.failover"
+
+
+def test_a_console_gets_the_failover_before_status():
+    """Without quorum, status takes seconds that HA's watchdog may not leave."""
+    assert commands("Master cut off") == [
+        "salt-call --local corosync.apply degraded=True",
+        "salt-call --local corosync.status",
+    ]
+
+
+def test_the_sections_that_screens_of_any_release_name_exist():
+    assert {"Master cut off", "Addresses have changed", "Code differs"} <= set(SECTIONS)
 
 
 def test_each_command_is_typed_in_the_lab():
@@ -72,5 +85,4 @@ def test_each_command_is_typed_in_the_lab():
     calls = re.findall(r'\btyped\(\w+, "([^"]+)", (\d)|\bcommands\("([^"]+)"\)\[(\d)\]', code)
     done = {(name or other, int(number or place)) for name, number, other, place in calls}
     done |= {(name, 0) for name in re.findall(r'types\(\*commands\("([^"]+)"\)', code)}
-    lines = {name: re.findall(r"^    (.+)$", text, re.M) for name, text in SECTIONS.items()}
-    assert {lines[name][number] for name, number in done} == set(COMMANDS)
+    assert {commands(name)[number] for name, number in done} == set(COMMANDS)
