@@ -1,6 +1,7 @@
 """The session of the README: recorded in the lab as it happens, and drawn from the recording.
 
-The vRack is cut; the status says what to type, and the cluster fails over.
+The cluster has the README's pillar, but still its only link. The vRack is cut; the status says what to type,
+and the cluster fails over.
 """
 
 import argparse
@@ -9,6 +10,7 @@ import fcntl
 import json
 import os
 import pty
+import re
 import struct
 import subprocess
 import sys
@@ -16,7 +18,7 @@ import termios
 import time
 from pathlib import Path
 
-from lab import base, host, picture
+from lab import base, host, picture, seed
 from lab.cluster import MASTER, Lab, LabError, wait_for
 
 DOCS = Path(__file__).resolve().parent.parent / "docs"
@@ -73,11 +75,23 @@ class Recorder:
         return "\n".join(self.lines) + "\n"
 
 
+def use_readme_pillar(lab: Lab) -> None:
+    """Mount the README's pillar over the lab's own, which is read-only."""
+    readme = (DOCS.parent / "README.md").read_text(encoding="utf-8")
+    (pillar,) = re.findall(r"```yaml\n(.*?)```", readme, re.S)
+    lab.exec(MASTER, ["mkdir", "/srv/readme"], check=True)
+    lab.write(MASTER, "/srv/readme/corosync.sls", pillar)
+    lab.write(MASTER, "/srv/readme/top.sls", lab.read(MASTER, f"{seed.PILLAR}/top.sls"))
+    lab.exec(MASTER, ["mount", "--bind", "/srv/readme", seed.PILLAR], check=True)
+    lab.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)
+
+
 def record(lab):
     """Return the recording of the story on a lab that is not up yet."""
     host.prepare()
     base.provide(lab.suite)
     lab.up()
+    use_readme_pillar(lab)
     lab.cut("vrack")
     wait_for(lambda: not any(map(lab.quorate, lab.nodes)), 60, what="both nodes to lose quorum")
     recorder = Recorder()
