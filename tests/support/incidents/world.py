@@ -185,7 +185,8 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
     def service_start(self, name, unit):
         """The start of pve-cluster starts a stopped Corosync, too."""
         daemon = self.sim.daemons[name]
-        daemon.mounted |= unit == "pve-cluster"
+        if unit == "pve-cluster":
+            self.sim.start_pmxcfs(name)
         if unit == "corosync" or not daemon.runs and daemon.unit != "active":
             outages.boot(self.sim, name)
 

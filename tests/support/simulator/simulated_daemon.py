@@ -137,6 +137,7 @@ class Daemon:
         self.name, self.number, self.nodeid = name, number, nodeid(number)
         self.cluster = text
         self.mounted = True  # /etc/pve
+        self.local_mode = False  # pmxcfs -l
         self.hung = self.full = False  # its /etc/pve, its disk
         self.off = False  # without power; a minion can be silent without that
         self.boot, self.booted = "a", -UPTIME_S  # which boot, and since when
@@ -166,6 +167,8 @@ class Daemon:
         self.local, self.text, self.crypt = text, text, self.key
         self.version, self.links, self.options = read(text)
         self.votes, self.needs = votes_of(text)
+        self.expected = None  # by pvecm expected
+        self.first_key = self.key
         self.ports = {n: port(n, self.options) for n in self.links}
         self.cluster_name = name_of(text)
         self.runs, self.refused = True, False
@@ -218,6 +221,7 @@ class Daemon:
         self.ports = {n: self.ports[n] if n in self.links else port(n, options) for n in links}
         self.version, self.links, self.options, self.refused = version, links, options, False
         self.votes, self.needs = votes_of(self.local)
+        self.expected = None
         self.crypt = self.key
         if self.qdevice["active"] and "\n  device {" not in self.local:
             self.stop_qdevice()

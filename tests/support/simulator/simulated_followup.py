@@ -113,6 +113,7 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
         if refusal := self.run_on_node(name, write_guard.check_address, address):
             return refusal
         self.break_tasks(name)
+        self.sim.start_pmxcfs(name)
         self.sim.daemons[name].published = address
         self.due.add(name)
         if after is None:

@@ -27,7 +27,7 @@ from pve_corosync.cluster.networks.external_servers import describe_servers
 from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.pillar.layout import Layout, Link, Member
 
-from tests.support.simulator.simulated_daemon import Daemon, file_facts, nodeid, version_of
+from tests.support.simulator.simulated_daemon import Daemon, file_facts, nodeid, version_of, votes_of
 from tests.support.simulator.simulated_firewall import Firewalls
 from tests.support.simulator.simulated_network import DEFAULT_MTU, STALLING_LOSS, TRIPS_PER_WRITE, Networks
 from tests.support.simulator.simulated_pongs import PongCounts
@@ -346,16 +346,44 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
 
     def settle(self):
         """Let pmxcfs do what it does when nodes have met: the newest cluster file reaches those with quorum,
-        and their local files; no daemon reloads it."""
+        and their local files; no daemon reloads it. A lone pmxcfs has met nobody, so a local edit stays."""
         for group in self.partitions():
-            there = [self.daemons[name] for name in group if self.daemons[name].mounted]
+            self._raise_expected(group)
+            daemons = [self.daemons[name] for name in group]
+            there = [daemon for daemon in daemons if daemon.mounted and not daemon.local_mode]
             if not there or not self.quorate(group):
                 continue
             newest = max((daemon.cluster for daemon in there), key=version_of)
             for daemon in there:
                 daemon.cluster = newest
+                if len(there) == 1 and version_of(newest) == version_of(daemon.local):
+                    continue
                 if version_of(newest) >= version_of(daemon.local) and not daemon.full:
                     daemon.local = newest
+
+    def start_pmxcfs(self, name):
+        """At its start, pmxcfs replaces a local file that is not newer, and has it reloaded (pmxcfs.c)."""
+        daemon = self.daemons[name]
+        daemon.mounted, daemon.local_mode = True, False
+        if not (daemon.cluster and daemon.local) or daemon.cluster == daemon.local or daemon.full:
+            return
+        if version_of(daemon.cluster) >= version_of(daemon.local):
+            daemon.local = daemon.cluster
+            self.change(self.find_partition(name))
+
+    def expect_votes(self, name, votes):
+        """Type ``pvecm expected`` on a node. It holds for its membership, until the next reload or start."""
+        for member in self.find_partition(name):
+            self.daemons[member].expected = votes
+            self.daemons[member].needs = votes // 2 + 1
+
+    def _raise_expected(self, group):
+        """A member that expects all votes ends the ``pvecm expected`` of the others."""
+        daemons = [self.daemons[name] for name in group]
+        for daemon in daemons:
+            if daemon.expected and not all(other.expected for other in daemons):
+                daemon.expected = None
+                daemon.needs = votes_of(daemon.text)[1]
 
     def quorate(self, group):
         """Whether a group has enough votes, by what its daemons run."""
@@ -485,6 +513,10 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
         found = self._facts(name, group or [name])
         me = self.daemons[name]
         self.show_qdevice(name, group, found)
+        if me.expected:
+            found["quorum"] |= dict.fromkeys(("expected", "highest_expected"), me.expected)
+        if "two_node: 1" in me.text:
+            found["quorum"]["flags"].insert(0, "2Node")
         if not me.runs:
             unit = {"version": "3.1.7", "state": me.unit}
             found.update(runtime=None, quorum=None, links={}, corosync=unit)
@@ -498,7 +530,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
         found["pmxcfs"] = {
             "state": "hung" if me.hung else "mounted" if mounted else "not mounted",
             "mounted": mounted,
-            "writable": mounted and (me.cluster is None or me.runs and self.quorate(group)),
+            "writable": mounted and (me.cluster is None or me.local_mode or me.runs and self.quorate(group)),
             "members": self.members(name, group) if mounted and me.cluster else None,
         }
         return found
@@ -512,6 +544,8 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
         """What ``/etc/pve/.members`` has on a node, which is in that group."""
         group = self.find_partition(name) if group is None else group
         me, names = self.daemons[name], self.names()
+        if me.local_mode:
+            return {"nodename": name, "version": 0, "cluster": None, "nodelist": {}}
         cluster = {"name": me.cluster_name, "version": me.version, "nodes": len(me.votes)}
         rows = {
             n: {"id": d.nodeid, "online": n in group, "ip": d.published or names[n]}
