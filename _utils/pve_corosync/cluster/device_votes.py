@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.conf_copies import View
 from pve_corosync.cluster.node import Node
 from pve_corosync.texts import parse_integer
 
@@ -18,7 +19,10 @@ SECTION = "quorum.device"
 
 def count_expected(cluster: Cluster) -> int:
     """Return the votes that Corosync expects of the device in the cluster's file."""
-    view = cluster.view
+    return count_in_file(cluster.view)
+
+
+def count_in_file(view: View) -> int:
     if not view.qdevice:
         return 0
     votes = parse_integer(view.device.get("votes"))

@@ -27,7 +27,13 @@ from pve_corosync.rules import votes
 from pve_corosync.rules.networks import describe_repair
 
 #: reasons that only a repair of the network, or of an unreachable node, removes.
-CONNECTIVITY_REASONS = ("corosync-stopped", "goal-cannot-carry", "node-silent", "nothing-to-add")
+CONNECTIVITY_REASONS = (
+    "corosync-stopped",
+    "ends-quorum",
+    "goal-cannot-carry",
+    "node-silent",
+    "nothing-to-add",
+)
 
 
 def diagnose_mixed_clusters(diagnosis: Diagnosis) -> Conclusion | None:

@@ -34,7 +34,7 @@ from pve_corosync.plan.plan import Plan, Step, Wait
 from pve_corosync.report import Verdict
 
 #: findings that an operator expects when a node is told to proceed without its peers.
-EXPECTED_CODES = ("node-skipped", "skip-no-quorum", "quorum-not-expected")
+EXPECTED_CODES = ("node-skipped", "skip-no-quorum", "ends-quorum", "quorum-not-expected")
 #: findings that come only from planning as if the unstable networks were cut.
 PRETENDED_CODES = ("no-quorum", "absent-member")
 

@@ -1,0 +1,102 @@
+"""A quorum that somebody has restored by hand, and the plans that would end it. Pure.
+
+At each reload, Corosync forgets ``pvecm expected``, and takes the votes and ``two_node`` from the file
+(corosync exec/votequorum.c: votequorum_refresh_config, calculate_quorum).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from pve_corosync.cluster import conf_copies, device_votes
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.conf_copies import View
+from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.topology import Topology
+from pve_corosync.conf.startup_settings import list_enabled_options, waits_for_all
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.rules.conf_copies import in_file
+from pve_corosync.texts import parse_integer
+
+ENDS_QUORUM = "ends-quorum"
+
+
+def check_plan(view: Topology, text: str) -> Finding | None:
+    """Return the error on a plan that leaves no partition with quorum, where there is one now.
+
+    :param text: the last file that the plan loads.
+    """
+    cluster = view.cluster
+    if cluster.is_rolling_back:
+        return None
+    file = conf_copies.read(text)[0]
+    starts = cluster.strategy == "restart" and not view.outage()[1]["kept"]
+    for group in view.predict_memberships(view.goal):
+        if _has_quorum(cluster, file, group, starts):
+            return None
+    return find_forced_quorum(cluster, file, starts)
+
+
+def find_forced_quorum(cluster: Cluster, file: View, starts: bool = False) -> Finding | None:
+    """Return the error on loading a file, if no present membership keeps its quorum with that file.
+
+    :param starts: Corosync loads it by a restart.
+    """
+    quorate = [node for node in cluster.members.values() if node.quorate and node.members]
+    if not quorate or not file:
+        return None
+    for node in quorate:
+        members = [row["name"] for row in file.nodes if row["nodeid"] in node.members]
+        if not members or _has_quorum(cluster, file, members, starts):
+            return None
+    away = [row["name"] for row in file.nodes if row["name"] not in members]
+    if not away:
+        return None
+    if _has_quorum(cluster, file, members):
+        return found(ENDS_QUORUM, "restart", nodes=members, away=away, setting="wait_for_all")
+    if not (setting := _name_setting(node, file)):
+        return None
+    cause = format_message("forced-quorum", nodes=members, away=away, setting=setting)
+    variant = "edit" if node.conf and _has_quorum(cluster, node.conf, members) else ""
+    words = {"cause": cause, "in_file": in_file(cluster)}
+    return found(ENDS_QUORUM, variant, nodes=members, away=away, setting=setting, words=words)
+
+
+def _has_quorum(cluster: Cluster, file: View, group: Collection[str], starts: bool = False) -> bool:
+    """Return whether nodes that all see each other have quorum by a file."""
+    votes = sum(row["votes"] for row in file.nodes if row["name"] in group)
+    if file.qdevice:
+        votes += device_votes.predict(cluster, group)
+    expected = _count_expected(file)
+    options = list_enabled_options(file.quorum)
+    if starts and waits_for_all(file.quorum):
+        return votes >= expected
+    if "auto_tie_breaker" in options and 2 * votes == expected:
+        return any(cluster.node(name).quorate for name in group)
+    return 2 * votes > expected or ("two_node" in options and len(group) <= 2)
+
+
+def _count_expected(file: View) -> int:
+    listed = sum(row["votes"] for row in file.nodes) + device_votes.count_in_file(file)
+    return parse_integer(file.quorum.get("expected_votes")) or listed
+
+
+def _name_setting(node: Node, file: View) -> str:
+    """Return the setting by which a node's daemon needs fewer votes than with a file; "" if none does."""
+    votes = {int(nodeid): count for nodeid, count in (node.quorum.get("votes") or {}).items()}
+    expected = node.quorum.get("expected")
+    if "2Node" in (node.quorum.get("flags") or ()):
+        return "two_node"
+    if any(votes.get(row["nodeid"], 0) > row["votes"] for row in file.nodes):
+        return "quorum_votes"
+    if not expected or expected >= _count_expected(file):
+        return ""
+    if len(node.nodelist) < len(file.nodes):
+        return "nodelist"
+    if node.conf.qdevice != file.qdevice:
+        return device_votes.SECTION
+    for key in ("expected_votes", "last_man_standing"):
+        if parse_integer(node.conf.quorum.get(key)):
+            return key
+    return f"pvecm expected {expected}"

@@ -1,0 +1,129 @@
+"""No command and no screen takes away a quorum that somebody has restored by hand."""
+
+import pytest
+
+from tests.support.simulator.simulated_daemon import version_of
+
+pytestmark = pytest.mark.slow
+
+TWO_NODE = ("quorum {\n", "quorum {\n  two_node: 1\n")
+#: how the owner has restored quorum -> his edit of the local file, and the setting that screens must name.
+REPAIRS = {
+    "expected": (None, "pvecm expected 1"),
+    "two-node": (TWO_NODE, "two_node"),
+    "arbiter-gone": (TWO_NODE, "two_node"),
+    "second-vote": (("quorum_votes: 1", "quorum_votes: 2"), "quorum_votes"),
+    "literal": (("quorum {\n", "quorum {\n  expected_votes: 1\n"), "expected_votes"),
+}
+FAILOVER = "salt-run corosync.failover degraded"
+
+
+@pytest.fixture
+def survivor(plain_world):
+    """Return a function that opens a pair whose second node is off and skipped, after one of REPAIRS."""
+
+    def open_survivor(repair):
+        world = plain_world()
+        first = world.sim.daemons["pve1"]
+        plain = first.local
+        if repair == "arbiter-gone":
+            world.sim.add_qdevice("mute")
+            world.sim.stop_qdevice("pve1")
+        world.power_off("pve2")
+        world.pillar["skip"] = ["pve2"]
+        if edit := REPAIRS[repair][0]:
+            first.start(plain.replace(*edit, 1))
+        if repair in ("expected", "arbiter-gone"):
+            world.sim.expect_votes("pve1", 1)
+        world.settle()
+        assert world.sim.has_quorum("pve1") and (first.local != first.cluster) == bool(edit)
+        return world
+
+    return open_survivor
+
+
+def find_errors(report):
+    return {item["code"]: item for item in report["findings"] if item["severity"] == "error"}
+
+
+def publish_local_file(world):
+    first = world.sim.daemons["pve1"]
+    version = version_of(first.local)
+    first.cluster = first.local.replace(f"config_version: {version}", f"config_version: {version + 1}")
+    world.settle()
+    world.sim.change(["pve1"])
+
+
+def test_a_lone_pmxcfs_replaces_the_local_edit_only_when_it_starts(survivor):
+    world = survivor("two-node")
+    world.sim.start_pmxcfs("pve1")
+    assert not world.sim.has_quorum("pve1")
+
+
+@pytest.mark.parametrize("repair", REPAIRS)
+def test_no_way_in_reloads_the_survivor(survivor, repair):
+    world = survivor(repair)
+    first = world.sim.daemons["pve1"]
+    before = first.local, first.cluster, first.starts
+    for line in (
+        FAILOVER,
+        "salt-run corosync.restart",
+        "salt-call --local corosync.apply degraded degraded=True",
+    ):
+        (report,) = world.type(line, ["pve1"])
+        assert find_errors(report)["ends-quorum"]["data"]["setting"] == REPAIRS[repair][1], line
+    world.type("salt-run corosync.failback skip=pve2")
+    world.type("salt-run corosync.move_primary nominal")
+    world.highstate("pve1")
+    world.pillar["watch"] = {"failover": True, "home": "auto"}
+    for _check in range(3):
+        world.type("salt-run corosync.watch_look")
+        world.nodes.sleep(60)
+    assert world.sim.has_quorum("pve1") and (first.local, first.cluster, first.starts) == before
+
+
+@pytest.mark.parametrize("code", ["ends-quorum", "skip-no-quorum"])
+def test_the_refusal_yields_to_force(survivor, code):
+    world = survivor("two-node")
+    world.type(f"salt-run corosync.apply force={code}")
+    assert "two_node" not in world.sim.daemons["pve1"].text
+
+
+@pytest.mark.parametrize("repair", ["expected", "two-node", "second-vote"])
+def test_the_run_is_accepted_once_the_other_node_is_back(survivor, repair):
+    world = survivor(repair)
+    world.boot("pve2")
+    world.settle()
+    del world.pillar["skip"]
+    assert world.type(FAILOVER)[0]["retcode"] == 0
+    assert world.sim.partitions() == [["pve1", "pve2"]]
+
+
+def test_two_node_in_the_cluster_file_outlasts_a_reload_but_no_restart(survivor):
+    world = survivor("two-node")
+    publish_local_file(world)
+    assert "ends-quorum" in find_errors(world.type("salt-run corosync.restart")[0])
+    assert world.type("salt-run corosync.apply degraded")[0]["retcode"] == 0
+    assert world.sim.has_quorum("pve1")
+
+
+@pytest.fixture
+def cut_pair(plain_world):
+    """The only link is down, and pve1 expects one vote."""
+    world = plain_world()
+    world.sim.dead.add("vrack")
+    world.sim.expect_votes("pve1", 1)
+    world.settle()
+    return world
+
+
+def test_a_failover_that_reconnects_the_nodes_is_not_refused(cut_pair):
+    assert cut_pair.follow(cut_pair.ask_status()["command"])["retcode"] == 0
+    assert cut_pair.sim.partitions() == [["pve1", "pve2"]]
+
+
+def test_a_failover_that_reconnects_nobody_is_refused(cut_pair):
+    cut_pair.sim.dead.add("public")
+    assert not cut_pair.ask_status()["command"]
+    assert cut_pair.type(FAILOVER)[0]["result"] == "refused"
+    assert cut_pair.sim.has_quorum("pve1")
