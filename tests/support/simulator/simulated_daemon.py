@@ -62,14 +62,20 @@ def count_section_votes(text):
     return int(votes[1]) if votes else text.count("  node {\n") - 1
 
 
+@functools.lru_cache
+def read_expected_votes(text):
+    """A file's ``quorum.expected_votes``; 0 if it has none."""
+    said = re.search(r"^\s*expected_votes: (\d+)$", text, re.M)
+    return int(said[1]) if said else 0
+
+
 def votes_of(text):
     """``({node: votes}, votes that make a quorum)`` of a file."""
     votes = {}
     for block in re.findall(r"^\s*node \{\n(.*?)\}", text, re.M | re.S):
         keys = dict(re.findall(r"(\S+): (\S+)", block))
         votes[keys["name"]] = int(keys.get("quorum_votes", 1))
-    said = re.search(r"^\s*expected_votes: (\d+)$", text, re.M)
-    expected = int(said.group(1)) if said else sum(votes.values()) + count_section_votes(text)
+    expected = read_expected_votes(text) or sum(votes.values()) + count_section_votes(text)
     return votes, 1 if re.search(r"^\s*two_node: 1$", text, re.M) else expected // 2 + 1
 
 

@@ -27,7 +27,14 @@ from pve_corosync.cluster.networks.external_servers import describe_servers
 from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.pillar.layout import Layout, Link, Member
 
-from tests.support.simulator.simulated_daemon import Daemon, file_facts, nodeid, version_of, votes_of
+from tests.support.simulator.simulated_daemon import (
+    Daemon,
+    file_facts,
+    nodeid,
+    read_expected_votes,
+    version_of,
+    votes_of,
+)
 from tests.support.simulator.simulated_firewall import Firewalls
 from tests.support.simulator.simulated_network import DEFAULT_MTU, STALLING_LOSS, TRIPS_PER_WRITE, Networks
 from tests.support.simulator.simulated_pongs import PongCounts
@@ -513,8 +520,10 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
         found = self._facts(name, group or [name])
         me = self.daemons[name]
         self.show_qdevice(name, group, found)
-        if me.expected:
-            found["quorum"] |= dict.fromkeys(("expected", "highest_expected"), me.expected)
+        if expected := me.expected or read_expected_votes(me.text):
+            found["quorum"] |= dict.fromkeys(("expected", "highest_expected"), expected)
+        if me.runs and me.key != me.first_key:
+            found["has_newer_key"] = True
         if "two_node: 1" in me.text:
             found["quorum"]["flags"].insert(0, "2Node")
         if not me.runs:
