@@ -32,16 +32,24 @@ class Node:
 
 def show_key_as_roots(node: Node) -> None:
     """Let a process without root find the cluster's key owned by root, to whom it cannot give the file."""
-    key, chown = f"{node.root}/{cluster.AUTHKEY}", os.chown
+    key, chown, stat = f"{node.root}/{cluster.AUTHKEY}", os.chown, os.stat
+
+    def is_key(status):
+        try:
+            return os.path.samestat(status, stat(key))
+        except OSError:  # a node that is freshly installed has none
+            return False
 
     def with_owner(read_status):
         def read(path, **how):
             status = read_status(path, **how)
-            return os.stat_result([*status[:4], 0, 0, *status[6:]]) if path == key else status
+            is_roots = is_key(status) if isinstance(path, int) else path == key
+            return os.stat_result([*status[:4], 0, 0, *status[6:]]) if is_roots else status
 
         return read
 
     os.stat, os.lstat = with_owner(os.stat), with_owner(os.lstat)
+    os.fstat = with_owner(os.fstat)
     os.chown = lambda path, *owner, **how: None if path == key else chown(path, *owner, **how)
 
 
