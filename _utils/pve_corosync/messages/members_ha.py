@@ -1,8 +1,8 @@
 """Messages about HA's manager, and about guests and HA during a reboot."""
 
 TEXT = """
-ha-manager-stuck | HA has no manager at work (the last was on {node}), so it starts, moves and recovers no guest
-    -> on {place}: journalctl -u pve-ha-crm -n 20. If it says that a guest's configuration file does not exist, move the file back there
+ha-manager-stuck | HA has no working manager (the last was on {node}), so it cannot start, move or recover guests
+    -> if HA's services were stopped on purpose, start them on every node: systemctl start pve-ha-lrm; then on every node: systemctl start pve-ha-crm. Otherwise, on {place}: journalctl -u pve-ha-crm -n 20. If it says that a guest's configuration file does not exist, move the file back there
 reboot-unread/watchdog | not known whether HA is armed on {members:and}, and resets {members:it|them} without quorum
     -> bring back {members:and} first: {salt-run:corosync.status}
 reboot-fence | without quorum, HA resets {nodes:and} after 60 s

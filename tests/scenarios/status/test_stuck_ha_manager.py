@@ -1,6 +1,7 @@
 """A cluster whose HA manager does no work is not healthy, and its runs pass all the same."""
 
 import pytest
+from pve_corosync import render
 
 from tests.support.simulator.network_designs import DESIGNS, build_site
 
@@ -26,6 +27,14 @@ def test_status_names_the_managers_log(site):
         (item,) = list_warnings(report)
         assert item["data"] == {"node": "pve2"} and "journalctl -u pve-ha-crm" in item["remedy"]
         assert report["verdict"]["kind"] == "wrong" and item["text"] in report["verdict"]["text"]
+
+
+def test_status_says_how_to_start_daemons_that_were_stopped_on_purpose(site):
+    for daemon in site.sim.daemons.values():
+        daemon.ha["armed"] = False
+    for report in (site.status(), site.type("salt-call --local corosync.status", "pve1")):
+        screen = " ".join(" ".join(render.format_report({"do": "status"} | report)).split())
+        assert screen.index("systemctl start pve-ha-lrm") < screen.index("systemctl start pve-ha-crm")
 
 
 def test_runs_warn_and_pass(site):
