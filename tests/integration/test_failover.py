@@ -18,8 +18,8 @@ def test_failover_and_failback_take_one_command_each(site):
     ret = site.text("corosync.failover", "test=True")
     assert ret.returncode == 0 and PUBLIC in ret.stdout and site.files() == before, ret
     ret = site.text("corosync.failover")
-    assert ret.returncode == 0 and "QUORUM IS BACK after" in ret.stderr, ret
-    assert ret.stdout.startswith("prod has quorum on degraded, but"), ret
+    assert ret.returncode == 0 and "QUORUM IS BACK" in ret.stderr, ret
+    assert ret.stdout.startswith("prod failed over to public at"), ret
     assert len(ret.stdout.splitlines()) <= 15, ret  # the progress above it grows on a slow machine
     (run,) = site.run("corosync.journal").data["runs"]
     assert (run["result"], len(run["phases"])) == ("reached", 6), "all phases are one run"

@@ -30,10 +30,10 @@ def test_failover_a_second_run_and_the_way_home(site):
     site.cut("vrack")
     ret = site.run("state.orchestrate", "orch.failover")
     assert ret.returncode == 0 and states(ret)["1 links"]["changes"]["steps"], ret
-    assert "QUORUM IS BACK after" in ret.stderr and "reached and verified" in ret.stdout
-    last = " ".join(ret.stderr.split()).rpartition("prod has quorum on degraded")[2]
+    assert "QUORUM IS BACK" in ret.stderr and "reached and verified" in ret.stdout
+    last = " ".join(ret.stderr.split()).rpartition("prod failed over to public")[2]
     verdict, _, warning = last.partition(" WARNING: ")
-    assert verdict.endswith("salt-run corosync.failback") and "Repair vrack" in verdict, ret.stderr
+    assert verdict.endswith("salt-run corosync.failback") and "vrack is repaired" in verdict, ret.stderr
     assert warning.startswith("migration and replication share public with Corosync's last link. To limit")
     assert warning.endswith("give replication jobs a `rate`.")
     reached, before = site.files(), site.run("corosync.journal").data["runs"]

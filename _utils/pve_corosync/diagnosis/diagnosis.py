@@ -24,7 +24,7 @@ from pve_corosync.diagnosis.failback_wait import list_uptimes
 from pve_corosync.diagnosis.failover_search import Failover, search_failover
 from pve_corosync.diagnosis.pillar_edit import PillarEdit, find_pillar_edit
 from pve_corosync.findings import Finding, errors
-from pve_corosync.messages import format_message
+from pve_corosync.messages import format_message, name_nodes
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
@@ -262,7 +262,7 @@ class Diagnosis:
         nodes = sorted(set[str]().union(*pairs))
         common_nodes = set(pairs[0]).intersection(*pairs)
         if len(pairs) == len(nodes) * (len(nodes) - 1) // 2:
-            return format_message("down", networks=networks, nodes=nodes)
+            return format_message("down", networks=networks, nodes=name_nodes(nodes, self.layout.nodes))
         if len(common_nodes) == 1 and set(nodes) >= set(self.topology.running):
             # a console tests only its own paths, so the fault may be anywhere
             is_located = all(self.networks.is_up(name, {*nodes} - common_nodes) for name in networks)
@@ -299,10 +299,10 @@ class Diagnosis:
         if not self.active_layout:
             return ""
         last_run = next((row for row in self.past_runs if row["result"] == "reached"), PastRun())
-        since = self.format_since(
-            last_run.get("ended_at") if last_run.get("layout") == self.active_layout else None
-        )
-        return format_message("place", layout=self.active_layout, since=since)
+        since = last_run.get("begun_at") if last_run.get("layout") == self.active_layout else None
+        if (pin := self.position.pin) and pin.layout == self.active_layout:
+            since = pin.since  # when the links changed; a later run to the same layout keeps it
+        return format_message("place", layout=self.active_layout, since=self.format_since(since))
 
     def format_since(self, at: float | None) -> str:
         return format_message("since", time=self.format_time(at)) if at else ""

@@ -156,11 +156,25 @@ def diagnose_counting_link(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def _advise_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> Conclusion:
-    text, notes = _describe_repair(diagnosis, down), _describe_unanswered(diagnosis)
+    notes = _describe_unanswered(diagnosis)
     if not (diagnosis.active_layout or list_replaced_networks(diagnosis.topology.cluster)):
-        return Conclusion(KIND, text, notes=notes)
-    text = format_message("dead-link/home", sentence=text)
+        return Conclusion(KIND, _describe_repair(diagnosis, down), notes=notes)
+    text = _describe_failback(diagnosis, down)
     return Conclusion(KIND, text, diagnosis.layout_command(diagnosis.wanted), notes, after_repair=[*down])
+
+
+def _describe_failback(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> str:
+    """Name the failover first if it has dealt with the fault: nothing uses the networks that are down."""
+    view = diagnosis.networks
+    pin = diagnosis.position.pin
+    left = {name for name in view.left if not view.list_blocked_ports(name)}
+    is_dealt_with = left.issuperset(down) and not _list_services(diagnosis, down)
+    if not (pin and pin.layout == diagnosis.active_layout and is_dealt_with):
+        return format_message("dead-link/home", sentence=_describe_repair(diagnosis, down))
+    primary = diagnosis.layouts[pin.layout].primary
+    target = pin.layout if primary == diagnosis.layouts[diagnosis.wanted].primary else primary
+    fields = _describe_failure(diagnosis, down) | {"target": target, "time": diagnosis.format_time(pin.since)}
+    return diagnosis.format_message("dead-link/failed-over", **fields)
 
 
 def _has_other_obstacle(diagnosis: Diagnosis) -> bool:

@@ -190,6 +190,8 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
                 "network-fails/without", network=network, nodes=list(failover.skip_reasons), why=cause
             )
         return format_message("network-fails/refused", network=network, why=cause)
+    if outage.ok is None and (down := sorted(diagnosis.networks.down.keys() - {network})):
+        return format_message("network-fails/no-spare", network=network, down=down)
     if not failover.layout:
         return format_message(
             "network-fails/none" if outage.failover else "network-fails/kept", network=network

@@ -26,11 +26,12 @@ A command begins with one of :data:`PROGRAMS`.
 from __future__ import annotations
 
 import importlib
+import math
 import pkgutil
 import re
 import shlex
 import string
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 
 from pve_corosync import commands, timespec
@@ -83,7 +84,7 @@ class _MessageFormatter(string.Formatter):
         if spec == "duration":
             return timespec.format_duration(value)
         if spec in ("and", "or"):
-            return join_names(value, spec)
+            return join_names(map(str, value), spec)
         if isinstance(value, str) or not isinstance(value, Iterable):
             return format(value, spec)
         rows = [*value]
@@ -146,6 +147,19 @@ def join_names(names: Iterable[str], conjunction: str = "and") -> str:
     """Join names as in a sentence: ``pve1, pve2 and pve3``."""
     *first, last = [*names] or [""]
     return f"{', '.join(first)} {conjunction} {last}" if first else last
+
+
+def name_nodes(nodes: Collection[str], everyone: Iterable[str]) -> list[str]:
+    """Return the sorted names, or the words "all nodes" in place of a whole cluster of more than two."""
+    return [format_message("all-nodes")] if len(nodes) > 2 and {*nodes} >= {*everyone} else sorted(nodes)
+
+
+def join_pairs(pairs: Collection[Sequence[str]], everyone: Iterable[str]) -> str:
+    """Return what follows "between": ``pve1-pve2, pve1-pve3``, or the nodes if it is each pair of them."""
+    nodes = set[str]().union(*pairs)
+    if len({*map(frozenset, pairs)}) == math.comb(len(nodes), 2):
+        return join_names(name_nodes(nodes, everyone))
+    return ", ".join(map("-".join, pairs))
 
 
 def pluralize(subjects: Collection[str] | int, singular: str, plural: str) -> str:

@@ -11,7 +11,8 @@ network-fails/failed | if {network} fails, a failover to {networks:and} would no
 network-fails/cards | if {network} fails, a failover to {networks:and} helps only while {cards:and} {cards:works|work}: both networks need {cards:it|them}
 network-fails/unstable | if {network} fails, a failover to {networks:and} may not work: {fault}
 network-fails/kept | if {network} fails, quorum stays
-network-fails/none | if {network} fails, no layout of the pillar helps
+network-fails/none | if {network} fails, no layout has another network to fail over to
+network-fails/no-spare | {network} has no spare network while {down:and} {down:is|are} down
 network-fails/refused | if {network} fails, every failover is refused: {why}
 network-fails/without | if {network} fails, a failover leaves out {nodes:and}: {why}
 """  # noqa: E501

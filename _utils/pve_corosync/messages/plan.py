@@ -6,12 +6,12 @@ apart | {groups}
 apart/pairs | the pairs {pairs}
 
 # what a step does, and what it costs
-step | make all copies equal, and reload
+step | make all copies of corosync.conf equal, and reload
 step/add | add link {link} on {network}
-step/add-quick | add link {link} on {network} (fast ping)
+step/add-quick | add link {link} on {network} (with fast pings)
 step/remove | remove link {link} ({network})
-step/options | set the options of link {links}
-step/options-first | set the options of link {links} (in part, so that no link drops)
+step/options | change the settings of {links:link|links} {links:and}
+step/options-first | begin to change the settings of {links:link|links} {links:and}
 step/prefer | prefer link {link} ({network})
 step/backup | keep link {link} ({network}) as a backup
 step/trial | test {network} with writes
@@ -83,8 +83,8 @@ restart-outage/rolling | Corosync restarts node by node; after each restart, quo
     -> a run with strategy=live reaches the layout without an outage, if that is possible
 restart-outage/together | Corosync restarts on all nodes at once; quorum is back after about {quorum_s} s, /etc/pve after about {pve_s} s
     -> a run with strategy=live reaches the layout without an outage, if that is possible
-link-block | if Corosync takes no reload over {networks:and}, the nodes drop its packets there until step {number} is done, for at most {seconds} s; this can cost a node its quorum for about {loss_s:.0f} s
-link-block/spare | if Corosync takes no reload over {networks:and}, the nodes drop its packets there until step {number} is done, for at most {seconds} s; the other links keep the quorum
+link-block | if Corosync cannot reload because of {networks:and}, the nodes drop its packets there until step {number} is done, for at most {seconds} s; this can cost a node its quorum for about {loss_s:.0f} s
+link-block/spare | if Corosync cannot reload because of {networks:and}, the nodes drop its packets there until step {number} is done, for at most {seconds} s; the other links keep the quorum
 backup-link-closed | the links were changed without a backup link, because UDP port {ports} did not pass the test
     -> before the next change, open UDP 5405-5412 between the nodes
 absent-member | {node} is skipped, but its Corosync is connected: it gets the changes made through /etc/pve, and only the other nodes confirm its links

@@ -237,8 +237,8 @@ failover-none/unlisted | {networks:and} {networks:is|are} down, and a failover c
     -> add the nodes' addresses on {networks:and} to `addresses` in the pillar and run this again, or repair {networks:it|them}
 change-on-node | {text} on {node}
 phase-under-way | under way
-quorum-back | QUORUM IS BACK after {seconds:.0f} s
-writes-back | /etc/pve takes writes again after {seconds:.0f} s
+quorum-back | QUORUM IS BACK
+writes-back | /etc/pve is writable again
 asking | {cluster} -> {layout}: asking {nodes} nodes, at most {seconds:g} s
 planning-again | a network went down: planning again
 planning-again/etc-pve | /etc/pve answers again: planning the rest

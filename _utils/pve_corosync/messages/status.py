@@ -19,21 +19,21 @@ link-bond/ovs | link {link} ({network}) is on {bond} with slow LACP on {nodes:an
     -> link {link} needs fast LACP: add `other_config:lacp-time=fast` to ovs_options of {bond} on {nodes:and}, and set it on the switch
 network-unlisted | no failover can move {users} off {subnet}, because the pillar lacks that network
     -> add it to each node's `addresses`: {which}
-layout-no-fallback | leave_lossy_links has no effect: no link of layout {layout} has another one to yield to
+layout-no-fallback | leave_lossy_links has no effect: no link of layout {layout} has a fallback link
     -> add a second link that is not optional: docs/links.md
 link-unprotected | leave_lossy_links cannot protect link {link} ({network}), because it has its own {own:and}
     -> remove {options:and} from corosync:layouts:{layout}:links:{link}
-timers-unattended | if {fallbacks:and} {fallbacks:fails|fail}, no watch lifts the timers of leave_lossy_links: each short fault of {network} then stops writes for {seconds} s
+timers-unattended | if {fallbacks:and} {fallbacks:fails|fail}, no watch removes the strict ping settings of leave_lossy_links: each short fault of {network} then stops writes for {seconds} s
     -> arm the watch: if {fallbacks:and} {fallbacks:fails|fail}, each short fault of {network} stops writes for {seconds} s, until you type on one node: {console}
-timers-unattended/master | if {fallbacks:and} {fallbacks:fails|fail}, the master is cut off and cannot lift the timers of leave_lossy_links: each short fault of {network} then stops writes for {seconds} s
+timers-unattended/master | if {fallbacks:and} {fallbacks:fails|fail}, the master is cut off and cannot remove the strict ping settings of leave_lossy_links: each short fault of {network} then stops writes for {seconds} s
     -> if {fallbacks:and} {fallbacks:fails|fail}, the master is cut off. Each short fault of {network} then stops writes for {seconds} s, until you type on one node: {console}
 layout-stale | layout {layout} does not help if {network} fails: it has no link on a network that can take over
     -> correct or remove corosync:layouts:{layout}; without it, a failover derives a layout
 layout-stale/names | layout {layout} does not help if {network} fails: it puts the node names on {network}
 layout-stale/cards | layout {layout} may not help if {network} fails: {spares:and} {spares:is|are} on the same cards
     -> use {better} in corosync:layouts:{layout}, or remove that layout
-latency-hidden | if {network} becomes slow, its average latency of 2048 pings hardly shows it
-    -> link {link} hides slow pings: write out its default `ping_precision: 64`
+latency-hidden | if {network} becomes slow, the latency metric hardly shows it, because Corosync averages it over 2048 pings
+    -> if you graph the latency, add `ping_precision: 64` to corosync:layouts:{layout}:links:{link}
 package-fault | corosync before {mended} on {nodes:and}: {fault}
     -> upgrade Corosync node by node: salt {minion} pkg.install corosync refresh=True
 arbiter-none | if one of the two nodes fails, the other loses quorum too; a QDevice prevents that (nodes.md in the manual)

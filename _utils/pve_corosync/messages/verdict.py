@@ -5,6 +5,7 @@ TEXT = """
 quorum | has quorum
 quorum/none | has NO QUORUM
 quorum/unknown | does not answer
+all-nodes | all nodes
 since |  since {time}
 down | {networks:and} {networks:is|are} down between {nodes:and}
 down/node | {networks:and} {networks:is|are} down on {node}
@@ -45,18 +46,18 @@ unheard/code-note | {nodes:and} {nodes:answers|answer} but {nodes:lacks|lack} th
 unheard/facts | {nodes:and} {nodes:responds|respond}, but {nodes:does|do} not report {nodes:its|their} state
 
 # who answers
-unreachable | {cluster}: the master cannot reach {nodes:and}. Is it cut off itself?
+unreachable | {cluster}: the master cannot reach {nodes:and}. Check the master's own network.
 unreachable/ssh | If SSH works, check with salt-ssh before you change anything:
 unreachable/console | Otherwise, on a node's console:
 unknown | {cluster}: {unheard}. Nothing else is known.
-code | {cluster} {quorum}, but {nodes:and} {nodes:runs|run} another version of this project than the master. No run starts until this is fixed.
-code/master | {cluster} {quorum}, but the master runs another version of this project than the nodes. No run starts until this is fixed.
+code | {cluster} {quorum}, but {nodes:and} {nodes:runs|run} another version of pve-corosync than the master. Changes are refused until this is fixed.
+code/master | {cluster} {quorum}, but the master runs another version of pve-corosync than the nodes. Changes are refused until this is fixed.
 code/again | If that changes nothing, the master has the older version: {salt-run:saltutil.sync_all}
 code/installed | Check that file_roots has the folder `states` from salt-run corosync.about, then sync:
-upgrade | {cluster}: an upgrade of this project is under way on {nodes:and}. Check again in a few seconds:
+upgrade | {cluster}: an upgrade of pve-corosync is under way on {nodes:and}. Check again in a few seconds:
 silent | {cluster} has quorum, but {unheard}.
 silent/off | {cluster} has quorum, but {unheard}. Look at the console: is {nodes:it|one} off, or cut off?
-silent/without | No run starts meanwhile; to fail over or back without {nodes:it|them}: {how}. For remove, rebuild and device, list {nodes:it|them} in corosync:skip
+silent/without | Until {nodes:it answers|they answer}, changes are refused. To fail over or back without {nodes:it|them}: {how}. For remove, rebuild and device, list {nodes:it|them} in corosync:skip
 silent/member | Corosync runs on {nodes:and}, so do not reboot {nodes:it|them}. On the console: systemctl status salt-minion
 silent/member-ssh | Corosync runs on {nodes:and}, so do not reboot {nodes:it|them}. On the console: systemctl status ssh
 accept | Or its minion has another id now: correct corosync:nodes:{node}:minion
@@ -76,7 +77,7 @@ hung/stop | Stop it first; {nodes:and} {nodes:has|have} an older corosync.conf:
 split | EACH SIDE HAS QUORUM in {cluster}, a {why}.
 split/merge | Stop the guests that run on both sides. Then merge them:
 split/master | Stop the guests that run on both sides. Then merge them, on the master:
-split/none | No layout of the pillar joins them now.
+split/none | No failover can connect the two sides now.
 split/repair | Repair {networks:and} only after that: when the sides meet, only one keeps its changes.
 split/wait | Do not repair the network before that: when the sides meet, only one keeps its changes.
 two | The pillar of {cluster} has the nodes of two clusters: {groups}. Give each cluster a pillar of its own.
@@ -108,16 +109,16 @@ price/runtime-unreadable | Corosync hangs
 price/cut-off | cut off
 price/other | see below
 blocked | Repair this first: {why}.
-blocked/or | Or repair what keeps layout {layout} from helping: {why}.
+blocked/or | Or repair this, so that a failover to {layout} can work: {why}.
 blocked/differ | First make corosync.conf equal on {nodes:and}:
 blocked/moved | First give the other nodes the new addresses of {nodes:and}:
-blocked/timers | First lift the timers of leave_lossy_links, or {nodes:and} would start on the lossy fallback:
+blocked/timers | First remove the strict ping settings of leave_lossy_links, or {nodes:and} would start on a link that loses packets:
 blocked/start | Start Corosync on {nodes:and} first:
-blocked/code | Give {nodes:and} the code first:
+blocked/code | First sync the pve-corosync modules to {nodes:and}:
 blocked/key | Accept its key first:
 blocked/off | Look at the console of {nodes:and}. If {nodes:it|one} is off, boot it before you change anything.
 blocked/member | Corosync runs on {nodes:and}, so do not reboot {nodes:it|them}. Make {nodes:it|them} answer again:
-blocked/console | Or go on from {nodes:its console|their consoles}:
+blocked/console | Or continue from {nodes:its console|their consoles}:
 blocked/runs | If {nodes:it|one} runs, type there: salt-call --local corosync.status
 blocked/runs-all | If all nodes run, check this node's own cables and firewall. If only ssh fails: see "Master cut off" in runbook.md in the manual.
 blocked/qdevice | The QDevice's vote is missing. Start corosync-qdevice on {nodes:and}:
@@ -129,9 +130,9 @@ detached/then | Then status names the command that moves the links and names:
 detached/on-console | Then see "Addresses have changed" in runbook.md in the manual.
 detached/carrier | {places:and} {places:has|have} no carrier. Check the cable, and the switch or node at its other end.
 detached/interface | {interface} of {node}
-repair | No layout helps now: repair {networks:and}.
-repair/one | No layout helps now: repair {networks:or}. One of them is enough.
-repair/votes | No layout helps now.
+repair | No failover can help now: repair {networks:and}.
+repair/one | No failover can help now: repair {networks:or}. One of them is enough.
+repair/votes | No failover can help now.
 
 # why a failover is named
 advice/down | {networks:and} {networks:is|are} down
@@ -142,8 +143,8 @@ advice/none | no network is down
 # with quorum
 read-only/hangs | {cluster} has quorum, but /etc/pve hangs on {nodes:and}. Check its service:
 paused | {cluster} {quorum}, but {fault}. A pause takes links down and stalls writes, and no failover helps. Look for swapping, or a lack of CPU time:
-read-only/refused | {cluster} has quorum, but {fault}. Unless quorum has only just returned, it needs a restart, as after a full disk. Guests keep running:
-read-only/full | {cluster} has quorum, but {fault}. Make room first:
+read-only/refused | {cluster} has quorum, but {fault}. Unless quorum has only just returned, restart pmxcfs. Guests keep running:
+read-only/full | {cluster} has quorum, but {fault}. Free some disk space first:
 read-only/then | Then restart pmxcfs, which does not recover by itself:
 read-only/nodes | {cluster} has quorum, but {fault}. Check disk and pmxcfs:
 read-only/stalls | {cluster} has quorum, but writes to /etc/pve hang on {nodes:and}. Corosync can stay stuck after packet loss, and then repeats "Retransmit List". Read the logs:
@@ -158,8 +159,9 @@ unstable/repair | No other network is better: {repair}.
 unstable/stop | {others:and} can write again if you stop Corosync on {nodes:and}, which then {nodes:has|have} no quorum.{price}
 unstable/stop/ha |  HA THEN RESETS {nodes:and}, with {nodes:its|their} guests; after the boot, stop Corosync again.
 dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
-counting | {cluster} has quorum. Link {link} ({network}) answers again, and Corosync takes it back within {seconds} s.
+counting | {cluster} has quorum. Link {link} ({network}) answers again, and Corosync reconnects it within {seconds} s.
 dead-link/risk | ; some nodes have one link left
+dead-link/failed-over | {cluster} failed over to {target} at {time} and has quorum, but {cause}{risk}. When {networks:and} {networks:is|are} repaired, fail back:
 dead-link/home | {sentence} Then fail back:
 dead-link/until-then | {sentence} Until then, fail over:
 dead-link/move | {cluster} has quorum{place}, but {cause}, which stops {users:and}{risk}. Fail over:
@@ -179,14 +181,14 @@ ha/reset/stalls | HA is armed: {nodes:and} {nodes:resets|reset} {nodes:itself|th
 ha/reset/untimed | HA is armed: {nodes:and} {nodes:resets|reset} {nodes:itself|themselves} about {seconds} s after the loss of quorum.
 ha/maintenance | {node} is in HA's maintenance mode, so HA keeps its guests elsewhere. To end that:
 ha/run | {cluster} has quorum, but the last run ({run}) could not re-arm HA. Check it:
-run | {cluster} has quorum, but {ended}. Go on:
+run | {cluster} has quorum, but {ended}. To continue:
 run/past | Note: {ended}: {show}
-run/again | To go on with it:
-run/backup | {cluster} has quorum, but the change to {layout} is not finished: a backup link on {networks:and} is left. Go on:
+run/again | To continue that run:
+run/backup | {cluster} has quorum, but the change to {layout} is not finished: a backup link on {networks:and} is left. To finish it:
 rollback | {cluster} {quorum}, and the nodes are rolling back a change by themselves, now {nodes:and}. Wait for that to finish:
 rollback/due | {cluster} {quorum}. {network} failed during the change to {layout}, so Corosync stays off it, and the nodes are rolling back to {target} by themselves. That begins within {seconds} s:
-run/guard-blocks | Note: {network} failed during a change, so the guard on {nodes:and} blocks its link, even after a repair. Only if {network} is repaired, lift the block on each node:
-run/guard-fired | Note: {network} failed during a change, so the guard on {nodes:and} has stopped that change. Only if {network} is repaired, end it on each node:
+run/guard-blocks | Note: {network} failed during a change, so the write guard on {nodes:and} blocks its link, even after a repair. Only if {network} is repaired, remove the block on each node:
+run/guard-fired | Note: {network} failed during a change, so the write guard on {nodes:and} has stopped that change. Only if {network} is repaired, end the write guard on each node:
 run/home | Or fail back to {layout}:
 run/show | What it did: {show}
 next | {cluster} works until the next start of Corosync: on {nodes:and} {why}.
@@ -205,13 +207,13 @@ edit/names | {cluster} has quorum, and the pillar {changes}. It also moves the n
 edit/add | adds link {link} on {new}
 edit/remove | removes link {link} on {old}
 edit/move | moves link {link} from {old} to {new}
-changed/timers | {cluster} has quorum, but leave_lossy_links is not in effect: it is new, or a link was down. To set its timers now:
-changed/what | Not as in the pillar: {what}
+changed/timers | {cluster} has quorum, but leave_lossy_links is not in effect: it is new, or a link was down. To apply its strict ping settings now:
+changed/what | Different from the pillar: {what}
 open | {cluster} has quorum, but its checklist fails: {why}. To finish, run:
 away | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between all nodes{time}. Fail back to {layout}:
-away/unproven | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up again, but not proven yet. Fail back to {layout} after {time} more without a fault ({rule}):
+away/unproven | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up again, but not yet known to be stable. Fail back to {layout} after {time} more without a fault ({rule}):
 away/some | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between {between:and}{time}. Fail back to {layout}:
-away/unseen | {cluster} has quorum{place}. Nothing shows whether {networks:and} {networks:is|are} repaired. Test it: {probe}; if it passes, fail back to {layout}:
+away/unseen | {cluster} has quorum{place}. It is not known whether {networks:and} {networks:is|are} repaired. Test it: {probe}; if it passes, fail back to {layout}:
 hosts-rewritten | {cluster} has quorum, but /etc/hosts of {nodes:and} was rewritten since the failover. Point the names to {network} again:
 hosts-rewritten/cause | another formula or cloud-init manages that file, and will do it again: see docs/master.md
 away/missed | {cluster} has quorum, and {networks:and} {networks:is|are} up between all nodes; {nodes:and} missed the failover. Fail back to {layout}:
@@ -226,13 +228,13 @@ healthy | {cluster} is healthy on {layout}: {count} nodes, quorum, {networks:and
 healthy/alone | {cluster} is healthy on {layout}: {between:and} alone has quorum, {skipped:and} {skipped:is|are} skipped.
 healthy/single | {cluster} is healthy on {layout}: {between:and} is its only node, and has quorum.
 healthy/without | {cluster} is healthy on {layout} without {skipped:and}: {count} nodes, quorum, {networks:and} up.
-skipped | {node} is skipped, and is no member now: no guest can start there. The cluster has {votes} {votes:vote|votes}, and needs {needed}.
+skipped | {node} is skipped, and is not a member now: no guest can start there. The cluster has {votes} {votes:vote|votes}, and needs {needed}.
 skipped/member | {node} is skipped, but votes as a member. It is not checked, and no failover moves its node name.
 health/nodes | {nodes:and} {nodes:has|have} not reported quorum and a writable /etc/pve
 health/unwritten | {nodes:and} {nodes:has|have} not reported whether writes to /etc/pve succeed
 health/membership | not all nodes see each other
 health/flaps | all links keep failing between {pairs:and}, as on an overloaded node
-health/layout | it runs {links:and}, which is no layout of the pillar
+health/layout | it runs {links:and}, which matches no layout of the pillar
 health/compare | No node has a record of a failover. To compare the links with the pillar:
 health/network | {network} does not work between all nodes
 health/disks | {node} lacks disks of {guests:guest|guests} {guests:and}
@@ -249,7 +251,7 @@ ended | the last run ({what}, {when}) {how}
 ended/failed | failed
 ended/not-true | ended with a failed check
 ended/interrupted | was interrupted
-ended/broken-off | was broken off
+ended/broken-off | ended unexpectedly
 ended/apply | to {layout}
 ended/device | of the quorum device
 ended/reboot | to reboot {node}

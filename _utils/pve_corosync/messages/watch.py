@@ -5,7 +5,7 @@ TEXT = """
 cause/quorum | {cause}; no quorum
 cause/quorum-of | {cause}; no quorum on {nodes:and}
 cause/stalls | {cause}; writes stall
-cause/may-stall | {cause}; Corosync sends on it
+cause/may-stall | {cause}; Corosync is using that network
 cause/fixed-users | {cause} (no failover can move {users:and})
 cause/no-link | some nodes have no link in common
 cause/not-up | {nodes:and} {nodes:does|do} not answer
@@ -22,10 +22,10 @@ watch-run-under-way/master | a run is under way on this master
 watch-run-under-way/other-master | the watch of another master has changed the links, and may still be at work
 watch-silent/skipped | there is no quorum without {nodes:and}, which {nodes:is|are} skipped
     -> {salt-run:corosync.status}
-watch-silent/upgrade | an upgrade of this project is under way on {nodes:and}: the watch checks again
+watch-silent/upgrade | an upgrade of pve-corosync is under way on {nodes:and}: the watch checks again
     -> {salt-run:corosync.status}
 watch-silent | {nodes:and} {nodes:does|do} not answer: offline, or unreachable from the master
-    -> bring {nodes:it|them} back; to go on without {nodes:it|them}: corosync:skip in the pillar
+    -> bring {nodes:it|them} back; to continue without {nodes:it|them}, add {nodes:it|them} to corosync:skip in the pillar
 watch-daemon | Corosync does not answer on {nodes:and}
     -> {salt-run:corosync.status}
 watch-busy | Corosync is busy on {nodes:and}; checking again
@@ -44,14 +44,14 @@ watch-failover | {cause}; failing over to {layout}
 watch-go-on | {cause}; moving to layout {layout}
 watch-home | {cause}; failing back to {layout}
 
-# it changes the timers of leave_lossy_links
-watch-lift-timers | {cause}; lifting the timers of leave_lossy_links from link {links}, so that a short fault there stays short
-watch-lift-timers/again | finishing the change of the timers of link {links}
-watch-timers-wait | {networks:and} {networks:is|are} up again; the timers of leave_lossy_links return to link {links} in {time} if that lasts
-watch-restore-timers | {networks:and} {networks:has|have} been stable; restoring the timers of leave_lossy_links on link {links}
-watch-restore-timers/again | finishing the change of the timers of link {links}
-watch-refused/timers | the timers of leave_lossy_links could not be changed: {why}
-timers/changed | the timers of leave_lossy_links are changed (config_version {version})
+# it changes the strict ping settings of leave_lossy_links
+watch-lift-timers | {cause}; removing the strict ping settings from link {links}, so that a few lost pings cannot take down the last link
+watch-lift-timers/again | finishing the change of the ping settings of link {links}
+watch-timers-wait | {networks:and} {networks:is|are} up again; the strict ping settings return to link {links} in {time} if that lasts
+watch-restore-timers | {networks:and} {networks:has|have} been stable; restoring the strict ping settings on link {links}
+watch-restore-timers/again | finishing the change of the ping settings of link {links}
+watch-refused/timers | the strict ping settings could not be changed: {why}
+timers/changed | the strict ping settings are changed (config_version {version})
 
 # it brings back a skipped node
 watch-rejoin | {node} has missed a change; starting its Corosync with the current corosync.conf
@@ -76,16 +76,16 @@ watch-nothing-left/no-layout | {cause}; no failover would help
     -> {salt-run:corosync.status}
 watch-same-network | {cause}; layout {layout} needs the same network
     -> {salt-run:corosync.status}
-watch-same-network/unstable | {cause}; layout {layout} prefers {network}, which is no better choice
+watch-same-network/unstable | {cause}; layout {layout} prefers {network}, which is no better
     -> {salt-run:corosync.status}
 watch-too-many | {cause}; {used} failovers in 24 hours, at most {most} are allowed
 watch-between | no layout of the pillar is active
     -> {salt-run:corosync.plan}
-watch-between/names | the links of layout {layout} run, but some node names are on {networks:and}, which the watch cannot test
+watch-between/names | the links of layout {layout} are active, but some node names are on {networks:and}, which the watch cannot test
     -> {salt-run:corosync.status}
-watch-between/astray | the links of layout {layout} run, but node names are still on {networks:and}
+watch-between/astray | the links of layout {layout} are active, but node names are still on {networks:and}
     -> {salt-run:corosync.status}
-watch-by-hand | layout {layout} was set manually; the watch leaves it
+watch-by-hand | layout {layout} was set manually, so the watch does not fail back
     -> to fail back: {salt-run:corosync.failback}
 watch-unseen | cannot see when {networks:and} {networks:is|are} repaired: layout {layout} has no link there, and a ping shows nothing
     -> add a link over {networks:and} to corosync:layouts:{layout}:links
@@ -97,7 +97,7 @@ watch-ha/late | the change may cost {loss:g} s of quorum, and the HA watchdog on
 
 # nothing to do
 watch-healthy | layout {layout} is healthy; no action needed
-watch-backup-dead/slight | {cause}; that alone starts no failover
+watch-backup-dead/slight | {cause}; the watch does not fail over for that alone
     -> {salt-run:corosync.status}
 watch-backup-dead/congested | {cause}; only single packets are lost, and writes work
     -> {salt-run:corosync.status}
@@ -141,7 +141,7 @@ master-inside | the Salt master runs on {node}, so HA may reset it in the middle
     -> move the master out of the cluster: docs/install.md
 master-inside/guest | the Salt master is guest {guest} of this cluster: without quorum it cannot start, and HA may reset its node
 master-disk-low/space | the Salt master has only {percent} % of the space free in {folder}; with a full disk, it runs no check and no failover
-    -> make room on the master: df -h {folder}
+    -> free some disk space on the master: df -h {folder}
 master-disk-low/inodes | the Salt master has only {percent} % of the inodes free in {folder}; without any, it runs no check and no failover
     -> find and delete many small files on the master: df -i {folder}
 
@@ -162,7 +162,7 @@ watch/last | {ago} ago: {why}{remedy}
 watch/last-waits | {ago} ago: waiting for the time of the failback
 watch/remedy |  -> {remedy}
 watch-unchecked | the last check of the watch ended {ago} ago; it would miss an outage
-    -> to see what stops a check: {salt-run:corosync.watch_look}
+    -> to see why the checks fail: {salt-run:corosync.watch_look}
 watch-unchecked/never | events arrive, but no check of the watch has ended yet; it would miss an outage
 watch-unchecked/node | the watch has not checked {node} for {ago}; it would miss an outage
     -> on the master: systemctl status salt-master; {salt-run:corosync.watch_look}

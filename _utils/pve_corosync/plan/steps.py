@@ -131,7 +131,7 @@ class Builder:
             connected = link_timers.skip_counting(connected, link_timers.list_slow_links(step.conf))
         self._add(
             step,
-            text=self._text(step, before, quick, more, is_halfway),
+            text=self._text(step, old, before, quick, more, is_halfway),
             wait=Wait(connected, quorate and not alone and not nodes, act == "cluster"),
             deadline_s=self._extend_deadline(step, connected),
             cost=self._cost(step, quick, alone or bool(nodes)),
@@ -412,6 +412,7 @@ class Builder:
     def _text(
         self,
         step: Step,
+        old: conf.Document,
         before: list[Links],
         quick: list[int],
         more: dict[str, str | None],
@@ -425,7 +426,11 @@ class Builder:
             for n in step.add
         ]
         backup = self.backup if names.keys() == self.goal.keys() else set()  # until then it has the traffic
-        if changed := [number for number in step.change if number not in backup]:
+        changed = [number for number in step.change if number not in backup]
+        preferred = _find_preferred(self.doc)
+        if changed and preferred in names and preferred != _find_preferred(old):
+            parts.append(format_message("step/prefer", link=preferred, network=names[preferred]))
+        elif changed:
             key = "step/options-first" if is_halfway else "step/options"
             parts.append(format_message(key, links=changed))
         parts += [format_message("step/backup", link=n, network=names[n]) for n in step.change if n in backup]
@@ -456,6 +461,11 @@ class Builder:
 
 def _rank(wanted: Wanted) -> list[int]:
     return rank_links({number: options for number, (_, options) in wanted.items()})
+
+
+def _find_preferred(doc: conf.Document) -> int | None:
+    ranked = rank_links({number: link["options"] for number, link in doc.links().items()})
+    return ranked[0] if ranked else None
 
 
 def _outrank(wanted: Wanted, winners: Collection[int], losers: Collection[int]) -> Wanted:

@@ -27,7 +27,8 @@ def format_status(report: Report) -> list[Block]:
     overview = ["active layout: " + (", ".join(report.get("in_force", [])) or no_layout)]
     overview += _format_traffic(report)
     overview += _format_next_outage(verdict)
-    findings = report.get("findings", [])
+    # the average latency matters only to those who graph the metrics
+    findings = [item for item in report.get("findings", []) if item["code"] != "latency-hidden"]
     if protection := report.get("protection"):
         overview += wrap_text(f"protection: {protection['text']}", "    ")
         findings = [item for item in findings if item["code"] != "link-alone"]

@@ -70,11 +70,11 @@ class ProgressScreen:
         if self.elapsed() - self._last_write > SLOW_S:
             self._show_detail(text)
 
-    def show_quorum_back(self, seconds: float) -> None:
-        self._show_line(format_message("quorum-back", seconds=seconds))
+    def show_quorum_back(self) -> None:
+        self._show_line(format_message("quorum-back"))
 
-    def show_writable(self, seconds: float) -> None:
-        self._show_line(format_message("writes-back", seconds=seconds))
+    def show_writable(self) -> None:
+        self._show_line(format_message("writes-back"))
 
     def _show_detail(self, text: str) -> None:
         if text.strip():

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
+from pve_corosync.messages import join_names, join_pairs, name_nodes
 from pve_corosync.render.tables import fits_width, format_flag, format_table
 from pve_corosync.render.wrapping import get_width, limit_width, wrap_text
 
@@ -103,18 +104,25 @@ def _format_links(row: dict | None, peer: str) -> str:
     return ", ".join(states) or "none"
 
 
+def _describe_link(states: dict[tuple[str, str], str], nodes: Iterable[str]) -> str:
+    """Say between which nodes a link is down. A pair is down if either of its ends reports that."""
+    down = sorted({tuple(sorted(pair)) for pair, state in states.items() if state != "connected"})
+    if not down:
+        return "up"
+    if "connected" not in states.values():  # nodes that do not report get a line of their own
+        return f"DOWN between {join_names(name_nodes(set[str]().union(*down), nodes))}"
+    return f"DOWN between {join_pairs(down, nodes)}"
+
+
 def _format_down_pairs(matrix: dict[str, Any]) -> list[str]:
-    links: dict[int, list[tuple[str, str]]] = {}
+    links: dict[int, dict[tuple[str, str], str]] = {}
     for source, row in matrix.items():
         for peer, states in (row or {}).items():
             for number, state in states.items():
-                links.setdefault(number, []).append((f"{source}->{peer}", state))
+                links.setdefault(number, {})[source, peer] = state
     lines = []
     for number, rows in sorted(links.items()):
-        down_pairs = [pair for pair, state in rows if state != "connected"]
-        down = f"; DOWN: {', '.join(down_pairs)}" if down_pairs else ""
-        text = f"link {number}: {len(rows) - len(down_pairs)} of {len(rows)} ways connected{down}"
-        lines += wrap_text(text, "    ")
+        lines += wrap_text(f"link {number}: {_describe_link(rows, matrix)}", "    ")
     if unreported := [name for name, row in matrix.items() if row is None]:
         lines += wrap_text(f"no report from {', '.join(unreported)}", "    ")
     return lines

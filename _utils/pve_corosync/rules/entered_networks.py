@@ -13,6 +13,7 @@ from pve_corosync.cluster.networks import traffic
 from pve_corosync.cluster.networks.reach import NetworkView, view_networks
 from pve_corosync.cluster.topology import Links, address_sets, links_in
 from pve_corosync.findings import Finding, found
+from pve_corosync.messages import join_pairs
 from pve_corosync.pillar.link_options import rank_links
 
 
@@ -52,7 +53,7 @@ def check_entered_networks(cluster: Cluster) -> Iterator[Finding]:
         if network == cluster.layout.primary and not pairs:
             pairs = _list_cut_skipped(view, network)
         if pairs:
-            words = {"layout": cluster.layout.name, "between": ", ".join(map("-".join, pairs))}
+            words = {"layout": cluster.layout.name, "between": join_pairs(pairs, cluster.layout.nodes)}
             yield found("primary-dead", role.value, words=words, network=network, pairs=[*map(list, pairs)])
 
 

@@ -11,6 +11,7 @@ from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.networks import quality, reach
 from pve_corosync.findings import Finding, found
+from pve_corosync.messages import join_pairs
 from pve_corosync.pillar import lossy_links
 
 
@@ -34,6 +35,7 @@ def check_slow_links(cluster: Cluster) -> Iterator[Finding]:
         pairs.setdefault((code, number, network), []).append(pair)
     for (code, number, network), affected in pairs.items():
         data: dict[str, Any] = {"link": number, "network": network, "pairs": [*map("-".join, affected)]}
+        data["words"] = {"pairs": join_pairs(affected, cluster.layout.nodes)}
         if code != "link-lossy":
             nodes = map(cluster.node, itertools.chain(*affected))
             data["seconds"] = math.ceil(max(node.slow_links.get(number, 0) for node in nodes))

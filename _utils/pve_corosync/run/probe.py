@@ -24,7 +24,7 @@ from pve_corosync.cluster.networks import reach
 from pve_corosync.cluster.networks.quality import LOW_MTU, Quality, estimate_loss
 from pve_corosync.cluster.step_outcome import StepOutcome
 from pve_corosync.findings import Finding, errors, found, ordered
-from pve_corosync.messages import format_message
+from pve_corosync.messages import format_message, join_pairs
 from pve_corosync.pillar import link_options
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Plan, Step
@@ -250,7 +250,7 @@ def _shut(link: LinkTest, ways: list[Way], every: list[Way], cluster: Cluster) -
     if dead:
         severity = min(shut[way] for way in shut if way.pair in dead)  # an error counts
         nodes = [node for node in sorted(link.addresses) if any(node in pair for pair in dead)]
-        pairs = ["-".join(pair) for pair in dead]
+        pairs = join_pairs(dead, cluster.layout.nodes)
         command = commands.salt(map(cluster.get_minion, nodes), "state.apply corosync.firewall")
         yield _on(
             link, "port-filtered", "down", nodes, severity, network=link.network, pairs=pairs, command=command

@@ -96,8 +96,8 @@ class ProgressBackend:
         lost = self.quorum_lost or outcome.get("without_quorum_s")
         if lost and not self.quorum_after_s and outcome["seen"].get("quorate") is True:
             self.quorum_after_s = self.screen.elapsed()
-            self.screen.show_quorum_back(self.quorum_after_s)
+            self.screen.show_quorum_back()
         # rely on a step's write test: the mode bits show writable some seconds too early
         if "writable" in outcome["seconds"] and self.quorum_after_s and not self.writable_after_s:
             self.writable_after_s = self.screen.elapsed()
-            self.screen.show_writable(self.writable_after_s)
+            self.screen.show_writable()

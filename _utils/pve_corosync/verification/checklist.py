@@ -21,7 +21,7 @@ from pve_corosync.cluster.responses import shorten_error
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import has_options
 from pve_corosync.findings import Finding, found
-from pve_corosync.messages import format_message
+from pve_corosync.messages import format_message, join_pairs
 from pve_corosync.pillar import link_options, lossy_links
 from pve_corosync.pillar.keys import KNET_MTU
 from pve_corosync.plan import link_timers, phases
@@ -126,7 +126,7 @@ def accept_dead_backups(
     links = cluster.links
     down = cluster.not_connected()
     layout = cluster.layout
-    dead: dict[int, set[str]] = {}
+    dead: dict[int, set[tuple[str, ...]]] = {}
     for number, one, two in down:
         link = links[number]
         is_counting = number in cluster.list_counting(one, two)
@@ -134,15 +134,16 @@ def accept_dead_backups(
         if needed or links.keys().isdisjoint(cluster.connected(one, two)):
             return items, []
         if not is_counting:
-            dead.setdefault(number, set()).add("-".join(sorted((one, two))))
+            dead.setdefault(number, set()).add(tuple(sorted((one, two))))
     if not down or set(layout.nodes) - {*cluster.members, *cluster.skip}:
         return items, []
     findings = [item for item in knet.check_slow_links(cluster) if item["code"] != "link-no-fallback"]
     for number, pairs in sorted(dead.items()):
         network = links[number].network
         severity = "info" if links[number].optional else "warning"
-        data: dict[str, Any] = {"link": number, "network": network, "pairs": sorted(pairs)}
-        findings.append(found("link-dead", severity=severity, **data))
+        data: dict[str, Any] = {"link": number, "network": network, "pairs": sorted(map("-".join, pairs))}
+        words = {"pairs": join_pairs(sorted(pairs), layout.nodes)}
+        findings.append(found("link-dead", severity=severity, words=words, **data))
     which = ", ".join(f"link {number} {one}->{two}" for number, one, two in down)
     seen = f"not connected, but no pair depends on it: {which}"
     return [_accepted(item, seen) if item["item"] == CONNECTED else item for item in items], findings

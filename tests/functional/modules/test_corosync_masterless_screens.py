@@ -45,7 +45,7 @@ def test_no_console_is_named_again_once_all_have_finished(pair):
         node.daemon(dead_links=[0, 2])
     lines = screen(pair, "apply", "degraded", degraded=True, patience=0.2)
     assert lines[0].startswith("prod has NO QUORUM") and DEGRADED not in "\n".join(lines)
-    assert "No layout helps now: repair vrack or public." in " ".join(lines)
+    assert "No failover can help now: repair vrack or public." in " ".join(lines)
 
 
 def test_a_minion_id_that_the_pillar_does_not_know_stops_no_work_on_the_node(pair):

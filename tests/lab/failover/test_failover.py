@@ -29,8 +29,8 @@ def test_a_lost_card_is_one_command(cluster):
     cluster.lose_card("pve2", "vrack")
     wait_for(lambda: not any(map(cluster.quorate, cluster.nodes)), 40, what="the nodes to lose quorum")
     code, said = typed(cluster, "Network card failed", 0)
-    assert code == 0 and said.startswith("prod has quorum on degraded"), said
-    assert "epair vrack" in said, said
+    assert code == 0 and said.startswith("prod failed over to public at"), said
+    assert "When vrack is repaired" in " ".join(said.split()), said
     healthy(cluster)
     assert addresses(cluster) == DEGRADED
 
@@ -55,7 +55,9 @@ def test_a_run_whose_master_process_was_killed_is_gone_on_with(cluster):
     _, report = run(cluster, "corosync.status")
     assert "run-dead" in codes(report, "info") and "run-busy" not in codes(report)
     code, said = typed(cluster, "Run interrupted", 0)
-    assert code == 1 and "Fail over: salt-run corosync.failover" in said and "was broken off" in said, said
+    assert code == 1 and "Fail over: salt-run corosync.failover" in said and "ended unexpectedly" in said, (
+        said
+    )
     assert typed(cluster, "Run interrupted", 1)[0] == 0
     name = run(cluster, "corosync.journal", "last=1")[1]["runs"][0]["jid"]
     code, said = typed(cluster, "Run interrupted", 2, instead=[("20261126031200000000", name)])

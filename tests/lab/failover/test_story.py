@@ -66,7 +66,7 @@ def test_the_vrack_fails_and_the_cluster_fails_over_and_back(lab):
 
     code, said = story.fails_over()
     assert code == 0 and "checks passed" in said, said
-    assert re.search(r"QUORUM IS BACK after \d+ s", said), said
+    assert re.search(r"\d+ s +QUORUM IS BACK", said), said
     report = re.split(r"(?m)^ *\d+ s  ", said)[0]  # without the progress, which grows on a slow machine
     assert len(report.rstrip().splitlines()) <= 19, said  # four are about the replication that HA holds
     healthy(lab)
@@ -80,7 +80,7 @@ def test_the_vrack_fails_and_the_cluster_fails_over_and_back(lab):
     assert code == 0 and "nothing was changed" in flat(said), said
     with story.act("A failback is refused while the vRack is down", 10):
         code, said = story.types(commands("Network down with quorum")[0])
-        assert code == 1 and said.startswith("prod has quorum on degraded since"), said
+        assert code == 1 and said.startswith("prod failed over to public at"), said
         assert "some nodes have one link left" in flat(said), said
         code, said = story.types(commands("Network down with quorum")[1])
     assert code == 1 and "goal-cannot-carry" in said and "1 DOWN" in said, said

@@ -65,6 +65,8 @@ def test_a_well_protected_cluster_gets_no_recommendation():
 def test_the_guides_cluster_gets_recommendations_and_stays_healthy():
     report, found = recommend()
     assert list(found) == ["link-alone", "arbiter-none", "latency-hidden"] and report["retcode"] == 0
+    assert "ping_precision" in found["latency-hidden"]["remedy"]
+    assert "ping_precision" not in "".join(render.format_report({"do": "status"} | report))
     assert "`1: {network: public}`" in found["link-alone"]["remedy"]
     assert "corosync:layouts:nominal:links" in found["link-alone"]["remedy"]
 
@@ -206,7 +208,8 @@ def test_the_screen_has_a_line_for_each_recommendation_the_urgent_first():
     width = 2 * render.WIDTH if golden.OTHER else render.WIDTH  # only the real words must fit a line
     lines = render.format_report({"do": "status"} | report, width)
     tips = lines[next(n for n, line in enumerate(lines) if line.startswith("TIP")) :]
-    assert all(line.startswith("TIP ") for line in tips) and len(tips) == len(found) == 6
+    assert all(line.startswith("TIP ") for line in tips) and len(tips) == 5
+    assert len(found.keys() - {"latency-hidden"}) == 5
     untested = format_message("ports-untested", layout="degraded")
     assert tips[0] == f"TIP {untested}: salt-run corosync.probe degraded"
     _text, add_link = format_finding("link-alone", "", {"layout": "nominal", "network": "public", "link": 1})

@@ -25,7 +25,7 @@ def test_a_link_that_is_down_with_quorum_is_an_alarm():
     assert format_message("dead-link/risk") in verdict["text"] and verdict["command"] == ""
     verdict = judge(sim({0: "public", 1: "vrack"}, dead={"vrack"}), past=[run("degraded", "reached", 2)])
     assert verdict["command"] == "salt-run corosync.failback"
-    since = format_message("since", time=timespec.format_short(AT - 7200, AT))
+    since = format_message("since", time=timespec.format_short(AT - 7260, AT))
     assert (
         format_message("place", layout="degraded", since=since) in verdict["text"]
         and "vrack" in verdict["text"]

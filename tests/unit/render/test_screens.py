@@ -65,9 +65,11 @@ def test_matrix_has_a_row_for_each_of_few_nodes_and_one_for_each_link_of_many():
     names = [f"n{n:02}" for n in range(12)]
     many = {a: {b: {0: "connected", 1: "down"} for b in names if b != a} for a in names}
     lines = status_tables.format_matrix_table(many | {"n11": None})
-    assert lines[0] == "link 0: 121 of 121 ways connected"
-    assert lines[1].startswith("link 1: 0 of 121 ways connected; DOWN: n00->n01, ")
+    assert lines[0] == "link 0: up"
+    assert lines[1] == f"link 1: DOWN between {format_message('all-nodes')}"
     assert lines[-1] == "no report from n11"
+    many["n03"]["n01"][0] = many["n04"]["n05"][0] = many["n05"]["n04"][0] = "down"
+    assert status_tables.format_matrix_table(many)[0] == "link 0: DOWN between n01-n03, n04-n05"
 
 
 def test_matrix_of_nodes_that_tell_nothing():

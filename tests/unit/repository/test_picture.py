@@ -33,7 +33,7 @@ def test_the_recording_is_of_the_commands_that_there_are():
     shown = rows(film_it.PICTURE.read_text())
     assert [row.split("# ")[1] for row in shown if picture.PROMPT.match(row)] == list(film_it.COMMANDS)
     told = " ".join(shown)
-    for words in ("prod has NO QUORUM", "QUORUM IS BACK after", "checks passed"):
+    for words in ("prod has NO QUORUM", "QUORUM IS BACK", "checks passed"):
         assert words in told, words
     assert len(shown) <= 16, "it stands on the first screen of the README"
     for command in film_it.COMMANDS:

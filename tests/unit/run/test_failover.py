@@ -35,7 +35,7 @@ def titles(lines):
     return [line[8:].partition(":")[0] for line in lines if line[:8].strip()]
 
 
-BACK = [format_message("quorum-back", seconds=2.8), format_message("writes-back", seconds=3.0)]
+BACK = [format_message("quorum-back"), format_message("writes-back")]
 PHASES = ["primary network", "certificates", "services", "replication", "exit checklist"]
 
 
@@ -83,7 +83,7 @@ def test_replication_that_is_pinned_to_the_failed_network_follows_failover_and_f
 def test_quorum_that_is_lost_in_the_run_is_announced_too():
     backend = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
     backend.loses["pve1", 1] = 1.3
-    assert format_message("quorum-back", seconds=3.1) in titles(run(backend)[1])
+    assert BACK[0] in titles(run(backend)[1])
 
 
 def test_nothing_follows_links_that_failed():
@@ -121,7 +121,7 @@ def test_a_node_without_etc_pve_is_named_and_blocks_no_later_phase():
     backend = cluster(nodes=THREE)
     backend.sim.daemons["pve3"].mounted = False
     report, lines = run(backend)
-    assert titles(lines) == ["links to degraded", BACK[0], format_message("writes-back", seconds=4), *PHASES]
+    assert titles(lines) == ["links to degraded", *BACK, *PHASES]
     assert [row["phase"] for row in report["phases"] if row["retcode"]] == ["exit checklist"]
     public = {name: simulation.address("public", n) for n, name in enumerate(THREE, 1)}
     assert backend.sim.daemons["pve3"].hosts == public, "what its start will publish"
@@ -183,7 +183,9 @@ def test_a_result_stands_beside_the_time_at_which_its_phase_ended():
 
 def test_the_return_of_quorum_has_one_time_and_the_links_count_from_enter():
     report, lines = run(cluster(dead={"vrack"}))
-    assert titles(lines).count(format_message("quorum-back", seconds=report["seconds"]["quorum"])) == 1
+    (line,) = [line for line in lines if BACK[0] in line]
+    # a second number would be read as the length of the outage
+    assert [word for word in line.split() if word.isdigit()] == [f"{report['seconds']['quorum']:.0f}"]
     links = report["phases"][0]
     words = [format_message("reached/all", s=2.0 + links["seconds"])]
     assert links["summary"] == format_message("reached", words=words)
