@@ -81,7 +81,7 @@ def test_the_vrack_fails_and_the_cluster_fails_over_and_back(lab):
     with story.act("A failback is refused while the vRack is down", 10):
         code, said = story.types(commands("Network down with quorum")[0])
         assert code == 1 and said.startswith("prod failed over to public at"), said
-        assert "some nodes have one link left" in flat(said), said
+        assert "only one link is left" in flat(said), said
         code, said = story.types(commands("Network down with quorum")[1])
     assert code == 1 and "goal-cannot-carry" in said and "1 DOWN" in said, said
     stays(lab, "degraded")
