@@ -13,7 +13,8 @@ from typing import Any, NamedTuple
 from pve_corosync import addresses as ip
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError
-from pve_corosync.cluster.cluster import Cluster, components
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.grouping import get_cluster_name, group_minions
 from pve_corosync.cluster.networks import reach, substitutes
 from pve_corosync.cluster.networks.network_usage import find_usage, list_used_addresses
 from pve_corosync.cluster.node import Node
@@ -22,6 +23,7 @@ from pve_corosync.cluster.responses import shorten_error
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.commands import FAILOVER
 from pve_corosync.conf.links import PRECISION
+from pve_corosync.diagnosis.adoption import find_undone_edits, follow_renumbering, is_one_subnet
 from pve_corosync.diagnosis.link_bonds import check_bonds
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
@@ -32,7 +34,9 @@ from pve_corosync.pillar.validation import NETWORK_NAME
 from pve_corosync.plan import planner
 from pve_corosync.plan.protection import ProtectionPlan, check_preferred_link, plan_protection
 from pve_corosync.render import wrapping
+from pve_corosync.render.merged_findings import merge_findings
 from pve_corosync.rules import links
+from pve_corosync.run.spare_networks import MinionCall, measure_spares
 from pve_corosync.texts import escape_jinja, parse_integer
 from pve_corosync.tools import datacenter
 
@@ -62,7 +66,7 @@ class GeneratedPillar(NamedTuple):
 
     pillar: dict  #: the value of the key ``corosync``
     head: list[str]  #: the comment above it, with the first plan
-    findings: list[Finding]  #: on the protection that was added, and on the preferred link
+    findings: list[Finding]  #: on the protection that was added, on the preferred link, and on damage
     offered: dict  #: the keys that ``protect`` would add
 
     def format_file(self, format_yaml: Callable[[dict], str]) -> str:
@@ -76,12 +80,12 @@ class GeneratedPillar(NamedTuple):
 
 
 def adopt(
-    answers: dict, target: str, protect: bool = False, measure: Callable[[Cluster], Cluster] | None = None
+    answers: dict, target: str, protect: bool = False, call: MinionCall | None = None
 ) -> GeneratedPillar:
     """Return the pillar of the cluster whose nodes answered.
 
     :param protect: add what ``plan.protection`` plans.
-    :param measure: returns a cluster with a test of its spare networks; see ``run.spare_networks``.
+    :param call: lets the nodes test their spare networks, and report the addresses that they configure.
     :param answers: ``{minion id: what corosync.facts returned there, or an error's text}``.
     :raises RunError: what is in the way, all at once.
     :raises reader.LayoutError: what is in force breaks the schema.
@@ -89,10 +93,7 @@ def adopt(
     nodes, wrong = _read(answers)
     if not nodes:
         wrong.append(found("adopt-none", words={"target": target, "minions": shlex.quote(target)}))
-    for node in sorted(nodes.values(), key=lambda node: node.name):
-        if not node.runs:
-            wrong.append(found("adopt-stopped", "fresh" if node.fresh else "", node=node.name))
-    wrong += _clusters({minion: node for minion, node in nodes.items() if node.runs})
+    wrong += _clusters(nodes)
     if wrong:
         raise RunError(wrong, exit_codes.FAILED)
     cluster = Cluster({node.name: node for node in nodes.values()})
@@ -106,10 +107,13 @@ def adopt(
     if silent:
         raise RunError([found("adopt-silent", node=node, words=words) for node in silent], exit_codes.FAILED)
     nominal = cluster.toward(load_config(exported).get_layout())
-    if measure:
-        nominal = measure(nominal)
+    damage = []
+    if call:
+        damage += follow_renumbering(exported, nominal, call)
+        nominal = measure_spares(call, cluster.toward(load_config(exported).get_layout()))
         notes += _drop_false_networks(exported, nominal)
         nominal = cluster = nominal.toward(load_config(exported).get_layout())
+    damage += find_undone_edits(nominal)
     failover_note = _add_failover(exported, nominal)
     protection = plan_protection(load_config(exported), nominal)
     added = protection if protect else ProtectionPlan()
@@ -122,6 +126,7 @@ def adopt(
         format_message("adopted", **words),
         format_message("adopted-layout/protected" if protect else "adopted-layout", **words),
         *(format_message("adopted-protection", **item) for item in added.findings),
+        *(format_message("adopted-damage", **item) for item in damage),
         *_first_plan(goal),
         failover_note,
         *_down(nominal),
@@ -132,7 +137,7 @@ def adopt(
         for text in texts:
             head += [f"# {line}" for line in wrapping.wrap_text(escape_jinja(text))]
     added.findings += check_preferred_link(load_config(exported), goal)
-    return GeneratedPillar(exported, head, added.findings, {} if protect else protection.keys)
+    return GeneratedPillar(exported, head, added.findings + damage, {} if protect else protection.keys)
 
 
 def _drop_false_networks(exported: dict, nominal: Cluster) -> list[str]:
@@ -145,7 +150,7 @@ def _drop_false_networks(exported: dict, nominal: Cluster) -> list[str]:
     for network in filter(view.is_down, substitutes.list_spares(nominal)):
         addresses = nominal.layout.networks[network]
         is_used = network == nominal.layout.primary or view.usage[network].connects_nodes
-        is_real = is_used or _is_one_subnet(nominal, addresses)
+        is_real = is_used or is_one_subnet(nominal, addresses)
         which = [f"{name} {address}" for name, address in addresses.items()]
         notes.append(
             format_message("note-apart" if is_real else "note-apart/false", network=network, which=which)
@@ -154,10 +159,6 @@ def _drop_false_networks(exported: dict, nominal: Cluster) -> list[str]:
             for row in exported["nodes"].values():
                 del row["addresses"][network]
     return notes
-
-
-def _is_one_subnet(cluster: Cluster, addresses: dict[str, str]) -> bool:
-    return len({ip.network(cluster.node(name).own[at][1]) for name, at in addresses.items()}) == 1
 
 
 def _merge_keys(pillar: dict, keys: dict) -> None:
@@ -199,7 +200,7 @@ def _of_the_file(item: Finding, cluster: Cluster) -> Finding:
 def _first_plan(nominal: Cluster) -> list[str]:
     """What a plan says of the pillar that was made: nothing, if it has all that is in force."""
     plan = planner.plan(nominal)
-    texts = [item["text"] for item in plan.findings]
+    texts = [item["text"] for item in merge_findings(plan.findings, nominal.layout.nodes)]
     if errors(plan.findings):
         return [format_message("first-plan/refused"), *texts]
     if not plan.steps:
@@ -263,36 +264,27 @@ def _can_link(nominal: Cluster, spare: str, first: str) -> bool:
 
 def _clusters(nodes: dict[str, Node]) -> list[Finding]:
     """Return what is wrong if the minions are not those of one cluster, each once."""
-    groups = components(sorted(nodes), lambda one, two: _together(nodes[one], nodes[two]))
+    groups = []
     findings = []
-    for group in groups:
+    for group in group_minions(nodes):
+        first = nodes[group[0]]
+        if len(group) == 1 and not (first.runs or first.conf):  # and no other node lists it
+            findings.append(found("adopt-stopped", "fresh" if first.fresh else "", node=first.name))
+            continue
+        groups.append(group)
         for name in dict.fromkeys(nodes[minion].name for minion in group):
             same = [minion for minion in group if nodes[minion].name == name]
             if len(same) > 1:
                 findings.append(found("adopt-twice", node=name, words={"minions": same}))
     if len(groups) < 2:
         return findings
-    names = [nodes[group[0]].cluster_name for group in groups]
+    names = [max(get_cluster_name(nodes[minion]) or "" for minion in group) for group in groups]
     which = [
         format_message("adopt-cluster", cluster=name, minions=group) for name, group in zip(names, groups)
     ]
     words = {"which": which, "minions": ",".join(groups[0])}
     case = "alike" if len(set(names)) < len(names) else ""
     return [*findings, found("adopt-several", case, clusters=sorted(map(str, names)), words=words)]
-
-
-def _together(one: Node, two: Node) -> bool:
-    """Whether two nodes are of one cluster: one knows the other's addresses, and key or ring is the same."""
-    if one.cluster_name != two.cluster_name:
-        return False
-    if not (_knows(one, two) or _knows(two, one)):
-        return False
-    return len({one.key, two.key} - {None}) < 2 or one.ring_id == two.ring_id
-
-
-def _knows(one: Node, two: Node) -> bool:
-    own = {rows.get(two.name) for rows in two.running.values()}
-    return any(own.intersection(rows.values()) for rows in one.running.values())
 
 
 def export(cluster: Cluster, notes: list[str] | None = None) -> dict:
@@ -418,7 +410,7 @@ class _Export:
         """The addresses of each link, of the newest runtime if there is one, else of the file."""
         links: dict[int, dict[str, str]] = {}
         running = [node for node in self.world.nodes.values() if node.runs]
-        newest = max(running, key=lambda node: node.version).nodelist if running else self.rows
+        newest = max(running, key=self.rank_runtime).nodelist if running else self.rows
         for name, row in self.rows.items():
             row = {"nodeid": row["nodeid"], "addresses": newest.get(name, {"addresses": {}})["addresses"]}
             for number, text in row["addresses"].items():
@@ -426,6 +418,13 @@ class _Export:
                 literal = next((address for address in known if ip.parse(address) is not None), text)
                 links.setdefault(number, {})[name] = literal
         return links
+
+    def rank_runtime(self, node: Node) -> tuple[int, int]:
+        """Of two daemons with one version, the one counts whose addresses the nodes really have."""
+        present = 0
+        for link in node.running.values():
+            present += sum(address in self.world.node(name).own for name, address in link.items())
+        return node.version, present
 
     def viewers(self, name: str) -> list[Node]:
         """All nodes that answer: what one says of itself counts before what others know of it."""

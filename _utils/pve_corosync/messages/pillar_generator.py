@@ -3,31 +3,40 @@
 TEXT = """
 adopt-none | no minion that matches {target!r} reported its facts: it is offline, or lacks this project's modules
     -> salt {minions} test.ping, then {sync:{target}}, then repeat the command
-adopt-stopped | {node}: Corosync does not run, so its links are unknown
-    -> on {node}: systemctl status corosync
+adopt-stopped | {node}: Corosync does not run, and its corosync.conf cannot be read, so its links are unknown
+    -> if it is a member, restore its /etc/corosync/corosync.conf; otherwise leave it out of the pattern
 adopt-stopped/fresh | {node} is in no cluster: it has no corosync.conf
     -> pvecm create NAME on one node, pvecm add on the others; then repeat this command
 adopt-silent | {node} is a node of {cluster}, but did not answer: its minion id and its other networks are unknown
     -> salt '*' test.ping; then repeat the command
 adopt-silent/offline | {node} is a node of {cluster}, but its minion {minion} is offline
-    -> setup needs the networks of all nodes; repeat the command when it is back
+    -> repeat the command when it is back. {otherwise}
+adopt-silent/unknown | {node} is a node of {cluster}, but no minion that answers is that node
+    -> repeat the command when it is back. {otherwise}
 adopt-silent/unaccepted | {node} is a node of {cluster}, but the key of its minion {minion} is not accepted
     -> compare the fingerprint, accept it with salt-key -a {minion}, and repeat the command
 adopt-silent/unmatched | {node} is a node of {cluster}, but {target!r} does not match its minion {minion}
     -> repeat the command with a pattern for all nodes
 adopt-silent/keyless | {node} is a node of {cluster}, but no minion of {target!r} is that node
-    -> start salt-minion there, accept its key (salt-key -L), and let the pattern match it
+    -> start salt-minion there, accept its key (salt-key -L), and let the pattern match it. {otherwise}
+adopt-without | If it stays away, first write {file} by hand, with all nodes and `skip: [{node}]`; see pillar.md in the manual
 adopt-error | {minion}: {error}
     -> name the nodes' minions only, or {sync:{minion}}
 adopt-error/nameless | {minion}: it did not report the name of its node
 adopt-twice | {minions:and} both are node {node}
-    -> name the minions of one cluster
+    -> repeat the command with a pattern that matches only the real one. Do not start Corosync on a clone
 adopt-several | several clusters: {which:;}
     -> name the minions of one: salt-run corosync.pillar '{minions}' tgt_type=list
 adopt-several/alike | several clusters: {which:;}
     -> name the minions of one: salt-run corosync.pillar '{minions}' tgt_type=list; a master needs a different name for each cluster
 conf-none/adopt | no node has a copy of corosync.conf that parses
     -> salt '*' corosync.facts; then correct /etc/corosync/corosync.conf on one node
+adopt-renumbered | no node has or configures its address of link {link} any more ({old}). The pillar moves that link to {network}, where the node names are
+    -> if the link belongs on another network, correct the pillar before you apply it
+adopt-renumbered/unsure | no node has its address of link {link} ({old}), and the pillar keeps these as network {network}
+    -> if that network has a new subnet, correct corosync:nodes:NODE:addresses:{network} in the pillar for each node. Otherwise repair it
+adopt-edit | corosync.conf ({where}) differs from this pillar, which describes what the cluster runs. If that is an edit by hand, a highstate would undo it
+    -> to keep a change of the links, make it in the pillar first. Repeat any other change in /etc/pve/corosync.conf afterwards
 adopt-cluster | {cluster}: {minions}
 adopt-correct | correct it in /etc/pve/corosync.conf, with config_version {version}; then repeat the command
 
@@ -76,6 +85,7 @@ adopted | Cluster {cluster}, as its nodes report it. Networks are named after th
 adopted-layout | `{layout}` is the active layout.
 adopted-layout/protected | `{layout}` is the active layout, with the protection added.
 adopted-protection | Protection: {text}.
+adopted-damage | WARNING: {text}; {remedy}.
 adopted-failover | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. Test its ports: {salt-run:corosync.probe {layout}}
 adopted-failover/more | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. {more:and} could, too: choose the network that does not fail with {first}. Test its ports: {salt-run:corosync.probe {layout}}
 adopted-failover/together | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. It is on the same cards ({cards:and}), so both can fail together: no network on other cards connects all nodes. Test its ports: {salt-run:corosync.probe {layout}}

@@ -84,6 +84,10 @@ setup-target | no minion that matches {target!r} answers
     -> check the pattern and the keys: salt-key -L
 setup-target/others | {target!r} also matches {minions:and}, which {minions:has|have} no Corosync
     -> name only the nodes, such as '{target} and not {minions[0]}'
+setup-target/unlisted | {minions:and} {minions:is|are} not in the newest corosync.conf of {cluster}, and no node with quorum confirms that file
+    -> if {minions:it is|they are} no longer in the cluster, repeat the command with the pattern '{pattern}'. Otherwise correct that file first
+setup-no-member | {minions:and} {minions:matches|match} {target!r}, but {minions:is not a member|are not members} of the cluster, and {minions:is|are} left out
+    -> keep Corosync stopped on a removed node or a clone. To add a new node, see nodes.md in the manual
 setup-skipped | {minions:and} did not answer, and {minions:is|are} skipped
     -> for a node, repeat the command when it is back
 setup-unchecked | the state of cluster {cluster} is not known: {error}

@@ -58,6 +58,19 @@ def report_addresses(ip_text: str, may_query: bool, timeout: float) -> dict[str,
     return {"file": name, "addresses": fates, "interfaces": by_interface, "unread": ""}
 
 
+def list_configured(timeout: float) -> list[str]:
+    """Return the static addresses in ``/etc/network/interfaces``, also those of missing cards."""
+    listing = subprocesses.output(["ip", "-d", "-j", "addr"], timeout)
+    links = boot_addresses.read_links(corosync.ip_rows(listing))
+    try:
+        config = _load_config(files.path(INTERFACES), links, True, timeout)
+    except Unreadable as error:
+        raise files.Failed(str(error)) from error
+    if config.refusal:
+        raise files.Failed(config.refusal)
+    return sorted({address for row in config.interfaces.values() for address in row.addresses})
+
+
 def _load_config(path: str, links: list[NetDevice], may_query: bool, timeout: float) -> Config:
     """Return the cached answer if it is current, or else a new one."""
     if not os.path.isfile(path):

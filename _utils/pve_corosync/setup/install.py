@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 from pve_corosync import __version__, pillar_generator
 from pve_corosync.adapters import salt_config
 from pve_corosync.api.errors import RunError
-from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis.master_host import check_master_host, locate_master
 from pve_corosync.findings import found
 from pve_corosync.messages import format_message
@@ -158,17 +157,14 @@ class Setup(MasterChange):
         if not self.answers.keys() >= {*minions}:  # in a preview, the nodes may lack the code
             return ""
         facts = {minion: self.answers[minion]["facts"] for minion in minions}
-        generated = pillar_generator.adopt(facts, self.target, self.protect, self._measure_spares)
+        generated = pillar_generator.adopt(facts, self.target, self.protect, self._call_minions)
         self.findings += generated.findings
         return generated.format_file(salt_config.format_yaml)
 
-    def _measure_spares(self, cluster: Cluster) -> Cluster:
-        def call(minions: list[str], function: str, arguments: dict[str, Any]) -> dict[str, Any]:
-            words = [f"{name}={json.dumps(value)}" for name, value in arguments.items()]
-            targeted = [minion for minion in minions if minion in self.answers]  # a node may report any id
-            return self.cli.call(targeted, function, *words)
-
-        return measure_spares(call, cluster)
+    def _call_minions(self, minions: list[str], function: str, arguments: dict[str, Any]) -> dict[str, Any]:
+        words = [f"{name}={json.dumps(value)}" for name, value in arguments.items()]
+        targeted = [minion for minion in minions if minion in self.answers]  # a node may report any id
+        return self.cli.call(targeted, function, *words)
 
     def _write_tops(self, plan: SetupPlan) -> list[NodeSurvey]:
         """Write the top files, and return the nodes as they are with them; none if nothing is written."""
@@ -187,7 +183,7 @@ class Setup(MasterChange):
             raise RunError(found("setup-node", "stateless", minions=minions))
         return nodes
 
-    def _check_protection(self, nodes: Iterable[NodeSurvey], generated: set[str]) -> bool:
+    def _check_protection(self, nodes: list[NodeSurvey], generated: set[str]) -> bool:
         """Report the lines that the older pillars lack for ``protect``; return whether there are any."""
         pillars = [
             cluster.nodes[0].pillar
@@ -196,7 +192,7 @@ class Setup(MasterChange):
         ]
         is_lacking = False
         for config, cluster in list_clusters(pillars, self.answers):
-            protection = plan_protection(config, self._measure_spares(cluster))
+            protection = plan_protection(config, measure_spares(self._call_minions, cluster))
             self.findings += protection.findings
             if protection.keys:
                 lines = salt_config.format_yaml({"corosync": protection.keys}).splitlines()[1:]

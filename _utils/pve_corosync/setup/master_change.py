@@ -90,14 +90,22 @@ class MasterChange(BaseBackend):
         self.offline = sorted(answers.keys() - self.minions)
 
     def survey_nodes(self) -> list[NodeSurvey]:
-        """Ask the nodes with Salt's own functions; refuse if a pillar does not compile."""
+        """Ask the nodes with Salt's own functions; refuse if a pillar does not compile.
+
+        A machine that is no member leaves :attr:`target` and :attr:`minions`.
+        """
         if self.opts["pillar_cache"] and not self.test:  # only a refresh renews it
             self.refresh_pillar()
         answers = self.call_nodes(dict, *nodes.QUESTION)
         if broken := [minion for minion, answer in answers.items() if answer["is_broken"]]:
             raise RunError(found("setup-node", "pillar", minions=broken))
         tops = self.call_nodes(dict, *nodes.TOP_QUESTION)
-        return [nodes.parse_node(minion, answers[minion], tops[minion], self.opts) for minion in self.minions]
+        survey = [nodes.parse_node(name, answers[name], tops[name], self.opts) for name in self.minions]
+        if outsiders := sorted(node.minion for node in nodes.list_outsiders(survey)):
+            self.findings.append(found("setup-no-member", minions=outsiders, target=self.target))
+            self.target = nodes.exclude_minions(self.target, outsiders)
+            self.minions = [minion for minion in self.minions if minion not in outsiders]
+        return [node for node in survey if node.minion in self.minions]
 
     def refresh_pillar(self) -> None:
         self.call_nodes(bool, "saltutil.refresh_pillar", "wait=True")

@@ -3,23 +3,26 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from pve_corosync.pillar import reader
+from pve_corosync.texts import parse_integer
+from pve_corosync.tools import corosync
 
 #: The arguments of the one job that asks for all but the states. Unlike a plain call, a template can compile
 #: the pillar afresh and return one key of it, unmasked (``wrap_tmpl_func`` in salt/utils/templates.py).
-#: corosync.conf may hold the cluster's key, so only its names are read.
+#: corosync.conf may hold the cluster's key, so only its names and its version are read.
 QUESTION = (
     "slsutil.renderer",
     "default_renderer=jinja|json",
     "string={% set items = salt['pillar.items']() %}{{ dict("
     "host=grains['nodename'],"
     "names=salt['cmd.run_stdout']("
-    "['grep', '-E', '^[[:space:]]*(cluster_)?name:', '/etc/corosync/corosync.conf'], ignore_retcode=True),"
-    "is_running=salt['service.status']('corosync'),"
+    "['grep', '-E', '^[[:space:]]*((cluster_)?name|config_version):', '/etc/corosync/corosync.conf'],"
+    "ignore_retcode=True),"
+    "quorum=salt['cmd.run_stdout'](['timeout', '5', 'corosync-quorumtool', '-s'], ignore_retcode=True),"
     "saltenv=opts['saltenv'],"
     "pillarenv=opts['pillarenv'] or (opts['saltenv'] if opts['pillarenv_from_saltenv'] else none),"
     "pillar=items.get('corosync'),"
@@ -38,7 +41,8 @@ class NodeSurvey:
     name: str
     cluster: str | None = None  #: None without a corosync.conf
     members: tuple[str, ...] = ()  #: the names of all nodes in that file
-    is_running: bool = True  #: its Corosync
+    version: int = 0  #: of that file
+    quorate_ring: str | None = None  #: the ring id of its membership, if that has quorum
     saltenv: str | None = None
     pillarenv: str | None = None
     pillar: Any = None  #: the key ``corosync`` that a highstate would get now
@@ -69,7 +73,7 @@ class ClusterSurvey:
 
     def list_absent(self) -> list[str]:
         """Return the names of the members that did not answer."""
-        members = {name for node in self.nodes for name in node.members}
+        members = _list_members(self.nodes)
         return sorted(members - {node.name for node in self.nodes}) if len(members) > len(self.nodes) else []
 
     def is_named_in(self, pillar: Any) -> bool:
@@ -101,7 +105,8 @@ def parse_node(
         name=answer["host"].partition(".")[0],
         cluster=dict(names).get("cluster_name"),
         members=tuple(value for key, value in names if key == "name"),
-        is_running=answer["is_running"],
+        version=parse_integer(dict(names).get("config_version", "")) or 0,
+        quorate_ring=_read_quorate_ring(answer.get("quorum", "")),
         saltenv=answer["saltenv"] and str(answer["saltenv"]),
         pillarenv=pillarenv and str(pillarenv),
         pillar=answer["pillar"],
@@ -109,15 +114,84 @@ def parse_node(
     )
 
 
-def group_clusters(nodes: Iterable[NodeSurvey]) -> list[ClusterSurvey]:
-    """Return the clusters of these nodes. Two of one name are told apart if they share no member."""
+def _read_quorate_ring(output: str) -> str | None:
+    try:
+        quorum = corosync.quorum(output)
+    except corosync.OutputError:  # Corosync is stopped, or hangs
+        return None
+    return quorum["ring_id"] if quorum["quorate"] else None
+
+
+def list_outsiders(nodes: Sequence[NodeSurvey]) -> list[NodeSurvey]:
+    """Return the removed nodes, the clones, and the fresh machines that no cluster lacks.
+
+    A machine that gets a pillar, or is in one, stays: it may be about to join.
+    """
+    clusters = group_clusters(nodes)
+    grouped = {minion for cluster in clusters for minion in cluster.minions}
+    absent = {name for cluster in clusters for name in cluster.list_absent()}
+    outsiders = []
+    for node in nodes:
+        if clusters and node.minion not in grouped and node.name not in absent and node.pillar is None:
+            outsiders.append(node)
+    for cluster in clusters:
+        quorate = [node for node in cluster.nodes if node.quorate_ring]
+        outsiders += [node for node in cluster.list_lacking() if is_disowned(node, quorate)]
+    named = {minion for node in nodes for minion in reader.map_minions(node.pillar).values()}
+    return [node for node in outsiders if node.minion not in named]
+
+
+def is_disowned(node: NodeSurvey, witnesses: Sequence[NodeSurvey]) -> bool:
+    """Return whether another node shows that this machine is no member.
+
+    An older file shows nothing, since the machine may have joined later.
+    """
+    if node.quorate_ring and sum(other.quorate_ring == node.quorate_ring for other in witnesses) > 1:
+        return False  # it has quorum together with another node
+    for witness in witnesses:
+        is_outvoted = bool(witness.quorate_ring) and not node.quorate_ring
+        is_ahead = witness.version > node.version or (witness.version == node.version and is_outvoted)
+        is_unlisted = bool(witness.members) and node.name not in witness.members
+        if (is_unlisted and is_ahead) or (node.name == witness.name and is_outvoted):
+            return True
+    return False
+
+
+def exclude_minions(target: str, minions: Iterable[str]) -> str:
+    """Return a compound target without some minions."""
+    return f"{enclose(target)} and not L@{','.join(minions)}"
+
+
+def enclose(pattern: str) -> str:
+    return f"( {pattern} )" if " " in pattern else pattern
+
+
+def group_clusters(nodes: Sequence[NodeSurvey]) -> list[ClusterSurvey]:
+    """Return the clusters of these nodes. Two of one name are told apart if they share no member.
+
+    A reinstalled node belongs to the cluster that lacks a member of its name, if only one does.
+    """
     groups: list[list[NodeSurvey]] = []
     for node in (node for node in nodes if node.cluster):
         if group := next((group for group in groups if _are_peers(group[0], node)), None):
             group.append(node)
         else:
             groups.append([node])
+    for node in (node for node in nodes if not node.cluster):
+        lacking = [group for group in groups if _lacks_member(group, node.name)]
+        if len(lacking) == 1:
+            lacking[0].append(node)
     return [ClusterSurvey(str(group[0].cluster), tuple(group)) for group in groups]
+
+
+def _list_members(group: Sequence[NodeSurvey]) -> set[str]:
+    """Return the names in the newest files; an older one may list a node that was removed since."""
+    newest = max(node.version for node in group)
+    return {name for node in group if node.version == newest for name in node.members}
+
+
+def _lacks_member(group: Sequence[NodeSurvey], name: str) -> bool:
+    return name in _list_members(group) - {node.name for node in group}
 
 
 def _are_peers(one: NodeSurvey, other: NodeSurvey) -> bool:

@@ -13,7 +13,15 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
 from pve_corosync.setup.deployment import Deployment
-from pve_corosync.setup.nodes import ClusterSurvey, NodeSurvey, group_clusters, read_cluster_name
+from pve_corosync.setup.nodes import (
+    ClusterSurvey,
+    NodeSurvey,
+    enclose,
+    exclude_minions,
+    group_clusters,
+    is_disowned,
+    read_cluster_name,
+)
 from pve_corosync.setup.site_files import FILE_ROOTS, PILLAR_ROOTS, Environment, Top
 
 STATES = ("corosync", "corosync.watch", "corosync.minion")
@@ -85,11 +93,11 @@ def plan_setup(survey: MasterSurvey, protect: bool) -> SetupPlan:
     plan.findings += _check_shared_names(survey.shared)
     clusters = group_clusters(survey.nodes)
     _check_identities(clusters)
-    _plan_fresh_nodes(plan, survey)
+    _plan_fresh_nodes(plan, survey, clusters)
     for cluster in clusters:
         lacking = cluster.list_lacking()
         if len(lacking) == len(cluster.nodes):
-            _check_adoption(survey, cluster)
+            _check_environment(survey, cluster)
             _plan_pillar(plan, survey, cluster)
         elif lacking:
             _ask_for_pillar(plan, lacking)
@@ -143,9 +151,10 @@ def _check_identities(clusters: Sequence[ClusterSurvey]) -> None:
                 raise RunError(found("setup-node", "namesake", cluster=cluster.name, minions=cluster.minions))
 
 
-def _plan_fresh_nodes(plan: SetupPlan, survey: MasterSurvey) -> None:
+def _plan_fresh_nodes(plan: SetupPlan, survey: MasterSurvey, clusters: Sequence[ClusterSurvey]) -> None:
     """A node that is in no cluster needs a pillar that adds it to one."""
-    fresh = [node for node in survey.nodes if not node.cluster and node.pillar is None]
+    members = {minion for cluster in clusters for minion in cluster.minions}
+    fresh = [node for node in survey.nodes if node.minion not in members and node.pillar is None]
     if fresh and all(node.pillar is None for node in survey.nodes):
         raise RunError([found("adopt-stopped", "fresh", node=node.name) for node in fresh])
     if fresh:
@@ -157,19 +166,24 @@ def _ask_for_pillar(plan: SetupPlan, nodes: Sequence[NodeSurvey]) -> None:
     plan.lacks_pillar = True
 
 
-def _check_adoption(survey: MasterSurvey, cluster: ClusterSurvey) -> None:
-    """Refuse unless all nodes of a cluster can report their networks, and can get one pillar."""
-    problems = [_explain_absence(survey, cluster, name) for name in cluster.list_absent()]
-    problems += [found("adopt-stopped", node=node.name) for node in cluster.nodes if not node.is_running]
+def _check_environment(survey: MasterSurvey, cluster: ClusterSurvey) -> None:
+    """Refuse unless all nodes of a cluster can get one pillar."""
     names = sorted(set(map(get_pillar_environment, cluster.nodes)))
     if len(names) > 1 or survey.pillar_environments[names[0]] is None:
         case = "environments" if len(names) > 1 else "environment"
-        problems.append(found("setup-node", case, minions=cluster.minions, environments=names))
-    if problems:
-        raise RunError(problems)
+        raise RunError(found("setup-node", case, minions=cluster.minions, environments=names))
 
 
-def _explain_absence(survey: MasterSurvey, cluster: ClusterSurvey, node: str) -> Finding:
+def _check_adoption(survey: MasterSurvey, cluster: ClusterSurvey, file: str) -> None:
+    """Refuse to generate a pillar file unless all members can report their networks, and only they do."""
+    if doubtful := [node.minion for node in cluster.nodes if is_disowned(node, cluster.nodes)]:
+        words = {"cluster": cluster.name, "pattern": exclude_minions(survey.target, doubtful)}
+        raise RunError(found("setup-target", "unlisted", target=survey.target, minions=doubtful, words=words))
+    if absent := cluster.list_absent():
+        raise RunError([_explain_absence(survey, cluster, name, file) for name in absent])
+
+
+def _explain_absence(survey: MasterSurvey, cluster: ClusterSurvey, node: str, file: str) -> Finding:
     """Return why a member did not answer, by the key that has its name; a minion id may be any other."""
     answering = {node.minion for node in survey.nodes}
     minions = sorted(minion for minion in survey.keys.keys() - answering if minion.partition(".")[0] == node)
@@ -178,8 +192,9 @@ def _explain_absence(survey: MasterSurvey, cluster: ClusterSurvey, node: str) ->
     elif minions:
         case = "unmatched" if survey.keys[minions[0]] else "unaccepted"
     else:
-        case = "" if survey.offline else "keyless"
+        case = "unknown" if survey.offline else "keyless"
     words = {"cluster": cluster.name, "minion": "".join(minions[:1]), "target": survey.target}
+    words["otherwise"] = format_message("adopt-without", node=node, file=file)
     return found("adopt-silent", case, node=node, words=words)
 
 
@@ -187,25 +202,27 @@ def _plan_pillar(plan: SetupPlan, survey: MasterSurvey, cluster: ClusterSurvey) 
     """Give a cluster a pillar file of its own, and no other."""
     name = get_pillar_environment(cluster.nodes[0])
     environment = survey.pillar_environments[name] or Environment()
-    sls = _plan_pillar_file(plan, cluster, name, environment)
+    sls = _plan_pillar_file(plan, survey, cluster, name, environment)
     others = sorted({str(read_cluster_name(node.pillar)) for node in cluster.nodes if node.pillar})
     # beside another cluster, the minions that are offline may be that one's
     pattern = _choose_pattern(survey, cluster.nodes, bool(survey.offline and (others or sls != "corosync")))
     top = _get_own_top(plan, environment)
     # the other cluster's pillar must come from this file, or its entry could not be narrowed here
     if top is None or not environment.top or (others and name not in (environment.own_top or ())):
-        words = {"exclusion": f"and not {_enclose(pattern)}", "others": others, "minions": cluster.minions}
+        words = {"exclusion": f"and not {enclose(pattern)}", "others": others, "minions": cluster.minions}
         case = "foreign" if others else ""
         plan.findings.append(_ask_for_top(PILLAR_ROOTS, environment, {name: {pattern: [sls]}}, case, words))
         plan.lacks_pillar = True
         return
     if others:
-        top[name] = {f"{_enclose(old)} and not {_enclose(pattern)}": rows for old, rows in top[name].items()}
+        top[name] = {f"{enclose(old)} and not {enclose(pattern)}": rows for old, rows in top[name].items()}
     plan.tops[environment.top] = _add_entry(top, name, pattern, [sls])
     plan.given_pillar += cluster.minions
 
 
-def _plan_pillar_file(plan: SetupPlan, cluster: ClusterSurvey, name: str, environment: Environment) -> str:
+def _plan_pillar_file(
+    plan: SetupPlan, survey: MasterSurvey, cluster: ClusterSurvey, name: str, environment: Environment
+) -> str:
     """Return the SLS of a cluster's pillar, and plan to generate it unless it exists."""
     taken = {*environment.pillars, *(pillar.sls for pillar in plan.pillars if pillar.environment == name)}
     is_free = environment.root and "corosync" not in taken  # Git may have such a file
@@ -216,6 +233,7 @@ def _plan_pillar_file(plan: SetupPlan, cluster: ClusterSurvey, name: str, enviro
         raise RunError(found("setup-node", "namesake", cluster=cluster.name, minions=cluster.minions))
     if sls not in taken:
         path = environment.root and environment.root / f"{sls}.sls"
+        _check_adoption(survey, cluster, str(path or f"{sls}.sls"))
         plan.pillars.append(NewPillar(cluster.minions, sls, name, path))
     return sls
 
@@ -243,10 +261,6 @@ def _choose_pattern(survey: MasterSurvey, nodes: Sequence[NodeSurvey], is_exact:
     """
     is_whole = len(nodes) == len(survey.nodes) and not is_exact
     return survey.target if is_whole else f"L@{','.join(node.minion for node in nodes)}"
-
-
-def _enclose(pattern: str) -> str:
-    return f"( {pattern} )" if " " in pattern else pattern
 
 
 def _get_own_top(plan: SetupPlan, environment: Environment) -> Top | None:

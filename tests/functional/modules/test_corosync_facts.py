@@ -134,6 +134,14 @@ def test_ifquery_is_asked_once_for_a_file_and_never_in_a_hurry(node, network):
     assert facts()["next_boot"]["addresses"]["10.66.0.1"]["fate"] == "lost"
 
 
+def test_the_configured_addresses_include_that_of_a_missing_card(node, network):
+    (network / "interfaces").write_text("auto eno9\niface eno9 inet static\n address 10.9.0.1/24\n")
+    assert node.salt["pve_node.configured_addresses"]() == ["10.9.0.1"]
+    (network / "interfaces").unlink()
+    with pytest.raises(CommandExecutionError, match="/etc/network/interfaces"):
+        node.salt["pve_node.configured_addresses"]()
+
+
 @pytest.mark.parametrize("kind", ["pipe", "huge"])
 def test_only_a_regular_file_of_a_sane_size_is_read(node, network, kind):
     (network / "interfaces").unlink()

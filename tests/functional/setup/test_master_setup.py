@@ -374,9 +374,36 @@ def test_a_first_setup_without_a_member_is_refused_in_three_lines(master, troubl
     assert len([*filter(None, render.format_report(master.type(tgt=target), 200))]) == 3
 
 
-def test_a_first_setup_is_refused_while_a_corosync_is_stopped(master):
-    master.facts[master.minions[0]]["runtime"] = None
-    assert master.refuse()["code"] == "adopt-stopped"
+def test_a_node_whose_corosync_is_stopped_is_in_the_pillar(master):
+    master.facts[master.minions[0]] |= {"runtime": None, "quorum": None}
+    assert master.type()["result"] == "done"
+    assert [*master.read_pillar(master.minions[0])["corosync"]["nodes"]] == ["pve1", "pve2"]
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [{}, {"node": "pve9"}, {"node": "pve9", "local": None}, {"local": None}],
+    ids=["a clone", "a renamed clone", "a fresh machine", "a fresh namesake"],
+)
+def test_a_machine_that_is_no_member_gets_nothing(master, changes):
+    own_files = master.read_files()
+    master.facts["pve0"] = master.facts[master.minions[0]] | {"runtime": None, "quorum": None} | changes
+    for result in ("done", "already"):
+        report = master.type()
+        assert (report["result"], list_codes(report)) == (result, ["setup-no-member"])
+        assert "'pve* and not L@pve0' state.apply" in report["next"][0]
+    assert master.read_pillar("pve0") == master.read_top("pve0") == {} and "pve0" not in master.synced
+    assert master.type("remove")["result"] == "done" and master.read_files() == own_files
+
+
+def test_a_status_that_fails_does_not_fail_the_setup(master, monkeypatch):
+    def fail(*_call):
+        raise files.Failed("salt-run: timed out")
+
+    master.type()
+    monkeypatch.setattr(master, "run", fail)
+    report = master.type()
+    assert (report["retcode"], list_codes(report)) == (0, ["setup-unchecked"])
 
 
 def test_on_a_machine_without_a_master_nothing_is_asked(master):

@@ -238,13 +238,21 @@ class ImitatedMaster:
 
     def _grep_names(self, minion):
         text = (self.facts[minion].get("local") or {}).get("text") or ""
-        return "\n".join(re.findall(r"(?m)^ *(?:cluster_)?name:.*", text))
+        return "\n".join(re.findall(r"(?m)^ *(?:(?:cluster_)?name|config_version):.*", text))
+
+    def _show_quorum(self, minion):
+        """Return the head of ``corosync-quorumtool -s``, which prints only an error without a daemon."""
+        if not (quorum := self.facts[minion]["quorum"]):
+            return ""
+        return (
+            f"Ring ID:          {quorum['ring_id']}\nQuorate:          {'Yes' if quorum['quorate'] else 'No'}"
+        )
 
     def _render(self, minion, _arguments):
         return {
             "host": self.facts[minion]["node"],
             "names": self._grep_names(minion),
-            "is_running": bool(self.facts[minion]["runtime"]),
+            "quorum": self._show_quorum(minion),
             "saltenv": None,
             "pillarenv": None,
             "pillar": self.read_pillar(minion).get("corosync"),
@@ -332,7 +340,7 @@ class LoadedMaster(ImitatedMaster):
                 environments = {"saltenv": opts["saltenv"], "pillarenv": opts["pillarenv"]}
                 return salt.pillar.get_pillar(opts, grains, minion, **environments).compile_pillar()
             functions = salt.loader.minion_mods(opts, utils=salt.loader.utils(opts), context={})
-            functions["cmd.run_stdout"] = lambda *_args, **_kwargs: self._grep_names(minion)
-            functions["service.status"] = lambda _name: True
+            outputs = {"grep": self._grep_names(minion), "timeout": self._show_quorum(minion)}
+            functions["cmd.run_stdout"] = lambda argv, **_kwargs: outputs[argv[0]]
             arguments, keywords = salt.utils.args.parse_input(words, condition=False)
             return functions[function](*arguments, **keywords)

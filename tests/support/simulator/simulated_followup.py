@@ -14,6 +14,7 @@ from tests.support.builders.checklist_facts import exit_facts
 from tests.support.simulator.simulated_machine import on_node
 from tests.support.simulator.simulated_tasks import TaskFunctions
 from tests.support.simulator.simulated_waits import WaitFunctions
+from tests.support.simulator.simulation import NETS
 
 NOT_MOUNTED = "/etc/pve is not mounted"
 _find_open_subnet = functools.cache(find_open_subnet)
@@ -98,6 +99,10 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
             if self.run_on_node(name, firewall_access.list_expired_nodes, self.get_pillar())
             else ""
         )
+
+    def pve_node_configured_addresses(self, name):
+        """An address that is gone with its card is still in the file."""
+        return [self.sim.address(network, name) for network in NETS]
 
     def pve_node_migration_network(self, name):
         return self.datacenter.get(name, {"set": {}, "networks": {}, "problems": []})

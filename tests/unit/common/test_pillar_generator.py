@@ -154,7 +154,7 @@ def test_nodes_that_are_in_no_cluster_have_nothing_to_look_for_in_its_service(re
 
 
 def test_all_obstacles_are_reported_at_once(responses):
-    stopped = {name: dict(facts, runtime=None) for name, facts in responses.items()}
+    stopped = {name: dict(facts, runtime=None, local=None) for name, facts in responses.items()}
     assert [*refusal(stopped)] == ["adopt-stopped"]
     responses["web1"] = "'corosync.facts' is not available."
     responses["copy"] = dict(responses["pve1"], minion="copy")
@@ -184,6 +184,16 @@ def test_two_clusters_with_one_name_are_not_merged(addresses):
     assert item["text"] == format_message("adopt-several", which=which)
     assert "salt-run corosync.pillar 'lyon-pve1,lyon-pve2' tgt_type=list" in item["remedy"]
     assert len(set(item["data"]["clusters"])) == 1
+
+
+@pytest.mark.parametrize("is_connected", [True, False])
+def test_one_node_each_of_two_clusters_with_one_name_are_not_merged(is_connected):
+    """Either a node is connected to the real one of that name, or the other has neither key nor address."""
+    both = clusters("paris", "lyon", addresses=not is_connected)
+    halves = {minion: both[minion] for minion in ("paris-pve1", "lyon-pve2")}
+    if not is_connected:
+        halves = {minion: facts | {"links": {}} for minion, facts in halves.items()}
+    assert [*refusal(halves)] == ["adopt-several"]
 
 
 def test_a_key_that_differs_makes_no_second_cluster(responses):

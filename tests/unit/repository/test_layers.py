@@ -33,8 +33,8 @@ LAYERS = (
     "history",
     "verification",
     "diagnosis",
-    "pillar_generator",
     "run",
+    "pillar_generator",
     "adapters",
 )
 ALLOWED = {layer: set(LAYERS[:index]) for index, layer in enumerate(LAYERS)}

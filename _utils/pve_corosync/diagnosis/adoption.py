@@ -1,0 +1,68 @@
+"""Where the pillar of a damaged cluster must differ from its corosync.conf. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from pve_corosync import addresses as ip
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.conf_copies import difference
+from pve_corosync.cluster.response_schemas import TEXTS, checked
+from pve_corosync.findings import Finding, found
+
+
+def follow_renumbering(pillar: dict, cluster: Cluster, call: Callable[..., dict[str, Any]]) -> list[Finding]:
+    """Move a link whose addresses no node has or configures to the network of the names, or else ask.
+
+    :param pillar: as exported; it is changed in place. :param cluster: seen from its layout.
+    :param call: a ``run.spare_networks.MinionCall``.
+    """
+    layout = pillar["layouts"][cluster.layout.name]
+    minions = {name: cluster.get_minion(name) for name in cluster.members}
+    findings = []
+    for number, link in cluster.links.items():
+        if not all(node.lacks(link.addresses[name]) for name, node in cluster.members.items()):
+            continue
+        answers = call([*minions.values()], "pve_node.configured_addresses", {})
+        configured = {name: checked(answers.get(minion), TEXTS)[0] for name, minion in minions.items()}
+        if any(link.addresses[name] in (own or ()) for name, own in configured.items()):
+            continue  # the cards have failed
+        new = _find_network_of_names(cluster)
+        is_taken = any(row["network"] == new for row in layout["links"].values())
+        old = [*link.addresses.values()]
+        if not new or is_taken or None in configured.values():
+            findings.append(found("adopt-renumbered", "unsure", link=number, network=link.network, old=old))
+            continue
+        layout["links"][number]["network"] = layout["primary"] = new
+        for row in pillar["nodes"].values():
+            del row["addresses"][link.network]
+        findings.append(found("adopt-renumbered", link=number, network=new, old=old))
+    return findings
+
+
+def _find_network_of_names(cluster: Cluster) -> str | None:
+    """Return the network in which each node resolves its own name, if that is one subnet."""
+    nodes = cluster.members
+    resolved = {name: next(iter(node.resolved(name)), "") for name, node in nodes.items()}
+    if any(nodes[name].lacks(at) for name, at in resolved.items()) or not is_one_subnet(cluster, resolved):
+        return None
+    return next((name for name, addresses in cluster.layout.networks.items() if addresses == resolved), None)
+
+
+def is_one_subnet(cluster: Cluster, addresses: dict[str, str]) -> bool:
+    return len({ip.network(cluster.node(name).own[at][1]) for name, at in addresses.items()}) == 1
+
+
+def find_undone_edits(cluster: Cluster) -> Iterator[Finding]:
+    """Yield a warning for each file with changes that the layout lacks. An older file is only out of date."""
+    if not cluster.base:
+        return
+    running = [node.running for node in cluster.members.values() if node.runs] or [cluster.base.links]
+    kept = [*running, {number: link.addresses for number, link in cluster.links.items()}]
+    for text in cluster.parsed:
+        has_other_links = text.links not in kept or text.view.interfaces != cluster.view.interfaces
+        if text.version >= cluster.base.version and (
+            has_other_links or difference(text.text, cluster.base.text)
+        ):
+            yield found("adopt-edit", places=text.places, words={"where": text.where()})
