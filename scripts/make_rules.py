@@ -1,6 +1,6 @@
 """Write the tables of the docs that the code has: python3 scripts/make_rules.py
 
-docs/rules.md has every finding code, docs/pillar.md the keys of the pillar, and docs/programs.md the state
+docs/rules.md has every finding code, docs/pillar.md the keys of the pillar, and docs/states.md the state
 functions and orchestrations.
 """
 
@@ -153,7 +153,7 @@ def what(key: pillar_keys.Key) -> str:
     return "; ".join(filter(None, [*conf, key.description]))
 
 
-PAGES = {DOCS / "rules.md": rules, DOCS / "pillar.md": pillar, DOCS / "programs.md": states}
+PAGES = {DOCS / "rules.md": rules, DOCS / "pillar.md": pillar, DOCS / "states.md": states}
 
 if __name__ == "__main__":
     for path, made in PAGES.items():

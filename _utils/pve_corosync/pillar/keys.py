@@ -26,14 +26,14 @@ _TEXT = """
 cluster_name | cluster_name | | needed | the name in `totem { cluster_name }`; a node of another cluster is refused
 nodes | nodes | | needed | see below
 layouts | layouts | | needed | see below
-layout | layout | | needed | the one that `corosync.failback` goes to, and that highstate holds unless a [failover](uses.md#ways-to-fail-back) moved the cluster
+layout | layout | | needed | the layout for normal operation; `corosync.failback` returns to it, and highstate applies it unless the cluster has [failed over](uses.md#ways-to-fail-back)
 failback | choice | ask auto | `ask` | `auto`: [highstate](uses.md#ways-to-fail-back) fails back once the networks are stable; `ask`: it shows the command
 failback_after | number | 0 to 604800 s | none | how long highstate must have seen the networks stable before it fails back
 skip | skip | | `[]` | nodes that every command goes on without; highstate does not start their Corosync
-fast_ping | fast_ping | | `{ping_interval: 200, ping_timeout: 400}` | timers in ms of temporary links; `{}`: those of the layout
+fast_ping | fast_ping | | `{ping_interval: 200, ping_timeout: 400}` | ping settings in ms for the temporary links of a run, so that they connect sooner; with `{}`, they get the layout's settings
 leave_lossy_links | flag | | false | Corosync [leaves a link that loses packets](links.md#leave-a-lossy-link) by itself, if there is another
 firewall | firewall | | `{}` | see below
-watch | watch | | none | see below; [watch.md](watch.md)
+watch | watch | | none | the [automatic failover](watch.md); see below
 device | device | | unchanged | a quorum device, see below; `false`: none
 certificates | choice | renew keep | `renew` | `keep`: a valid node certificate is not renewed when the primary address changes, so its fingerprint stays
 token | number | 1000 to 300000 ms | unchanged | `totem { token }`; needs only a reload
@@ -54,27 +54,27 @@ knet_mtu | mtu | 0 to 65535 bytes | that of `corosync` | for this layout alone
 
 # corosync:layouts:NAME:links:NUMBER | option-unknown
 network | network | | needed | every node must have an address on it
-optional | flag | | false | the link may be down: no warning
-priority | option | | 1 | the highest wins
+optional | flag | | false | if true, you get no warning while this link is down
+priority | option | | 1 | Corosync uses the working link with the highest priority
 ping_interval | option | | corosync's own | only together with `ping_timeout`
 ping_timeout | option | | corosync's own | only together with `ping_interval`
-ping_precision | option | | 64 | pings in the latency average; existing links get 64 when you next change them
-pong_count | option | | 2 | without `ping_timeout`, at most the token timeout / 200 ms
+ping_precision | option | | 64 | number of pings in the latency average; existing links get 64 when you next change them
+pong_count | option | | 2 | answered pings before a link counts as up; without `ping_timeout`, at most the token timeout / 200 ms
 transport | option | | `udp` | sctp is deprecated
-port | option | | 5405 + link number | one below 1024 is not tested before the link is used
+port | option | | 5405 + link number | a port below 1024 is not tested before the link is used
 
 # corosync:firewall | firewall-value
-management | management | | ssh from others is left as it is | who may use ssh besides the nodes; `[]`: nobody
-ssh | choice | peers open | `peers` | `open` leaves ssh alone
+management | management | | SSH is not restricted | who may use SSH besides the nodes; with `[]`, only the nodes may
+ssh | choice | peers open | `peers` | `peers` restricts SSH if `management` is set; `open` never restricts it
 
 # corosync:watch | watch-value
 failover | layout | | none: report only | the layout to fail over to; `auto`: whichever fits the networks that are down
-home | choice | ask auto | `ask` | `auto` fails back, `ask` shows the command
+home | choice | ask auto | `ask` | with `auto`, the watch fails back after the repair; with `ask`, it only shows the command
 hold | number | 1 to 40 s | 5 | how long the watch waits before it fails over, if a fault stops writes
 primary_hold | number | 5 to 3600 s | 30 | the same, if writes work, but the network of the node names, migration or replication has failed
 healthy_for | number | 10 to 604800 s | 600 | how long the network must be stable before the failback
-at_most | number | 1 to 100 | 3 | failovers in 24 hours
-boot_grace | number | 0 to 3600 s | 300 | how long after a node's boot the watch waits for what is not up yet
+at_most | number | 1 to 100 | 3 | how many failovers the watch may start in 24 hours
+boot_grace | number | 0 to 3600 s | 300 | how long after a node's boot the watch waits for networks and nodes that are not up yet
 mail | flag | | true | `false`: neither the watch nor the nodes send [mail to root](watch.md#mails)
 
 # corosync:device | device-value

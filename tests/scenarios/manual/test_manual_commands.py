@@ -411,7 +411,13 @@ def play_other_code(operator):
 @situation(LINKS, "Edit, preview, apply")
 def play_link_edits(operator):
     operator.start("guide, migration network/3/generated")
-    for networks in (["private", "public"], ["private", "bulk"], ["private"]):
+    for networks in (
+        ["private", "public"],
+        ["public"],
+        ["private", "public"],
+        ["private", "bulk"],
+        ["private"],
+    ):
         before = operator.read_links()
         operator.edit_links("nominal", *networks)
         assert operator.type("salt-run corosync.status", "errors")["verdict"]["kind"] == "pillar-changed"
@@ -432,7 +438,7 @@ def play_confirmation(operator):
     assert not any(world.nodes.ready.values()) and operator.read_links() == ["private", "public"]
 
 
-@situation(LINKS, "The price")
+@situation(LINKS, "The risk when only one link is left")
 def play_last_link(operator):
     for line in ("salt-run corosync.apply", "salt-call --local corosync.apply"):
         world = operator.start("recommended/2/generated")
@@ -509,12 +515,17 @@ def play_restore(operator):
 
 @situation(PLANNED, "Announced network work")
 def play_announced_work(operator):
-    world = operator.start("recommended/3/generated")
-    assert "avoid-lan-via-bulk" in operator.type("salt-run corosync.probe", "done")["summary"]
-    operator.type("salt-run corosync.failover avoid-lan-via-bulk until=01:30 why='ticket 4711'", "reached")
-    assert operator.run("salt-run corosync.status")["planned"]["why"] == "ticket 4711"
-    operator.type("salt-run corosync.failback", "reached")
-    assert {world.sim.nets[daemon.published] for daemon in world.sim.daemons.values()} == {"lan"}
+    failover = "salt-run corosync.failover degraded until=01:30 why='ticket 4711'"
+    for setup, layout, primary in (
+        ("guide/2/generated", "degraded", "private"),
+        ("recommended/3/generated", "avoid-lan-via-bulk", "lan"),
+    ):
+        world = operator.start(setup)
+        assert layout in operator.type("salt-run corosync.probe", "done")["summary"]
+        operator.type(failover, "reached", instead=("degraded", layout))
+        assert operator.run("salt-run corosync.status")["planned"]["why"] == "ticket 4711"
+        operator.type("salt-run corosync.failback", "reached")
+        assert {world.sim.nets[daemon.published] for daemon in world.sim.daemons.values()} == {primary}
 
 
 @situation(PLANNED, "New addresses")
@@ -524,14 +535,15 @@ def play_new_subnet(operator):
     for name, node in world.pillar["nodes"].items():
         node["addresses"]["new"] = simulation.address("new", world.sim.daemons[name].number)
         world.sim.nets[node["addresses"]["new"]] = "new"
-    world.pillar["layouts"]["moved"] = {"links": {0: {"network": "new"}}, "primary": "new"}
+    world.pillar["layouts"]["moved"] = {"primary": "new"}
+    operator.edit_links("moved", "new", "public")
     operator.type("salt-run corosync.probe moved", "done")
     operator.type("salt-run corosync.failover moved", "reached")
     world.pillar["layout"] = "moved"
     operator.edit_links("degraded", "public", "new")
     operator.type("salt-run corosync.verify", "true")
     operator.type("salt-run corosync.failback", "reached")  # it releases the old subnet in cluster.fw
-    assert operator.read_links() == ["new"]
+    assert operator.read_links() == ["new", "public"]
 
 
 @situation(PLANNED, "One node gets a new address")

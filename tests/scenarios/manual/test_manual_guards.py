@@ -1,4 +1,4 @@
-"""The table of guards in docs/safety.md. ``test_guarded_changes.py`` has the rollbacks by the nodes."""
+"""The table of write guards in docs/dev/design-rules.md. ``test_guarded_changes.py`` has the rollbacks."""
 
 import pytest
 

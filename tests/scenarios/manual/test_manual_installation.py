@@ -59,8 +59,8 @@ def test_the_failovers_of_the_installed_pillar_are_those_that_run(install):
     rows = ""
     for down, networks in FAULTS.items():
         world, _text = install()
-        cluster = "" if rows else " as installed"
-        rows += f"|{cluster} | {down} | {describe_failover(world, networks)} |\n"
-    page = REPO / "docs/uses.md"
-    table = r"(?ms)^\| as installed \|.*?(?=^\| one ring)"
+        rows += f"| {down} | {describe_failover(world, networks)} |\n"
+    page = REPO / "docs/networks.md"
+    table = r"(?m)^\| `ring0` \|.*\n(?:\|.*\n)+"
+    assert re.search(table, page.read_text(encoding="utf-8"))
     golden.same(page, re.sub(table, rows, page.read_text(encoding="utf-8")))

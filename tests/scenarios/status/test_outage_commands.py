@@ -52,7 +52,7 @@ def _follow_status(world, outage):
 
 
 def _took_a_place(stopped, had, now):
-    """The limit that docs/safety.md names (outages 5027, 7479): no link of a stopped daemon shows that every
+    """The limit that design-rules.md has (outages 5027, 7479): no link of a stopped daemon shows that every
     network is down between it and one member. Once it runs, only one of the two can be a member."""
     return len(now) == len(had) and set(now) - set(had) <= stopped
 

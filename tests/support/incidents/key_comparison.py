@@ -35,7 +35,7 @@ FALLBACKS = {
 }
 FAULTS = ("one short fault", "short faults", "a cut", "loss", "large packets are dropped")
 KINDS = [*itertools.product(FALLBACKS, FAULTS)]
-#: the kinds that "The price" in docs/links.md names.
+#: the kinds that "The risk when only one link is left" in docs/links.md names.
 PRICE = ("just down", "down, and a node is off", "down, with the master")
 #: one seed of each other kind.
 FREE_SEEDS = [seed for seed, (fallback, _fault) in enumerate(KINDS) if fallback not in PRICE]

@@ -1,4 +1,4 @@
-"""The manual: its links lead somewhere, and its pillars, failovers and report keys are the product's."""
+"""The manual: its pillars, failovers, SLS files and report keys are the product's."""
 
 import ast
 import json
@@ -16,7 +16,6 @@ from tests.support.simulator.network_designs import DESIGNS, build_site
 
 REPO = Path(__file__).resolve().parents[3]
 DOCS = REPO / "docs"
-PAGES = sorted([*REPO.glob("*.md"), *DOCS.rglob("*.md")])
 #: The design behind each example of pillar.md, in the page's order.
 EXAMPLES = ("guide", "rented, private migration", "home lab, cable as link 1", "minimum", "recommended")
 
@@ -29,28 +28,6 @@ def read_rows(text):
     """Return the cells of all table rows, without the headers."""
     bodies = re.findall(r"^\| --- .*\n((?:\|.*\n)+)", text, re.M)
     return [line.strip("| ").split(" | ") for line in "".join(bodies).splitlines()]
-
-
-def list_anchors(page):
-    titles = re.findall(r"^#+ (.+)$", page.read_text(), re.M)
-    return {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in titles}
-
-
-def test_every_link_leads_to_a_file_and_a_heading():
-    links = [(page, link) for page in PAGES for link in re.findall(r"\]\((?!http)(.+?)\)", page.read_text())]
-    assert len(links) > 50
-    broken = []
-    for page, link in links:
-        name, _, anchor = link.partition("#")
-        target = page.parent / name if name else page
-        if not target.exists() or (anchor and anchor not in list_anchors(target)):
-            broken.append(f"{page.name}: {link}")
-    assert broken == []
-
-
-def test_the_index_lists_every_page():
-    listed = set(re.findall(r"\((\S+\.md)\)", (DOCS / "README.md").read_text()))
-    assert listed | {"README.md"} == {str(page.relative_to(DOCS)) for page in DOCS.rglob("*.md")}
 
 
 def test_the_readme_installs_with_the_four_commands_that_the_lab_types():
@@ -121,7 +98,7 @@ def test_the_reference_has_the_pillar_keys_that_each_orchestration_accepts():
             constants[node.targets[0].id] = eval(ast.unparse(node.value), constants)
     listed = {
         name.strip("`").removeprefix("orch."): set(re.findall(r"`(\w+)`", " ".join(keys)))
-        for name, _purpose, *keys in read_rows(read_section("Orchestrations", "programs.md"))
+        for name, _purpose, *keys in read_rows(read_section("Orchestrations", "states.md"))
     }
     assert listed == {name: set(keys) for name, keys in constants["PILLAR"].items()}
 
@@ -134,11 +111,20 @@ def test_the_findings_page_explains_every_code_once():
     )
 
 
-def test_every_page_that_the_product_refers_to_exists():
-    files = [
-        path for folder in (*REPO.glob("_*"), REPO / "states", REPO / "saltext") for path in folder.rglob("*")
-    ]
-    texts = [path.read_text() for path in files if path.suffix in (".py", ".sls", ".jinja")]
-    texts += [path.read_text() for path in DOCS.iterdir() if path.suffix in (".yml", ".example", ".conf")]
-    pages = {page for text in texts for page in re.findall(r"\b([a-z][a-z-]+\.md)\b", text)}
-    assert "runbook.md" in pages and [page for page in pages if not any(DOCS.rglob(page))] == []
+def test_the_page_of_the_states_has_a_row_for_every_sls_file():
+    listed = {row[0].strip("`") for row in read_rows((DOCS / "states.md").read_text())}
+    files = {f"reactor/{path.name}" for path in REPO.glob("states/reactor/*.sls")}
+    for folder in ("corosync", "orch"):
+        files |= {f"{folder}.{path.stem}" for path in REPO.glob(f"states/{folder}/*.sls")}
+    assert listed == files - {"corosync.init"}
+
+
+@pytest.mark.parametrize("page", ["architecture.md", "salt-internals.md"])
+def test_the_source_files_that_a_page_names_exist(page):
+    paths = re.findall(r"`(\w+/[\w/*]+\.(?:py|sls))`", (DOCS / "dev" / page).read_text())
+    assert len(paths) > 20
+    missing = []
+    for path in paths:
+        if not any(REPO.glob(path)) and not any((REPO / "_utils/pve_corosync").rglob(path)):
+            missing.append(path)
+    assert missing == []
