@@ -123,7 +123,7 @@ def test_a_rebuild_is_told_and_refused_before_anything_is_changed(site):
         (etc / name).unlink()
     told = site.run("corosync.rebuild", "pve2", "test=True")
     assert (told.returncode, told.data["result"]) == (0, "test"), told
-    assert "would join by pve1 (10.66.0.1), links 0: 10.66.0.2; its entry" in told.data["summary"], told
+    assert "would join through pve1 (10.66.0.1), links 0: 10.66.0.2; its entry" in told.data["summary"], told
 
 
 def test_orch_rebuild_says_which_node_it_wants(site):

@@ -30,7 +30,7 @@ cluster-several | more than one cluster: {allowed}
 cluster-unknown | cluster {value!r} is in no pillar; known: {allowed}
     -> add {add:cluster={first}}
 cluster-claimed | the pillars of cluster {cluster!r} have different nodes: {claims:;}; the pillar of {taken} is used
-    -> give all nodes of the cluster the same pillar `corosync`, and other minions none like it
+    -> give all nodes of the cluster the same pillar `corosync`, and remove it from all other minions
 cluster-claimed/undecided | the pillars of cluster {cluster!r} have different nodes: {claims:;}
 claim | {minions} {minions:has|have} the nodes {nodes}
 no-grains | {text}; the master has no grains of {minions}
@@ -47,7 +47,7 @@ pillar-render | the pillar of {minions} does not compile: {error}{used}
 pillar-render/unrelated | the pillar of {minions} does not compile, but its key `corosync` is unchanged: {error}
 pillar-render/late | the pillar of {minions} is slow to compile{used}
     -> check the servers that it reads from: time salt-run pillar.show_pillar {minions[0]}
-using-pillar-copy | the pillar is slow, so this run uses its last good copy. A newer edit counts only after: {refresh}
+using-pillar-copy | the pillar is slow, so this run uses its last good copy. To use a newer edit, first run: {refresh}
 waiting-for-pillar | waiting for the pillar, which is slow to compile
 pillar-render/no-grains | the pillar of {minions} may need grains; the master has none, and {minions:and} did not answer: {error}
     -> salt {minions[0]} test.ping; then run this command again
@@ -58,7 +58,7 @@ pillar-render/local | the pillar does not compile: {error}
 
 # the master, and nodes without one
 master-failed | the Salt master failed: {error}
-    -> systemctl status salt-master; what a run did: salt-run corosync.journal; without a master, on a node: salt-call --local corosync.status
+    -> systemctl status salt-master; to see what a run did: salt-run corosync.journal; without a master, on a node: salt-call --local corosync.status
 master-failed/file | the Salt master failed: {path}: {error}
 master-failed/watch | the watch stopped its check: {error}
     -> {salt-run:corosync.watch_look}
@@ -75,19 +75,19 @@ watch-refused | the move to layout {layout} failed: {why}
 watch-refused/by-hand |
     -> see salt-run corosync.journal; then: {command}
 phase-failed/confirm | {node} did not accept the confirmation: {error}
-    -> try again: {again}; the active layout: {salt-run:corosync.status}
+    -> try again: {again}; to see the active layout: {salt-run:corosync.status}
 peer-unreachable | {node}: {why}
-lock-held | another run on this node changes the links
+lock-held | another run on this node is changing the links
     -> wait for it, then try again
 lock-held/cluster | {why}; waited {seconds:.0f} s
 
 # datacenter.cfg and PVE's firewall
 datacenter-network-bad/node | datacenter.cfg: the network {network} for {used_by} is not a network: {error}
-    -> pvesh set /cluster/options with another network, or --delete the key, so that the primary network is used
+    -> choose another network in Datacenter > Options, or remove it there to use the primary network
 datacenter-network-none/node | datacenter.cfg: no address of this node is in {network}, the network for {used_by}: jobs to this node fail
-    -> pvesh set /cluster/options with another network, or --delete the key, so that the primary network is used
+    -> choose another network in Datacenter > Options, or remove it there to use the primary network
 datacenter-network-several/node | datacenter.cfg: this node has {count} addresses ({addresses}) in {network}, the network for {used_by}; Proxmox VE needs exactly one
-    -> pvesh set /cluster/options with another network, or --delete the key, so that the primary network is used
+    -> choose another network in Datacenter > Options, or remove it there to use the primary network
 firewall-idle | cluster.fw has enable: 1, but pve-firewall does not run: nothing is protected
     -> systemctl start pve-firewall; or set enable: 0
 firewall-accepts-everyone | proxmox-firewall (nftables: 1 in host.fw) accepts UDP 5405-5412 from everywhere, and ssh from its management set, before any other rule

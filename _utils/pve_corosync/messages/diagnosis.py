@@ -2,13 +2,13 @@
 
 TEXT = """
 # an answer that is none
-answer/late | no answer within the time
+answer/late | no answer in time
 answer | an empty answer
 answer/no-text | no text
 answer/no-reason | refused without a reason
-answer/no-code | {error} (this project's code may be missing there)
+answer/no-code | {error} (the pve-corosync modules may be missing there)
 answer/two-releases | {error} (restart salt-minion there)
-answer/old-code | older than its digest
+answer/old-code | an older release
 
 # who answers
 key-missing | {node}: the master has no accepted key of minion {minion!r}
@@ -26,35 +26,35 @@ node-misnamed | {node}: minion {minion!r} belongs to node {seen!r}
     -> if the node was renamed: rename corosync:nodes:{node} to {seen} in the pillar; otherwise correct its minion there
 node-misnamed/known |
     -> set corosync:nodes:{seen}:minion to {minion} in the pillar
-code-differs | {node} and the master run different versions of this project (there {theirs}, here {master})
+code-differs | {node} and the master run different versions of pve-corosync (node: {theirs}, master: {master})
     -> {sync:{minion}}
-code-differs/master | the master and all nodes run different versions of this project (here {master}, there {theirs})
+code-differs/master | the master and all nodes run different versions of pve-corosync (master: {master}, nodes: {theirs})
     -> {salt-run:saltutil.sync_all}, then: {sync:{minions}}
-code-differs/master-package | the master and all nodes run different versions of this project (here {master}, there {theirs})
+code-differs/master-package | the master and all nodes run different versions of pve-corosync (master: {master}, nodes: {theirs})
     -> {sync:{minions}}
-fleet/no-code | its nodes answer, but without this project's code
+fleet/no-code | its nodes answer, but lack the pve-corosync modules
 sync/package | check that file_roots has the folder `states` from salt-run corosync.about, then: {command}
-pillar-differs | {nodes:and} {nodes:has|have} another pillar `corosync` than the master
+pillar-differs | {nodes:and} {nodes:has|have} a different pillar `corosync` from the master's
     -> salt {target} saltutil.refresh_pillar; if that does not help, check the top file: salt-run pillar.show_pillar {minion}
 pillar-differs/none | {nodes:and} {nodes:has|have} no pillar `corosync`, the master has one
-pillar-differs/preview | {nodes:and} {nodes:has|have} another pillar `corosync` than the master
+pillar-differs/preview | {nodes:and} {nodes:has|have} a different pillar `corosync` from the master's
     -> the run refreshes it
-pillar-conflict | {nodes:and} {nodes:gets|get} another pillar than the master, and highstate would undo this run: {how:;}
+pillar-conflict | {nodes:and} {nodes:gets|get} a different pillar from the master's, and highstate would undo this run: {how:;}
     -> give all nodes the same pillar and pillarenv; compare: salt {minion} pillar.item corosync
-pillar-conflict/unknown | {node} has another pillar than the master, and it is not known whether highstate would undo this run: {why}
+pillar-conflict/unknown | {node} has a different pillar from the master's, and it is not known whether highstate would undo this run: {why}
     -> try again, or compare: salt {minion} pillar.item corosync
 pillar-key/own | only the master has {key}
 pillar-key/other | the master lacks {key}
 pillar-key/value | {key} has another value
 pillar-key/more | and {count} more
-pillar-last | this node has no pillar of its own; it uses the last one of its master, of {age}
+pillar-last | this node has no pillar of its own; it uses the copy that it received from the master at {age}
     -> if that is outdated: copy the current one to /srv/pillar on this node
-last-pillar | ; only in an outage, the last good one is used
-last-pillar/of | ; only in an outage, the last good one is used, of {age}
+last-pillar | ; the last good one is used only in an outage
+last-pillar/of | ; the last good one is used only in an outage; it is from {age}
 last-pillar/age | {when} ({ago} ago)
 
 # other runs
-run-dead | run {txn} died and left its lock on {nodes:and}; the next run to a layout takes it over
+run-dead | run {txn} died and left its lock on {nodes:and}; the next change of the layout takes that lock over
 run-dead/stranded | run {txn} cannot finish without quorum; a failover takes over its lock on {nodes:and}
 run-under-way | another run is under way: job {jid} (process {pid}) since {since}
     -> wait for it: salt-run corosync.journal
@@ -71,7 +71,7 @@ round-restart | restart Corosync and wait for it
 stage-failed | {node}: {why}; nothing was written on any node
     -> correct it, then try again
 stage-failed/silent | {node} does not answer; nothing was written on any node
-    -> salt-run manage.status; or go on without it: {add:skip={node}}
+    -> salt-run manage.status; or continue without it: {add:skip={node}}
 file-edited | {node}: {why}; nothing was written on any node
     -> correct it, then try again
 file-edited/in-step | step {number} ({step}): {node}: {why}
@@ -84,7 +84,7 @@ step-failed | step {number} ({step}): {node}: {why}
 step-failed/in-step |
 lacks | the node reports a failure without a reason
 lacks/file | the local file has version {have}, not {version}
-lacks/text | the {place} has version {version}, or another content
+lacks/text | the {place} has version {version}, or different content
 lacks/version | runs version {have}, not {version}
 lacks/link | link {link} to {peer} is not up
 lacks/removal | link {link} is still active
@@ -112,8 +112,8 @@ no-start-version | this node's file has version {own}, newer than version {versi
 no-start-newer | {node} has a file of version {own}, newer than {version}
 no-start-unread | no corosync.conf can be read on {nodes}
 no-start-unstable | the path from {node} to {nodes:and} is unstable, so the writes of all nodes would stall
-no-start-timers | until a run lifts the timers of leave_lossy_links, {node} would start on a fallback that loses packets, and stall all writes
-no-start-cut | {node} reaches {nodes:and} on no link, so its start could cost a member its quorum
+no-start-timers | until a run removes the strict ping settings of leave_lossy_links, {node} would start on a fallback link that loses packets, and stall all writes
+no-start-cut | {node} cannot reach {nodes:and} on any link, so its start could cost a member its quorum
 no-start-differ | the files of {nodes} differ
 no-start-behind | corosync on {nodes} runs another version than {version}
 # the end of a run

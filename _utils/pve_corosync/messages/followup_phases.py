@@ -37,9 +37,9 @@ replication-failed/feature |
 replication-failed/storage |
     -> Datacenter > Storage: enable it for {target}; then: salt {minion} pvesr.run {job}
 replication-failed/network |
-    -> datacenter.cfg sends it over {network}. To use the primary network, take that one out in Datacenter > Options
+    -> datacenter.cfg sends it over {network}. To use the primary network, remove that setting in Datacenter > Options
 replication-failed/space |
-    -> make room on {target} or {node}: zfs list -o space; then: salt {minion} pvesr.run {job}
+    -> free some disk space on {target} or {node}: zfs list -o space; then: salt {minion} pvesr.run {job}
 replication-running | job {job} on {node}: {error}
     -> salt {minion} pvesr.status; when it has ended: {verify}
 replication-hangs | {node}: {what}
@@ -47,14 +47,14 @@ replication-ended | {node} has ended the {kind} of job {job}, after {seconds} s 
 replication-unfreed | a replication may still hang on {node}: {error}
     -> salt {minion} pvesr.end_stalled
 task-hangs | the migration of guest {guest} from {node} has had no answer from {address} for {seconds} s. {effect}, and the lock `migrate` stops its replication
-    -> it goes on after the repair, or fails by itself. Do not stop it unread: the target may have the guest already. On {node}: pvenode task log '{task}'; if it has failed, end its import on {target}: salt-call --local pvesr.end_stalled
+    -> it continues after the repair, or fails by itself. Read its log before you stop it: the target may have the guest already. On {node}: pvenode task log '{task}'; if it has failed, end its import on {target}: salt-call --local pvesr.end_stalled
 task-hangs/can-stop |
-    -> it goes on after the repair. While it hangs, you can stop it, and the guest stays on {node}: pvesh delete /nodes/{node}/tasks/{task}; then end its import, which could destroy a disk, on {target}: salt-call --local pvesr.end_stalled
+    -> it continues after the repair. While it hangs, you can stop it, and the guest stays on {node}: pvesh delete /nodes/{node}/tasks/{task}; then end its import, which could destroy a disk, on {target}: salt-call --local pvesr.end_stalled
 migration-target | the target
 task-hangs/backup | a backup runs on {node}, and the server {address} has not answered for {seconds} s. It holds /var/run/vzdump.lock and its guest's lock `backup`, and a VM's writes may wait for it
-    -> on {node}: pvenode task log '{task}'; to give it up: pvesh delete '/nodes/{node}/tasks/{task}'
+    -> on {node}: pvenode task log '{task}'; to cancel it: pvesh delete '/nodes/{node}/tasks/{task}'
 replication-held | HA is armed, so replication is left to its schedule
-    -> to run it now beside Corosync: {command}
+    -> to run it now, although it shares Corosync's last link: {command}
 replication-astray | job {job} on {node}: {error}
     -> first: {first}
 
@@ -133,14 +133,14 @@ forecast/nothing | nothing to do
 replication | replication jobs
 replication/failed | not finished
 replication/held | no job is started, because HA is armed and they share Corosync's last link
-replication/waiting | no job is started, because one of the scheduler's is still running
+replication/waiting | no job is started, because a scheduled job is still running
 replication/none | there are no jobs
 replication/done | {job} {source} -> {target} over {data}
 replication/broken | {job} {source} -> {target} FAILED
 replication/running | {job} {source} -> {target} over {data}, still running
 end-stalled | end replications that hang
 end-stalled/ended | ended the hanging {jobs:job|jobs} {jobs}
-end-stalled/retried | {jobs:job|jobs} {jobs} met a restart of pve-cluster, and will run again within a minute
+end-stalled/retried | {jobs:job|jobs} {jobs} failed during a restart of pve-cluster, and will run again within a minute
 stall/send | job {job} to {peer} hangs, and holds the lock of all jobs: {why}
 stall/send/others | job {job} to {peer} hangs, and holds up {waiting}: {why}
 stall/receive | the receive of job {job} hangs, and keeps {volume} busy: {why}
@@ -149,7 +149,7 @@ stall/orphaned | its other end at {address} is gone
 stall/unknown | it is not known whether a transfer hangs on {node}: {error}
 job-failure | {cause}; next try at {time}
 job-failure/pending | {cause}; next try within a minute
-job-failure/ended | its send was ended
+job-failure/ended | its transfer was stopped
 test-links | test {count} {count:link|links}
 test-links/none | nothing to test: the layout adds no link, and none of its links is down
 """  # noqa: E501

@@ -11,8 +11,8 @@ load/first | rule out load on {network} first: stop large transfers, {cures:and}
 load/or-repair | reduce the load on {loaded:and}, or repair {networks:and}
 load/repair | repair {networks:and}
 load/congested | {cluster} has quorum{place}, and writes work, but {cause}. Only single packets are lost, as under load, so no failover is needed.
-load/transfers | {cluster} has quorum{place}, and writes work, but {cause} while transfers run. A failover would take their load along: limit them, and check again when they end.
-watch-backup-dead/loaded | {cause} while transfers run; writes work, and a failover would take the load along
+load/transfers | {cluster} has quorum{place}, and writes work, but {cause} while transfers run. A failover would only move their load to the other network: limit their bandwidth, and check again when they end.
+watch-backup-dead/loaded | {cause} while transfers run; writes work, and a failover would only move the load to the other network
     -> {salt-run:corosync.status}
 watch-backup-dead/slowed | {cause}; this slows {users:and}, whose load may be the cause
     -> {salt-run:corosync.status}

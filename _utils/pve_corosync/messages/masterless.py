@@ -5,7 +5,7 @@ pillar-none/alone | {host}: no pillar `corosync` on minion {minion!r}
     -> without a master, put it into /srv/pillar (top.sls and corosync/) on this node
 pillar-none/ssh | {host}: no pillar `corosync` on minion {minion!r}
     -> give {minion} the pillar `corosync` on the master (top.sls of the pillar)
-alone-stranger | {host} (minion {minion!r}) is no node of the pillar; it has {nodes}
+alone-stranger | {host} (minion {minion!r}) is not a node of the pillar, which has {nodes}
     -> add it to corosync:nodes, or give one of them `minion: {minion}`
 minion-other/alone | {node}: its minion id is {value!r}, the pillar says {wanted!r}: the master cannot ask it
     -> set corosync:nodes:{node}:minion to {value}
@@ -19,7 +19,7 @@ record-unreadable/layout | the last failover went to layout {layout}, which the 
     -> restore that layout in the pillar, or end the failover: {failback}
 record-unreadable/peers | {node} cannot ask {nodes:and} whether a failover is in effect
     -> check: {salt-run:corosync.status}
-alone-to-follow | not yet as layout {layout} needs it: {items}
+alone-to-follow | still to be changed for layout {layout}: {items}
     -> once quorum is back: {finish}; without a master: {local}
 alone-to-follow/peer | {node} has yet to move its names; its own Salt could not be asked: {error}
     -> {again}
@@ -42,12 +42,12 @@ substitute-down | layout {layout} would add a link on {networks:and}, where {nod
     -> leave the layout out, and the command chooses one; to add the link anyway: {add:force=substitute-down}
 part-adopted | {node} has version {version} already; this node takes the same file
 part-done | {summary}; {cut} did not join within {seconds:g} s
-    -> the other nodes are done, too: repair the network of the new link
+    -> repair the network of the new link; the other nodes have made their change already
 part-done/missing | {summary}; {cut} did not join within {seconds:g} s: {missing:;}
 
 # whose turn it is
 turn-of | {done:and} {done:is|are} done. Quorum returns after the same command on {left:and}. If {left:it|one of them} is off, start it.
-turn-of/whole | {done:and} {done:is|are} done. The cluster is whole again after the same command on {left:and}. If {left:it|one of them} is off, start it.
+turn-of/whole | {done:and} {done:is|are} done. All nodes are connected again after the same command on {left:and}. If {left:it|one of them} is off, start it.
 contradiction | {cluster} has NO QUORUM: {nodes:and} {nodes:has|have} an older corosync.conf with other links. Restart Corosync there with the newer file:
 go-to | {node} is done. Now go to {nodes:and}, and type there:
 go-to/unseen | {node} is done. Now go to {nodes:and}, and type this wherever you have not yet:
@@ -73,7 +73,7 @@ take-file | take the file of {node}
 take-file/links | take the file of {node}: add link {links}
 no-more-loss | nothing more is lost
 start-own | start corosync with the file that the other nodes run
-start-own/newest | start corosync with the file that is the newest of all nodes
+start-own/newest | start corosync with the newest file of all nodes
 step-named | step {number} ({text})
 joined | {nodes} joined
 alone-names/peers | asking {nodes:and} to move {nodes:its|their} names
@@ -88,8 +88,8 @@ alone-already | already active (config_version {version})
 alone-reached | reached, and verified as far as one node can see, version {version}
 alone-names | {links}; the node names are on {network}
 alone-names/only | the links were in place; names, migration and replication now match them
-alone-names/pending | the links are in place, but the names have yet to follow on {nodes:and}
-alone-names/failed | the links are in place, but the node names have not all followed
+alone-names/pending | the links are in place, but the node names have not moved yet on {nodes:and}
+alone-names/failed | the links are in place, but the node names have not all moved
 alone-open | nothing to change, but some checks failed
 alone-no-cluster | in no cluster; nothing was changed
 alone-unreadable | Corosync does not report its state; nothing was changed

@@ -1,21 +1,21 @@
 """Messages about adding, rebuilding and removing nodes."""
 
 TEXT = """
-rebuild-unknown | {value!r} is no node of the pillar; allowed: {allowed}
+rebuild-unknown | {value!r} is not a node of the pillar; allowed: {allowed}
     -> correct the name; add a new node to corosync:nodes first
 rebuild-silent | {node}: no answer
 rebuild-silent/error | {node}: {error}
-rebuild-silent/facts | {node} reported no facts
-rebuild-silent/skip | {node} reported no facts. To join without it, add it to the list corosync:skip in the pillar
-rebuild-silent/no-quorum | {node} reported no facts, and the others have no quorum. If it is gone for good, remove it first: {salt-run:corosync.remove {node}}
+rebuild-silent/facts | {node} did not report its state
+rebuild-silent/skip | {node} did not report its state. To join without it, add it to the list corosync:skip in the pillar
+rebuild-silent/no-quorum | {node} did not report its state, and the others have no quorum. If it is gone for good, remove it first: {salt-run:corosync.remove {node}}
 rebuild-not-empty | {node}: {reasons:;}
     -> only a freshly installed node joins; if nothing on it is needed, on {node}: {clean}
 rebuild-not-level | the configurations of {nodes:and} differ
 rebuild-not-level/stopped | {node}: corosync does not run
     -> {salt-run:corosync.status}
-rebuild-nodeid | corosync:nodes:{joining}:nodeid is {value}, which {node} has
+rebuild-nodeid | corosync:nodes:{joining}:nodeid is {value}, which is already the id of {node}
     -> correct the ids of {joining} and {node} in the pillar
-rebuild-link | link {link} ({addresses}) is on no network on which the pillar gives {node} an address
+rebuild-link | link {link} ({addresses}) uses a network on which {node} has no address in the pillar
     -> add it to corosync:nodes:*:addresses, for {node} too
 rebuild-address | {node} lacks its address {value} on {network}, which the join needs
     -> add it to /etc/network/interfaces on {node}, then: ifreload -a
@@ -50,12 +50,12 @@ remove-unknown | {value!r} is neither in the pillar nor in the cluster; allowed:
 remove-not-level | the configurations of {nodes:and} differ
 remove-not-level/only | {node} is the only node of the pillar: no node would be left
     -> correct the name
-remove-not-level/silent | {nodes:and} reported no facts, or Corosync does not run there. To go on without {nodes:it|them}, add {nodes:it|them} to the list corosync:skip in the pillar
-remove-qdevice | the cluster has a quorum device, which must go with {node}
+remove-not-level/silent | {nodes:and} did not report {nodes:its|their} state, or Corosync does not run there. To continue without {nodes:it|them}, add {nodes:it|them} to the list corosync:skip in the pillar
+remove-qdevice | the cluster has a quorum device, which must be removed together with {node}
     -> set corosync:device to false in the pillar, and repeat this command: it then removes both, and quorum stays
-remove-qdevice/kept | the quorum device stays, and weakens an odd number of nodes while the arbiter is down
+remove-qdevice/kept | the quorum device stays, and with an odd number of nodes, fewer of them may fail while the arbiter is down
     -> set corosync:device to false in the pillar, then: {salt-run:corosync.device}
-remove-qdevice/heirs | the quorum device cannot go while {absent:and} {absent:is|are} offline: the arbiter could then give {absent:it|them} a quorum of {absent:its|their} own
+remove-qdevice/heirs | the quorum device cannot be removed while {absent:and} {absent:is|are} offline: the arbiter could then give {absent:it|them} a quorum of {absent:its|their} own
     -> start {absent:and}; to keep the device until the last dead node is removed: {add:force=remove-qdevice}
 remove-alive | {node} runs Corosync: power it off before you remove it
     -> shut down its guests, then: salt {minion} system.poweroff
@@ -93,11 +93,11 @@ remove-no-quorum/still | {nodes:and} still {nodes:has|have} no quorum without {a
     -> start {absent[0]}; if it is gone for good: {salt-run:corosync.remove {absent[0]} force=remove-no-quorum}
 
 # a node joins
-join | {node} joins by {member} ({host}), links {links}
-join/test | {node} would join by {member} ({host}), links {links}; {entry}
+join | {node} joins through {member} ({host}), links {links}
+join/test | {node} would join through {member} ({host}), links {links}; {entry}
 join/already | {node} is a member already; only the checks would run
 join/resume | {node} continues an interrupted join
-join/again | only key and file had arrived: removing them, and joining again
+join/again | an earlier join copied only the key and corosync.conf: removing them, and joining again
 join/done | joined in version {version} after {seconds} s
 join/true | {node} is a member, all checks passed
 join/diskless | {node} is a member; now recover {guests:guest|guests} {guests:and}
@@ -129,7 +129,7 @@ take-out/both | {node} and the quorum device would be removed in one step
 take-out/local | {node} was removed from the local files; /etc/pve/corosync.conf follows once there is quorum
 take-out/already | {node} is not in the cluster any more
 take-out/open | {nodes:and} {nodes:does|do} not have quorum and the new file without {node} yet
-take-out/no-member | {node} is no member; {others:and} {others:has|have} quorum
+take-out/no-member | {node} is not a member; {others:and} {others:has|have} quorum
 take-out/done | {node} was removed; {others:and} {others:has|have} quorum
 take-out/done-both | {node} and the quorum device were removed; {others:and} {others:has|have} quorum. Once a node has replaced it, set corosync:device again
 publish-file | copy the new file to /etc/pve/corosync.conf

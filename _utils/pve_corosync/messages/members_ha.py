@@ -6,13 +6,13 @@ ha-manager-stuck | HA has no working manager (the last was on {node}), so it can
 reboot-unread/watchdog | not known whether HA is armed on {members:and}, and resets {members:it|them} without quorum
     -> bring back {members:and} first: {salt-run:corosync.status}
 reboot-fence | without quorum, HA resets {nodes:and} after 60 s
-    -> have HA taken out of service meanwhile: {salt-run:corosync.reboot {node} maintenance=True force=reboot-quorum}
+    -> to disarm HA during the reboot: {salt-run:corosync.reboot {node} maintenance=True force=reboot-quorum}
 reboot-guests | {guests} {guests:runs|run} on {node}, and {guests:stops|stop} with it
     -> move {guests:it|them}, on {node}: {moves}
 reboot-guests/off | {guests} {guests:runs|run} on {node}, and {guests:stops|stop} with it; {off} {off:does|do} not start again by {off:itself|themselves}
 reboot-guests/ha | {described:and} would be down during the reboot
     -> have HA move {guests:it|them} away first: {salt-run:corosync.reboot {node} maintenance=True}
-reboot-ha/freeze | HA is disarmed: nobody would shut down {guests}, and the reboot would be a power cut for {guests:it|them}
+reboot-ha/freeze | HA is disarmed: nothing would shut down {guests}, and the reboot would be a power cut for {guests:it|them}
     -> salt {minion} ha_manager.arm; then: {salt-run:corosync.ready {node}}
 reboot-ha/ignore | HA is disarmed and has {guests} on {node}: the shutdown would not end before HA is armed
     -> salt {minion} ha_manager.arm; then: {salt-run:corosync.ready {node}}
@@ -20,27 +20,27 @@ reboot-ha/error | HA has {guests:and} in the state error, and would neither move
     -> have HA shut {guests[0]} down, on {node}: ha-manager set {guests[0]} --state disabled
 reboot-ha/remains | {guests:and} still {guests:runs|run} on {node}, although HA was asked to empty it
     -> repeat the command when {guests:it has|they have} stopped or left. To see HA's state: salt {minion} ha_manager.status
-reboot-ha/stuck | HA can move {guests} to no other node now: the shutdown of {node} would not end
+reboot-ha/stuck | HA cannot move {guests} to another node now: the shutdown of {node} would not end
     -> wait until HA has a manager and another node online. If that takes over two minutes: {salt-run:corosync.status}
-reboot-ha/no-target | HA can move {guests} to no other node, because {others:and} {others:is|are} in maintenance mode
+reboot-ha/no-target | HA cannot move {guests} to another node, because {others:and} {others:is|are} in maintenance mode
     -> salt {minion} ha_manager.maintenance {others[0]} enable=False; then: {salt-run:corosync.ready {node}}
 reboot-unmovable | {guests} cannot migrate, because of {obstacles:and}. HA would try for ever
     -> remove the obstacle, or shut the guest down; then: {salt-run:corosync.ready {node}}
 reboot-unmovable/container | {guests} cannot migrate, because of {obstacles:and}. HA would stop the container and leave it down
 reboot-unmovable/rules | HA may find no node that can take {guests}, and then the shutdown of {node} would not end
-    -> have HA empty {node} first, which shows it: {salt-run:corosync.reboot {node} maintenance=True}
+    -> to find out before the shutdown, let HA move the guests off {node} first: {salt-run:corosync.reboot {node} maintenance=True}
 reboot-unmovable/maintenance | {node} is in HA's maintenance mode, but {guests:and} {guests:has|have} not left it
     -> if that lasts a minute, allow another node in HA's rules, or shut {guests:it|them} down; then: {salt-run:corosync.ready {node}}
 reboot-unread/migration | Proxmox VE did not answer whether {guests:and} can migrate. If not, the shutdown of {node} would not end
-    -> have HA empty {node} first, which shows it: {salt-run:corosync.reboot {node} maintenance=True}
+    -> to find out before the shutdown, let HA move the guests off {node} first: {salt-run:corosync.reboot {node} maintenance=True}
 reboot-stays | {service} stays on {place}: HA does not move it back to {node}
 reboot-busy/moving | HA is moving {services}
-    -> wait for its end: salt {minion} ha_manager.status
+    -> wait until that has finished: salt {minion} ha_manager.status
 reboot-busy/incoming | a guest is migrating to {node}
-    -> wait for its end; then: {salt-run:corosync.ready {node}}
-ready-ha-armed | armed; {nodes:and} {nodes:keeps|keep} quorum, so it resets nobody
+    -> wait until that has finished; then: {salt-run:corosync.ready {node}}
+ready-ha-armed | armed; {nodes:and} {nodes:keeps|keep} quorum, so no node is reset
 ready-ha-disarmed | it is out of service while {node} is down
-ready-ha-idle | no watchdog is open on the other nodes
+ready-ha-idle | no watchdog is active on the other nodes
 ready-guests-none | none runs on {node}
 ready-guests-maintenance | none runs on {node}, and HA keeps it free (maintenance mode)
 ready-guests-migrate | HA moves {guests} away, and back afterwards
@@ -64,5 +64,5 @@ reboot/not-online | HA has not ended the maintenance of {node}: see ha-manager s
 reboot/back | have HA move its guests back to {node}
 reboot/maintenance | {node} is in HA's maintenance mode for its reboot (run {run}).
 reboot/operators-maintenance | {node} was already in HA's maintenance mode, and stays in it
-reboot-maintenance | {node} is in HA's maintenance mode still: its guests stay elsewhere
+reboot-maintenance | {node} is still in HA's maintenance mode: its guests stay elsewhere
 """  # noqa: E501

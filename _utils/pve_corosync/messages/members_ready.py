@@ -8,7 +8,7 @@ reboot-silent/error | {node} does not report its state: {error}
     -> salt {minion} service.restart salt-minion
 reboot-silent/slow | {node} is up, but does not report its state: {error}
     -> repeat the command when its load has fallen: salt {minion} status.loadavg
-reboot-silent/no-code | {node} lacks the code of this project: {error}
+reboot-silent/no-code | {node} lacks the pve-corosync modules: {error}
     -> {sync:{minion}}
 reboot-unread | {node}: {part} could not be read: {error}
     -> correct that, then: {salt-run:corosync.ready {node}}
@@ -29,7 +29,7 @@ reboot-quorum/two | {nodes:and} would lose quorum while {node} is down: {votes} 
     -> add corosync:device to the pillar (nodes.md in the manual), then: {salt-run:corosync.device}
 reboot-quorum/device | {nodes:and} would lose quorum while {node} is down: {votes} of {needed} votes
     -> {salt-run:corosync.device}
-reboot-quorum/away | {away:and} {away:is|are} away; without {node}, too, {nodes:and} would lose quorum: {votes} of {needed} votes
+reboot-quorum/away | {away:and} {away:is|are} offline; without {node}, too, {nodes:and} would lose quorum: {votes} of {needed} votes
     -> bring back {away:and} first: {salt-run:corosync.status}
 reboot-quorum/mute | the quorum device gives no vote; {nodes:and} would lose quorum while {node} is down: {votes} of {needed} votes
     -> {salt-run:corosync.status}
@@ -48,19 +48,19 @@ reboot-ceph/settling | an OSD went up or down in the last {seconds} s, and Ceph'
     -> wait {seconds} s, then: {salt-run:corosync.ready {node}}
 reboot-storage | {node} serves the storage {storage}. Guests of {nodes:and} that use it would hang during the reboot
     -> shut them down or move their disks; then add {add:force=reboot-storage}
-reboot-start | {node} would not come back as it is: {why}
+reboot-start | {node} would not come back from a reboot as before: {why}
     -> {salt-run:corosync.apply {layout}}
 reboot-start/key |
     -> correct or remove {key} {in_file}
 reboot-busy | run {runs} is under way
-    -> wait for its end: salt-run corosync.journal
+    -> wait until that has finished: salt-run corosync.journal
 reboot-busy/tasks | a reboot ends what runs on {node}: {tasks}
-    -> wait for its end: salt {minion} pve_node.tasks
+    -> wait until that has finished: salt {minion} pve_node.tasks
 reboot-busy/packages | packages are being installed on {node}: {programs}
-    -> wait for its end; then: {salt-run:corosync.ready {node}}
+    -> wait until that has finished; then: {salt-run:corosync.ready {node}}
 reboot-busy/unfinished | {what}, so it may not boot
     -> on {node}: dpkg --configure -a; apt-get -f install
-reboot-master | this Salt master runs on {node}, and no run outlasts its own reboot
+reboot-master | this Salt master runs on {node}, so the reboot would stop this command too
     -> leave {node} out, and reboot it by hand as the last one: {salt-run:corosync.ready {node}} --out=json | grep '"result": "ready"' && systemctl reboot
 reboot-master/guest | this Salt master is {guest} on {node}. It would stop with the node, and the run with it
     -> move it first, on {node}: {moves}
@@ -69,7 +69,7 @@ reboot-unchecked | the state of the shared storage {storages:and} is not known. 
 # what does not
 ready-master | this Salt master is {guest}, and stops with the node
 ready-master/moves | this Salt master is {guest}, which HA migrates live
-ready-unchecked | whether {guests:and} really {guests:leaves|leave}, and {guests:runs|run} on another node. This command sees it: {command}
+ready-unchecked | whether {guests:and} really {guests:leaves|leave}, and {guests:runs|run} on another node. This command checks that: {command}
 ready-quorum | {nodes:and} {nodes:keeps|keep} it with {votes} votes, {needed} are needed
 ready-quorum/nobody | no other node has quorum together with {node}
 ready-replication-none | no job
@@ -96,7 +96,7 @@ reboot/refused | systemd refuses to reboot {node}: {why}
 reboot/not-begun | {node} was not rebooted: it still answers from the same boot after {seconds} s
 reboot/not-asked | {node} was not rebooted: {error}
 reboot/outage | the network failed during the reboot: {status}
-reboot/no-member | {node} is not back in the membership that has quorum
+reboot/no-member | {node} has not rejoined the nodes that have quorum
 reboot/away | {node} did not come back within {minutes:g} min: look at its console
 reboot/ceph-wait | waiting for Ceph on {node}: {why}
 reboot/ceph-earlier | it has an earlier release ({sync:{minion}})
@@ -115,7 +115,7 @@ reboot/unknown/force | {text}. To reboot without waiting for them, add {add:forc
 reboot/unreachable | {node} does not answer
 reboot/as-before | what worked before works again
 reboot/until-as-before | waiting for what worked before: {missing}
-reboot/lost | not as before the run: {missing}. To go on without that, add {add:force=reboot-lost}
+reboot/lost | not as before the run: {missing}. To continue anyway, add {add:force=reboot-lost}
 reboot/lost-service | HA has {name} in the state {state}
 reboot/lost-service/error | {name} ran, and HA now has it in the state error (see its start task; then: ha-manager set {name} --state disabled)
 reboot/lost-guest | guest {name} has not started on {node}
@@ -138,7 +138,7 @@ reboot-earlier | {node} was rebooted by the run that was interrupted
 rebooted | {nodes} rebooted; all checks passed
 rebooted/only | {nodes} rebooted
 rebooted/disarmed | {summary}. HA is still disarmed: {command}
-rebooted/open | {nodes} rebooted; not in order: {items}
+rebooted/open | {nodes} rebooted; failed checks: {items}
 rebooted/none | all checks passed
 rebooted/back | all nodes are back
 rebooted/unchecked | {summary}; not every storage and guest of {nodes:and} could be checked

@@ -9,7 +9,7 @@ pillar-missing/cluster_name |
 pillar-missing/nodeid |
     -> copy it from the nodelist of /etc/corosync/corosync.conf
 pillar-missing/layout |
-    -> name the layout that highstate is to hold
+    -> name the layout that the cluster normally uses
 pillar-masked | {place} has only asterisks: Salt masked the pillar; allowed: {allowed}
     -> read it with pillar.raw or __pillar__, not with pillar.get
 pillar-type | {place}: {given!r} is not allowed; allowed: {allowed}
@@ -24,14 +24,14 @@ pillar-type/list | {place}: {given!r} is not a list; allowed: {allowed}
 pillar-type/text | {place}: {given!r} is not text; allowed: {allowed}
     -> put quotes around it: {quoted}
 pillar-type/minion | {place}: {given!r} is not a minion id; allowed: {allowed}
-    -> drop it if the id is the node's name
+    -> remove it if the id is the node's name
 pillar-type/network | {place}: {given!r} is not a network name; allowed: {allowed}
 pillar-type/network-no-text | {place}: YAML reads the network's name as {given!r}, which is not text; allowed: {allowed}
     -> put quotes around the name, also where a layout has it
 pillar-type/shell | {place}: {given!r} has characters with a meaning in a shell
     -> in commands that you copy, write {quoted}
 pillar-unknown-key | {place}: unknown key {given!r}; allowed: {allowed}
-    -> drop {given!r} in {section}
+    -> remove {given!r} in {section}
 pillar-unknown-key/near |
     -> rename {given!r} to {near[0]!r} in {section}
 pillar-unknown-key/twice | {place}: the key `corosync` is there twice; allowed in the first one: {allowed}
@@ -61,7 +61,7 @@ address-shared/pillar | {place}: {given!r} is already used at {first}; allowed: 
 address-missing | {place} is missing, and {user} needs it; allowed: {allowed}
     -> add {place} to the pillar
 address-missing/empty | {place} is empty; allowed: {allowed}
-    -> set {place}, or drop it
+    -> set {place}, or remove it
 address-host-name | {place}: {given!r} is a host name, and slow DNS would stall Corosync; allowed: {allowed}
     -> use the address: getent ahosts {given}
 address-unusable | {place}: {given!r} is a {kind} address, which other nodes cannot reach; allowed: {allowed}
@@ -80,7 +80,7 @@ layout-unknown/redundant | {down:and} {down:is|are} down, but no failover is nee
 layout-unknown/failover | no failover is needed, and the pillar has no layout {value!r} for planned work
     -> to leave a network before planned work, name one of: {allowed}
 layout-unknown/not-in-pillar | {place}: {given!r} is not a layout of the pillar; allowed: {allowed}
-    -> name the layout that highstate is to hold
+    -> name the layout that the cluster normally uses
 network-unknown/not-in-pillar | {place}: {given!r} is not a network of the pillar; allowed: {allowed}
     -> add it to corosync:nodes:*:addresses
 family-mixed/pillar | {place}: network {network!r} mixes IPv4 and IPv6 ({given}); allowed: {allowed}
@@ -90,13 +90,13 @@ link-count | {place} has no link; allowed: {allowed}
 link-number-bad | {place}: {given!r} is not a link number; allowed: {allowed}
     -> correct {place} in the pillar
 link-number-duplicate | {place}: link {value} is already in {given}; allowed: {allowed}
-    -> renumber or drop {place}
+    -> renumber or remove {place}
 ring0-missing | {place} has no link 0, only {given}; allowed: {allowed}
     -> give one of the links of {place} the number 0
 network-twice | {place}: {given!r} is already the network of {first}; allowed: {allowed}
-    -> drop {here} or {first}
+    -> remove {here} or {first}
 option-unknown | {place}: unknown key {given!r}; allowed: {allowed}
-    -> drop {given!r} in {section}
+    -> remove {given!r} in {section}
 option-unknown/near |
     -> rename {given!r} to {near[0]!r} in {section}
 option-range | {place}: {given!r} is not allowed; allowed: {allowed}

@@ -26,17 +26,17 @@ ssh-refused | ssh does not reach {node} at {address} ({errors:;}): replication a
     -> on {node}: ss -ltn 'sport = {port}', then open TCP {port} for the other nodes: salt {minion} state.apply corosync.firewall
 ssh-refused/port |
     -> on {source}, ssh uses port {port} for {address}, but {current} for the address that {node} has now. On each node, add {address} to the Host line with 'Port {current}' in ssh's configuration
-substitute-closed | {network} is only a last resort
+substitute-closed | a failover uses {network} only as a last resort
     -> if it is closed on purpose, delete {network} from the addresses of each node in the pillar
 substitute-closed/primary | SSH works over {primary}, which can take the node names in place of {network}
     -> if {network} is closed on purpose, set corosync:layouts:{layout}:primary to {primary}
 substitute-closed/layout | SSH works over {primary}, which can take the node names in place of {network}
     -> if {network} is closed on purpose, copy the pillar's layout {home} as {layout}, with `primary: {primary}`
-substitute-closed/only | if {names} fails, the node names can move to no network with SSH
+substitute-closed/only | if {names} fails, no other network allows SSH, which the node names need
     -> if {network} is closed on purpose, exempt only the nodes ({addresses}): in your firewall, and in ListenAddress of sshd
 
 # phrases
-rehearse | try the files and ssh
+rehearse | test the new corosync.conf and SSH
 rehearsed | layout {layouts[0]} passed: {tested:;}
 rehearsed/several | the failovers to {layouts:and} passed: {tested:;}
 rehearsed/ports | UDP {ports:and} {ports:is|are} open

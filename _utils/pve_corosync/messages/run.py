@@ -15,16 +15,16 @@ halves-unsaved | {node} could not save its /etc/pve: {error}
     -> salt {minion} pmxcfs.save {run}; nothing was merged
 halves-lost | {node} lost files when the /etc/pve of {survivor} replaced its own: {first}
     -> on {node}: ls -R {folder}/pve shows the old files; copy back what you need, one file at a time
-file-older | {nodes:and} {nodes:has|have} an older corosync.conf, with which Corosync ends when it meets the others
+file-older | {nodes:and} {nodes:has|have} an older corosync.conf, with which Corosync exits when it connects to the other nodes
     -> once {nodes:it is|they are} back: {again}
 why-back | {lost:and} lost quorum
-why-back/writes | the new link did not carry the writes
-guards-kept | The guard on {nodes:and} was not ended, and may still undo the change: {error}. To end it, type there: salt-call --local corosync.disarm_back
-writes-unguarded | {nodes:and} ran no guard during the change: {error}
+why-back/writes | writes failed over the new link
+guards-kept | The write guard on {nodes:and} was not ended, and may still undo the change: {error}. To end it, type there: salt-call --local corosync.disarm_back
+writes-unguarded | {nodes:and} ran no write guard during the change: {error}
     -> check the result: {salt-run:corosync.status}
 network-relapsed | {network} failed during the change to {layout}
     -> see what to do: {salt-run:corosync.status}
-node-lost | {nodes:and} went offline during the run, which is no fault of a network; nothing was rolled back
+node-lost | {nodes:and} went offline during the run, which is not a network failure; nothing was rolled back
     -> once {nodes:it is|they are} back, see what is left to do: {salt-run:corosync.status}
 run-outage | a network failed during the run: {faults:;}
     -> see what to do: {salt-run:corosync.status}
@@ -57,7 +57,7 @@ unchanged-not-true | nothing was changed, but some checks failed
 reached-already | already active (config_version {version}), nothing was changed
 goes-on | compare what is seen and expected in the checklist; the same command continues
 confirmed | the rollback to {layouts} is cancelled
-confirmed/none | no rollback is pending; the active layout: {salt-run:corosync.status}
+confirmed/none | no rollback is pending; to see the active layout: {salt-run:corosync.status}
 confirmed/not | not every node received the confirmation; if one node rolls back, the whole cluster does
 
 # any run
@@ -73,7 +73,7 @@ remove-failed | {error}
     -> correct it, then repeat: {go-on:{again}}
 reboot-failed | {error}
     -> correct it, then repeat: {go-on:{again}}
-run-under-way/displaced | a failover or an operator's command goes first
+run-under-way/displaced | this run was stopped to let a failover or an operator's command run first
     -> see {salt-run:corosync.status}, then run this command again
 resume-displaced | when that has ended, resume: {go-on:{again}}
 stopped-after | stopped after {count} {count:step|steps}
@@ -125,7 +125,7 @@ task/saltutil.refresh_pillar | refresh the pillar
 
 # the exit checklist, and what to type next
 checks | all {count} checks passed
-checks/by-hand | {good} of {count} checks are true; left to you: {items}
+checks/by-hand | {good} of {count} checks are OK; repair by hand: {items}
 by-hand/key | correct or remove {key} {in_file}
 by-hand/ha-unit | salt {minion} service.start {unit}
 by-hand/ha-enable | salt {minion} service.enable {unit} unmask=True && salt {minion} service.start {unit}
@@ -198,21 +198,21 @@ ha-to-do | {text}; do: {remedy}
 ha-armed | armed on {nodes:and}; the cluster may be without quorum for {seconds:g} s, so HA is disarmed first and armed again at the end
 ha-armed/unknown | armed on an unknown node; the cluster may be without quorum for {seconds:g} s, so HA is disarmed first and armed again at the end
 ha-idle | nothing to do
-ha-short | stays armed ({armed}): no loss of quorum is expected, and less than {safe} s fence no node
-ha-live | quorum is lost already with the watchdog open on {armed}: nothing can be disarmed without quorum, and the plan brings it back at once, so it is carried out without delay ({fence} s in all)
-ha-live/stalls | writes stall with the watchdog open on {armed}: HA cannot be disarmed, so the plan is carried out without delay ({safe} s from the fault are safe)
-ha-unused | HA is not in use: no watchdog is open and no resource is configured, so {loss:g} s without quorum reset no node
-ha-closed | HA resources are configured, but no watchdog is open on any node: {loss:g} s without quorum reset no node
+ha-short | stays armed ({armed}): no loss of quorum is expected, and HA resets no node within {safe} s
+ha-live | quorum is lost already while HA is armed on {armed}: nothing can be disarmed without quorum, and the plan brings it back at once, so it is carried out without delay (HA resets a node after {fence} s)
+ha-live/stalls | writes stall while HA is armed on {armed}: HA cannot be disarmed, so the plan is carried out without delay (HA resets no node within {safe} s of the fault)
+ha-unused | HA is not in use: no watchdog is active and no resource is configured, so {loss:g} s without quorum are safe
+ha-closed | HA resources are configured, but no watchdog is active on any node: {loss:g} s without quorum are safe
 ha-lost | there is no quorum
 ha-lost/cut | {nodes} has no quorum
 ha-lost/stalls | writes stall
-ha-lost-armed | {lost}, and the watchdog is open on {armed}: HA cannot be disarmed while a node cannot write, and {loss:g} s more may reset a node. Use the live strategy now
-ha-lost-unknown | {lost}, and no node reported its HA state: LRM and CRM cannot be stopped first. Give the nodes the master's version of this project, or use the live strategy
-ha-lost-stop | {lost}: LRM and CRM are stopped first, and started when all nodes are in one membership, because a part of the nodes that gets quorum first would fence the others
+ha-lost-armed | {lost}, and HA is armed on {armed}: HA cannot be disarmed while a node cannot write, and {loss:g} s more may reset a node. Use a run with strategy=live now
+ha-lost-unknown | {lost}, and no node reported its HA state: LRM and CRM cannot be stopped first. Give the nodes the master's version of pve-corosync, or use a run with strategy=live
+ha-lost-stop | {lost}: LRM and CRM are stopped first, and started when all nodes are connected, because the nodes that get quorum first would fence the others
 ha-lost-silent | {text}; {silent} did not answer: keep it off, or it may be fenced
 ha-risk | the plan may be without quorum for {loss:g} s, and an armed node resets itself after {fence} s ({safe} s are safe); armed: {on}
 ha-disarm | {risk}; HA is disarmed first and armed again at the end
-ha-silent | {risk}; {silent} did not report its HA state, and its LRM cannot be stopped: use the live strategy, or bring the node back first
+ha-silent | {risk}; {silent} did not report its HA state, and its LRM cannot be stopped: use a run with strategy=live, or bring the node back first
 ha-stop | {risk}; this version cannot disarm, so all LRMs are stopped, then the CRMs, and started again at the end
 of-ha | HA: {text}
 of-ha/on | HA: {text}: {nodes}

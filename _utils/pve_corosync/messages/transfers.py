@@ -5,7 +5,7 @@ import-orphaned | {node} still waits for the rest of {volume}, from a migration 
 import-ended | {node} has ended the import of {volume}, whose migration no longer runs
 checks/orphaned | the cluster works, but the import of an ended migration can destroy a disk
 end-stalled/imports | ended the orphaned {volumes:import|imports} of {volumes}
-volume-partial | {volume} on {node} is half a copy, from a migration that was cut off
+volume-partial | {volume} on {node} is an incomplete copy, from a migration that was cut off
     -> to remove it, on {node}: pvesm free {volume}
 watch-import | {what}
 watch-import-ended | {node} has ended the orphaned import of {volume}, which could have rolled back or destroyed a disk of guest {guest}
@@ -55,5 +55,5 @@ replication-waiting | job {job} on {node} waits for its next try {when}
     -> no action needed; to run it now: {command}
 next-try/at | at {time}
 next-try/pending | within a minute
-checks/waiting | {good} of {count} checks are true; replication waits for its next try {when}
+checks/waiting | {good} of {count} checks are OK; replication waits for its next try {when}
 """  # noqa: E501

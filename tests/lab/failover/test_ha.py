@@ -129,7 +129,7 @@ def test_without_quorum_a_restart_waits_for_the_fence_and_ha_starts_last(cluster
     code, report = run(cluster, "corosync.apply", "degraded", "strategy=restart")
     assert code == 1 and report["summary"] == "HA prevents this run; nothing was changed", report
     (row,) = [item for item in report["findings"] if item["severity"] == "error"]
-    assert "the watchdog is open on pve1" in row["text"] and "live strategy" in row["text"]
+    assert "HA is armed on pve1" in row["text"] and "strategy=live" in row["text"]
     assert cluster.read("pve1", "/etc/corosync/corosync.conf") == before
 
     for node in cluster.nodes:

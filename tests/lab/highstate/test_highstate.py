@@ -230,7 +230,7 @@ def test_a_node_alone_does_its_part_and_the_last_one_finishes(lab):
         assert (code, report["result"]) == (0, "already"), report
         assert all(map(lab.healthy, lab.nodes)) and len(files(lab)) == 1
         (item,) = [item for item in report["findings"] if item["code"] == "pillar-last"]
-        assert "the last one of its master" in item["text"]
+        assert "received from the master" in item["text"]
     finally:
         lab.exec("master", ["systemctl", "start", "salt-master"], check=True)
     lab.wait_minions()
