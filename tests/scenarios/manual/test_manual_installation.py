@@ -1,4 +1,4 @@
-"""The README shows the pillar that setup writes, and docs/uses.md their failovers."""
+"""The README shows the pillar that setup writes, and docs/networks.md its failovers."""
 
 import re
 
