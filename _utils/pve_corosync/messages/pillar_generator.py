@@ -46,7 +46,7 @@ protect-link | the second link is on {network}, {why}
 protect-why/only | the only network of all nodes that does not use the cards of {first}
 protect-why/used | which does not use the cards of {first}, and which the nodes already use between them. {others:and} would do, too
 protect-why/ranked | which does not use the cards of {first}, and is the likeliest to connect the nodes. {others:and} would do, too
-protect-why/cards | which outlasts a failure of {first} alone. No network on other cards connects all nodes
+protect-why/cards | which protects against a failure of {first}, but not of its cards. No network on other cards connects all nodes
 protect-why/routed | which may or may not use the cards of {first}
 protect-shared/routed | on {nodes:and}, routes decide which cards {networks:and} {networks:uses|use}: the address is on a loopback or dummy interface
     -> check with `ip route get` that the two links leave by different cards
@@ -94,15 +94,15 @@ adopted-failover/needless | If {first} fails, the link on {second} keeps quorum 
 first-plan | Applying it would: {steps:;}.
 first-plan/refused | Applying it would be refused now:
 first-plan/empty | Applying it changes nothing.
-note-no-link-0 | corosync.conf has no link 0 (ring0_addr), by which corosync counts the votes: link {link} becomes it
+note-no-link-0 | corosync.conf has no link 0 (ring0_addr), by which corosync counts the votes: link {link} becomes link 0
 note-down | link {link} ({network}) is down. Repair it; or, if it is connected only at times, add `optional: true` to it in each layout
 note-apart | {network} gets no link and no layout, because it does not connect all nodes now. After its repair, run corosync.pillar again
 note-apart/false | {network} ({which}) is left out: the nodes do not reach each other there. If a firewall is the cause, open it and run corosync.pillar again
 note-device | device: add `minion`, the id of the Salt minion on the arbiter's machine, for corosync.device
-note-device/host | the quorum device stays as it is: its host is {host}, no IP address
-note-device/unset | the quorum device stays as it is: its host is not set, no IP address
+note-device/host | the quorum device stays as it is: its host is {host}, which is not an IP address
+note-device/unset | the quorum device stays as it is: its host is not set
 note-option | link {link}: {key} {value} is active, but left out here; allowed for {name}: {allowed}
-note-option/pair | link {link}: {key} {value} is active, but left out here; allowed for {name}: {allowed}, with the other of the pair
-note-names | node names lead to addresses that no interface has ({which}): they are no network; with this pillar in place, move the names: {salt-run:corosync.move_primary}
+note-option/pair | link {link}: {key} {value} is active, but left out here; allowed for {name}: {allowed}, and only if both ping_interval and ping_timeout are set
+note-names | node names resolve to addresses that no interface has ({which}), so the pillar leaves these out. Once it is in place, move the names: {salt-run:corosync.move_primary}
 note-addresses | network {network}: {node} is at {address}; left out: {others} on the same card
 """  # noqa: E501

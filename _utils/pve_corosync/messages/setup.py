@@ -3,7 +3,7 @@
 TEXT = """
 # progress, and the lines of a preview
 setup/survey | check the master and the nodes
-setup/waiting | still at work: {step}
+setup/waiting | still working: {step}
 setup/verify | check what the nodes get from the top files
 setup/status | check the state of cluster {cluster}
 setup/serve | serve version {version} from {path}
@@ -16,7 +16,7 @@ setup/rollback | that failed; restore the previous files
 setup/sync | send the code to {minions:and}
 setup/unsync | remove the code from {minions:and}
 setup/unwatch | stop the watch and the metrics on the nodes
-setup/lift-timers | take the timers of leave_lossy_links off the links
+setup/lift-timers | remove the strict ping settings of leave_lossy_links
 setup/open-firewall | remove this project's firewall rules from the nodes
 setup/top-of-pillar_roots | the top file of your pillar
 setup/top-of-file_roots | the top file of your states
@@ -35,7 +35,7 @@ setup/apply-later | after that, read the pillar and apply it: {command}
 setup/probe-later | after the repair, rehearse the failover: {salt-run:corosync.probe cluster={cluster}}
 setup/check | check the cluster: {salt-run:corosync.status cluster={cluster}}
 setup/uninstall | remove the package: salt-pip uninstall saltext.pve-corosync
-setup/by-hand | This master has no files of setup. For an installation by hand, see upgrade.md in the manual.
+setup/by-hand | Setup has written no files on this master. For an installation by hand, see upgrade.md in the manual.
 
 # the master
 setup-config | Salt cannot read the configuration in {path}
@@ -71,13 +71,13 @@ setup-failed | {error}
 setup-failed/no-master | salt-master does not run on this machine
     -> type the command on the Salt master. If this is the master: systemctl start salt-master
 setup-failed/busy | another setup or removal is running on this master
-    -> wait for its end
+    -> wait until that has finished
 setup-failed/restored | the master did not work with the change, and runs with its previous files again: {error}
     -> journalctl -u salt-master
 setup-failed/down | the master is DOWN, and the rollback did not bring it back: {error}
     -> journalctl -u salt-master; until it runs, no watch protects a cluster
 run-under-way/setup | a run is working on cluster {cluster}, and a restart of the master could end it
-    -> wait for its end: salt-run corosync.journal
+    -> wait until that has finished: salt-run corosync.journal
 
 # the nodes and their pillar
 setup-target | no minion that matches {target!r} answers
@@ -89,7 +89,7 @@ setup-target/unlisted | {minions:and} {minions:is|are} not in the newest corosyn
 setup-no-member | {minions:and} {minions:matches|match} {target!r}, but {minions:is not a member|are not members} of the cluster, and {minions:is|are} left out
     -> keep Corosync stopped on a removed node or a clone. To add a new node, see nodes.md in the manual
 setup-skipped | {minions:and} did not answer, and {minions:is|are} skipped
-    -> for a node, repeat the command when it is back
+    -> if that is a cluster node, repeat the command when it is back
 setup-unchecked | the state of cluster {cluster} is not known: {error}
     -> check it before the highstate: {salt-run:corosync.status cluster={cluster}}
 setup-node | {minion}: {function} failed: {error}
@@ -125,20 +125,20 @@ setup-edit/protect | setup does not edit the existing pillar of {cluster}
 setup-in-use | your top file assigns {states:and}, so every highstate would fail after the removal
     -> delete {states:this line|these lines} there, but leave the pillar as it is; then repeat the command
 setup-in-use/absent | {nodes:and} of cluster {cluster} did not answer, and would keep watch and firewall rules
-    -> repeat the command with all nodes
+    -> repeat the command when all nodes answer, with a pattern that matches them all
 setup-in-use/layout | cluster {cluster} lacks quorum, is failed over, or has an edit of its pillar that is not applied
     -> first do what status says: {salt-run:corosync.status}
-setup-in-use/down | link {link} of cluster {cluster} is down or lossy; without the timers of leave_lossy_links, writes could stall
+setup-in-use/down | link {link} of cluster {cluster} is down or lossy; without the strict ping settings of leave_lossy_links, writes could stall
     -> first do what status says: {salt-run:corosync.status}
-setup-in-use/timers | {minion} has the timers of leave_lossy_links, and removing them needs its pillar
+setup-in-use/timers | {minion} has the strict ping settings of leave_lossy_links, and removing them needs its pillar
     -> put `corosync` back into the pillar's top file, then: salt {minion} saltutil.refresh_pillar
 setup-in-use/others | this master also manages {clusters:and}
     -> name the nodes of all clusters
 setup-link-stays | link {link} stays on {network}, without this project's firewall rules
     -> in your own firewall, allow its UDP port (by default 5405 + {link}) between the nodes, and for nobody else
 setup-link-stays/public | link {link} stays on the PUBLIC network {network}, and this project's firewall rules no longer shield it
-setup-kept | the pillar stays, because {path} is yours
-    -> delete its entry there first, and only then its file
+setup-kept | the pillar is kept, because setup does not edit your {path}
+    -> first delete the pillar's entry in that file, and only then the pillar's own file
 setup-kept/edited | {path} stays, because you have edited it
     -> delete it when no top file names it
 setup-kept/settings | your own {keys:and} in the master's configuration {keys:names|name} this project's files, which the removal deletes

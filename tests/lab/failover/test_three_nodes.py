@@ -220,7 +220,7 @@ def test_a_fault_of_the_third_does_not_keep_two_from_their_quorum(three, harm):
         cut_off(three)
         before = starts(three, "corosync")
         command, said = types_what_status_names(three)
-        assert "skip=pve3" in command and "prod has quorum" in said, said
+        assert "skip=pve3" in command and "has quorum" in said, said
         healthy(three, left)
         now = starts(three, "corosync")
         assert [now[node] for node in left] == [before[node] for node in left]
@@ -243,7 +243,7 @@ def test_a_file_that_corosync_refuses_does_not_keep_the_cluster_from_its_failove
     assert (code, report["verdict"]["kind"]) == (1, "next-start") and "VLAN 30" in report["summary"], report
     cut_off(three)
     command, said = types_what_status_names(three)
-    assert command.endswith("corosync.failover") and "quorum on degraded" in said, said
+    assert command.endswith("corosync.failover") and "failed over to public" in said, said
     healthy(three)
     (text,) = files(three)
     assert "VLAN 30" not in text and "secauth: on" in text
@@ -277,7 +277,7 @@ def test_a_tab_in_the_pillar_does_not_keep_the_cluster_from_its_failover(three):
         restart_master(three)
         cut_off(three)
         command, said = types_what_status_names(three)
-        assert "corosync.failover" in command and "prod has quorum" in said, said
+        assert "corosync.failover" in command and "has quorum" in said, said
         healthy(three)
     finally:
         three.exec(MASTER, ["rm", roots], check=True)

@@ -41,7 +41,7 @@ def test_a_console_sees_a_network_without_a_link_and_moves_its_traffic(down):
         assert ask_status(site, "pve2")["kind"] == "healthy"
         site.sim.dead = {down}
         (command,) = {ask_status(site, name)["command"] for name in site.nodes}
-        everywhere = format_message("down", networks=[down], nodes=site.nodes)
+        everywhere = format_message("down", networks=[down], nodes=[format_message("all-nodes")])
         assert everywhere in ask_status(site, "pve2")["text"]
         report = type_on(site, "pve2", PLAIN)
         assert report["result"] == "reached" and f" {report['layout']} " in command

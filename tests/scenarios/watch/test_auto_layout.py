@@ -133,7 +133,8 @@ def test_the_cause_names_each_network_once(watched):
     world = watched("recommended", 3, failover=None)
     world.sim.dead = {"ring0", "ring1"}
     cause = format_message(
-        "cause/quorum", cause=format_message("down", networks=["ring0", "ring1"], nodes=world.running)
+        "cause/quorum",
+        cause=format_message("down", networks=["ring0", "ring1"], nodes=[format_message("all-nodes")]),
     )
     assert look(world)["summary"].startswith(cause)
 

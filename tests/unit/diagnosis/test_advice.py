@@ -270,7 +270,7 @@ def test_the_preview_of_a_failback_is_refused_like_the_run(operate):
 def test_networks_that_are_down_between_the_same_nodes_are_named_in_one_clause(operate):
     operator = operate("recommended")
     operator.sim.dead = {"ring0", "ring1"}
-    clause = format_message("down", networks=["ring0", "ring1"], nodes=operator.site.nodes)
+    clause = format_message("down", networks=["ring0", "ring1"], nodes=[format_message("all-nodes")])
     assert clause in operator.verdict()["text"]
 
 

@@ -46,7 +46,7 @@ def test_the_outage_names_what_no_failover_moves():
 
 def test_status_notices_a_network_without_a_link():
     report = judge(*site(dead={"third"}, subnet="192.0.2"))
-    down = format_message("down", networks=["third"], nodes=NODES)
+    down = format_message("down", networks=["third"], nodes=[format_message("all-nodes")])
     assert report["retcode"]
     assert format_message("unreachable-network/cause", down=down, users=USERS) in report["verdict"]["text"]
     assert report["networks"]["pve1"] == {"vrack": "up", "public": "ready", "third": "DOWN"}
@@ -100,7 +100,7 @@ def test_the_watch_names_what_is_down_with_a_link(subnet, down, key, users):
     }
     seen = WatchedCluster(Diagnosis(backend.gather()[0], layouts, "nominal"), "nominal", looks)
     decision, _state = decisions.decide(seen, config.watch, layouts, "nominal", State(), 1000.0)
-    cause = format_message("down", networks=down, nodes=NODES)
+    cause = format_message("down", networks=down, nodes=[format_message("all-nodes")])
     if "vrack" in down:
         cause = format_message("cause/quorum", cause=cause)
     assert format_message(key, cause=cause, users=users) in decision.why["text"]
