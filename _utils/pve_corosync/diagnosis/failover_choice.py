@@ -2,7 +2,8 @@
 
 A layout fits if it moves everything off those networks, and nothing off a healthy one. The pillar's layouts
 that fit come first, then the derived ones, and last the pillar's that move too much: quorum is worth that. A
-layout that would apply an edit of the pillar, or end announced work, is among the last.
+layout that would apply an edit of the pillar, or end announced work, is among the last. In an outage, one that
+leaves Corosync on a slow network comes after those with a sound one.
 """
 
 from __future__ import annotations
@@ -127,6 +128,17 @@ class _Choice:
         """The networks that the operator has left for work on them."""
         return set(self.record.list_announced(self.base.networks, self.diagnosis.now) if self.record else ())
 
+    @cached_property
+    def too_slow(self) -> set[str]:
+        """The slow networks with a link, if there is an outage that another network may end.
+
+        A new link is up within seconds, while a membership over a slow one can take longer than HA waits.
+        """
+        view = self.networks
+        slow = {name for name in view.slow if self.usage[name].links}
+        others = self.base.networks.keys() - self.suspect - view.unstable.keys()
+        return slow if slow and view.is_outage and any(map(self._can_substitute, others)) else set()
+
     def search(
         self,
         groups: Iterable[dict[str, Layout]],
@@ -196,12 +208,13 @@ class _Choice:
 
         That is no use if Corosync prefers an unstable one.
         """
-        preferred = layout.links[rank_links({n: link.options for n, link in layout.links.items()})[0]].network
+        preferred = _find_preferred_network(layout)
         if preferred in self.networks.unstable and preferred in self.networks.down:
             return False
         if preferred in self.networks.slow and any(map(self.networks.is_up, self.base.networks)):
             return False
         networks = {link.network for link in layout.links.values()} - self.networks.unanswered
+        networks -= self.too_slow
         return all(
             any(pair not in self.networks.down.get(name, ()) for name in networks)
             for pair in self.diagnosis.topology.pairs
@@ -288,7 +301,10 @@ class _Choice:
         earlier = set(self.record.list_avoided(base.networks) if self.record else ())
         layouts: dict[str, Layout] = {}
         for kept in (doubtful | self.announced | earlier, doubtful | self.announced, doubtful, set()):
-            for layout in derived_layouts.derive_layouts(base, avoided | kept):
+            candidates = derived_layouts.derive_layouts(base, avoided | kept)
+            if any(_find_preferred_network(layout) in self.too_slow for layout in candidates):
+                candidates += derived_layouts.derive_layouts(base, avoided | kept | self.too_slow)
+            for layout in candidates:
                 if self._can_substitute(layout.via):
                     layouts.setdefault(layout.name, layout)
         return sorted(layouts.values(), key=lambda layout: self._rank_layout(layout, doubtful))
@@ -309,6 +325,7 @@ class _Choice:
         rank = (
             layout.via in self.suspect,
             layout.via in self.networks.slow,
+            _find_preferred_network(layout) in self.too_slow,
             self._ends_work(layout),
             not doubtful.issubset(layout.avoids),
             self._leaves_working_network(layout),
@@ -339,6 +356,11 @@ class _Choice:
 
 def _rank_failover(failover: Failover) -> tuple:
     return failover.strategy != "live", len(failover.skip), failover.gaps, not failover.complete
+
+
+def _find_preferred_network(layout: Layout) -> str:
+    ranked = rank_links({number: link.options for number, link in layout.links.items()})
+    return layout.links[ranked[0]].network
 
 
 def _has_data_traffic(usage: Usage) -> bool:

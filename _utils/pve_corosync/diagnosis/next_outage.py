@@ -196,7 +196,8 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
         return format_message(
             "network-fails/none" if outage.failover else "network-fails/kept", network=network
         )
-    networks = [name for name in diagnosis.list_networks(failover.layout) if name != network]
+    avoided = {network, *diagnosis.layouts[failover.layout].avoids}
+    networks = [name for name in diagnosis.list_networks(failover.layout) if name not in avoided]
     shared = [substitutes.find_shared_cards(diagnosis.topology.cluster, name, network) for name in networks]
     if outage.ok and shared and all(shared):
         return format_message("network-fails/cards", network=network, networks=networks, cards=shared[0])

@@ -71,16 +71,17 @@ def find_escape(topology: Topology) -> Escape:
     for network, unstable in networks.unstable.items():
         sets = _find_address_sets(networks, network)
         leaving = [pair for pair in topology.pairs if _prefers_other_network(topology, pair, sets)]
-        if not networks.quality(network).is_failing:  # a slow link carries a plan like any other
+        # a lossy or slow link may seem to count its pongs, but will not get to the end
+        counting = [
+            pair for pair in networks.bypassed.get(network, ()) if (network, pair) in networks.counting
+        ]
+        if not networks.quality(network).is_failing:  # a slow link carries a plan that has no other
+            counting = [pair for pair in counting if topology.connected[pair] or pair in leaving]
             leaving = []
         busy = [pair for pair in unstable if any(map(is_presumed, map(topology.cluster.node, pair)))]
         if pairs := [pair for pair in leaving if pair in (*networks.disturbing.get(network, ()), *busy)]:
             disturbed[network] = pairs
-        # a lossy link may seem to count its pongs, but will not get to the end
-        leaving += [
-            pair for pair in networks.bypassed.get(network, ()) if (network, pair) in networks.counting
-        ]
-        for pair in leaving:
+        for pair in (*leaving, *counting):
             if pairs or pair in unstable or not _is_last_path(topology, pair, sets):
                 paths.setdefault(pair, set()).update(sets)
     if topology.whole and not disturbed:  # no rollback gets through once writes stall on a skipped member
