@@ -13,7 +13,7 @@ from typing import Any
 from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks import paths, reach
-from pve_corosync.cluster.networks.quality import LOW_MTU, rate_bursts
+from pve_corosync.cluster.networks.quality import LOW_MTU, SLOW_MS, rate_bursts
 from pve_corosync.cluster.node import Burst
 from pve_corosync.plan.gaps import list_doubtful
 from pve_corosync.run.backend import NodeCaller
@@ -87,6 +87,21 @@ def trust_echoes(observed: Cluster, earlier: Cluster) -> Cluster:
             at: row | {"udp": True} for at, row in node.bursts.items() if is_repeated(row, known.get(at))
         }
         nodes += [node.with_facts(bursts=node.bursts | trusted)] if trusted else []
+    return observed.with_nodes(*nodes) if nodes else observed
+
+
+def keep_delays(observed: Cluster, earlier: Cluster) -> Cluster:
+    """Return the cluster with the long round trips that an exchange has just measured, so that none follows.
+
+    An echo in time shows that a delay is over. A node that gets no echo at all may be behind a filter.
+    """
+    nodes = []
+    for name, node in observed.answered.items():
+        known = earlier.node(name)
+        silent = known.round_trips.keys() - known.bursts.keys() - node.bursts.keys()
+        trips = {at: ms for at, ms in known.round_trips.items() if at in silent and (ms or 0) >= SLOW_MS}
+        if trips and node.bursts:
+            nodes.append(node.with_facts(round_trips=trips))
     return observed.with_nodes(*nodes) if nodes else observed
 
 

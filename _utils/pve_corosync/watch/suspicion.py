@@ -14,6 +14,7 @@ If the beacons have seen the fault for longer than the hold, they stand for the 
 
 from __future__ import annotations
 
+from pve_corosync.cluster.networks.load import list_loaded
 from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.watch.state import Suspicion
 from pve_corosync.watch.watched_cluster import Fault, Link, WatchedCluster
@@ -76,6 +77,16 @@ def judge_fault(
     is_unknown = not unstable and (is_measured or not links or any(None in ends for ends in downtimes))
     longest = SECOND_LOOK_S if is_unknown and not before else min(hold, PING_S) if is_measured else hold
     return suspicion, max(0.1, min(longest, due - now))
+
+
+def is_unrefuted(before: Suspicion, seen: WatchedCluster) -> bool:
+    """Return whether a suspicion outlives a check that has not found its fault."""
+    networks = set(before.networks)
+    if before.kind == "primary":  # or a frequent transfer would restart every hold
+        return not networks.isdisjoint(list_loaded(seen.view))
+    # the write of a node that leaves the membership ends, while those of the others still hang
+    hangs = any(node.write_hangs for node in seen.diagnosis.nodes.values())
+    return hangs and not networks.isdisjoint(seen.view.slow)
 
 
 def adopt_outage(hold: float, now: float) -> Suspicion:

@@ -108,15 +108,22 @@ def is_slow(cluster: Cluster, addresses: Mapping[str, str]) -> bool:
 
 
 def _is_split_by_delay(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether two daemons have no common membership over a slow path; no write can be timed then.
+    """Return whether two daemons have no link or no common membership over a slow path.
 
-    After a sudden delay, knet calls the link connected, but fails to find its MTU and sends nothing on it
-    (seen with kronosnet 1.31 at 1.4 s).
+    No write can be timed then. A sudden delay takes the link down for some seconds. Then knet calls it
+    connected, but fails to find its MTU and sends nothing on it (seen with kronosnet 1.31 at 1.4 s).
     """
     nodes = [*map(cluster.node, ends)]
-    are_apart = any(peer.nodeid not in node.members for node, peer in itertools.permutations(nodes))
+    are_apart = any(
+        peer.nodeid not in node.members or _has_no_link(node, peer.name)
+        for node, peer in itertools.permutations(nodes)
+    )
     is_known = all(node.runs and node.members for node in nodes)
     return are_apart and is_known and is_slow(cluster, ends) and not _has_paused(cluster, ends)
+
+
+def _has_no_link(node: Node, peer: str) -> bool:
+    return peer in node.links and not any(node.links[peer].values())
 
 
 def _measure_packets(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
@@ -143,13 +150,15 @@ def rate_bursts(bursts: list[Burst]) -> Quality | None:
 def is_held_back(node: Node, peer: str, number: int) -> bool:
     """Return whether a node has no link to a peer, and a lower pong count would connect this one.
 
-    On a network that loses packets, a long count is never reached.
+    On a network that loses packets or is slow, a long count is never reached.
     """
     if number not in node.slow_links or any(node.links.get(peer, {}).values()):
         return False
-    burst = node.bursts.get(node.running.get(number, {}).get(peer, ""))
+    address = node.running.get(number, {}).get(peer, "")
+    burst = node.bursts.get(address)
     is_lossy = burst is not None and 0 < burst["lost"] < burst["sent"]
-    return is_lossy or bool(node.is_counting(peer, number))
+    is_late = (node.round_trips.get(address) or 0) >= SLOW_MS
+    return is_lossy or is_late or bool(node.is_counting(peer, number))
 
 
 def blame_down_link(cluster: Cluster, ends: Mapping[str, str]) -> Culprit:
@@ -236,6 +245,8 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
             ]
             chosen = traffic.choose_links(node, traffic.list_usable(node, peer, ends, unstable))
             measured += [ends[number] for number in chosen if number in unstable]
+            if not chosen and cluster.node(peer).nodeid in node.members:  # its links have just gone down
+                chosen = [number for number in ends if number not in node.slow_links]
             stalled += [ends[number] for number in chosen if _is_split_by_delay(cluster, ends[number])]
             pinged = [n for n in ends if node.pings.get(ends[n][peer]) and n not in node.slow_links]
             alive = [n for n in ends if links.get(n) or n in pinged] if is_stalled else []
