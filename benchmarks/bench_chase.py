@@ -148,14 +148,18 @@ def list_phases(journal):
     return [row.get("phase") or PHASES[0] for row in journal if row["event"] == "begun"]
 
 
-def print_profile(lab, since):
-    """Print the master's jobs and the journals' events, with the seconds since a fault."""
+def print_profile(lab, since, notes=()):
+    """Print the master's jobs and the journals' events, with the seconds since a fault.
+
+    :param notes: ``(time, text)`` of further lines.
+    """
     lines = [(begin, f"{name}: {end - begin:.2f} s") for begin, end, name in lab.list_jobs(since)]
     for row in itertools.chain.from_iterable(lab.read_runs()):
         detail = row.get("summary") or row.get("text") or row.get("phase") or ""
         lines.append((row["time"], f"-- {row['event']} {detail}"[:110]))
-    for moment, text in sorted(lines):
-        print(f"{moment - since:10.2f}  {text}")
+    for moment, text in sorted([*lines, *notes]):
+        if moment >= since:
+            print(f"{moment - since:10.2f}  {text}")
 
 
 # -- the tables

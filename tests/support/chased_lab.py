@@ -21,8 +21,10 @@ ROUTER_TABLE = "inet chase"
 
 
 class Fault(NamedTuple):
-    kind: str  #: ``cut``, ``loss`` or ``size``; on the public network also ``udp``, a loss that spares ping
-    value: int  #: the percentage, or the largest size in bytes
+    #: ``cut``, ``loss`` or ``size``. On the public network also ``udp``, a loss that spares ping; on the
+    #: others also ``delay``.
+    kind: str
+    value: int  #: the percentage, the largest size in bytes, or the round trip in ms
     node: str | None  #: None for all nodes
 
     def describe(self):
@@ -49,10 +51,14 @@ class ChasedLab(Lab):
 
     def _arm_watch(self):
         (self.record.folder / "pillar/corosync/degraded.sls").write_text("corosync: {}\n")
-        self.write(MASTER, seed.MORE_PILLAR, json.dumps({"corosync": {"watch": WATCH}}))
+        self.write_pillar({})
         self.salt("-t", "60", "pve*", "saltutil.refresh_pillar", "wait=True", check=True)
         self.salt("-t", "200", "pve*", "state.apply", "corosync.watch", timeout=300, check=True)
         self.salt_run("corosync.verify")  # Python compiles the code, and the master indexes the cluster
+
+    def write_pillar(self, keys):
+        """Give the pillar the watch and some further keys, in place of the earlier ones."""
+        self.write(MASTER, seed.MORE_PILLAR, json.dumps({"corosync": {"watch": WATCH} | keys}))
 
     def start_over(self):
         """End what the watch is doing, and bring cluster and watch back to their first state."""
@@ -87,6 +93,8 @@ class ChasedLab(Lab):
             self.cut(network, fault.node)
         elif fault.kind == "loss":
             self.lose_packets(network, fault.value, fault.node)
+        elif fault.kind == "delay":
+            self.delay(network, fault.value)
         else:
             self.drop_large_packets(network, fault.value, fault.node)
 
