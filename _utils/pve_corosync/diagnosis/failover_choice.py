@@ -2,8 +2,8 @@
 
 A layout fits if it moves everything off those networks, and nothing off a healthy one. The pillar's layouts
 that fit come first, then the derived ones, and last the pillar's that move too much: quorum is worth that. A
-layout that would apply an edit of the pillar, or end announced work, is among the last. In an outage, one that
-leaves Corosync on a slow network comes after those with a sound one.
+layout that would apply an edit of the pillar, or end announced work, is among the last. In an outage, one
+that leaves Corosync on a slow network comes after those with a sound one.
 """
 
 from __future__ import annotations
