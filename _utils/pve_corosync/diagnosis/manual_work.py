@@ -1,10 +1,17 @@
-"""Signs that somebody works on the cluster by hand, which neither highstate nor watch may undo. Pure."""
+"""Signs of work by hand, which status names and neither highstate nor watch may undo. Pure."""
 
 from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.conf.startup_settings import list_enabled_options
+from pve_corosync.diagnosis import next_outage
+from pve_corosync.diagnosis.advice import advise_failover
+from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.rules.conf_copies import in_file
+from pve_corosync.rules.votes import HALVES
 
 
 def find_manual_work(cluster: Cluster, node: Node, start_command: str) -> Finding | None:
@@ -28,6 +35,75 @@ def find_manual_work(cluster: Cluster, node: Node, start_command: str) -> Findin
 def is_in_local_mode(node: Node) -> bool:
     """Return whether pmxcfs takes writes without a cluster. One that waits for Corosync is read-only."""
     return bool(node.pmxcfs.get("writable") and node.pmxcfs.get("members")) and not node.in_cluster
+
+
+def diagnose_local_mode(case: Diagnosis) -> Conclusion | None:
+    """Diagnose a ``pmxcfs -l``. Only a failover that restores quorum without its node comes first."""
+    nodes = list(map(case.observed.node, case.members))
+    local = [node.name for node in nodes if is_in_local_mode(node) and node.text("cluster_file")]
+    if not local:
+        return None
+    advice = advise_failover(case)
+    if advice.need == "quorum" and set(local) <= set(advice.failover.skip):
+        return None
+    # the start of pve-cluster would also start a stopped Corosync, whatever file that has
+    runs = all(case.nodes[name].runs for name in local)
+    remedy = format_message("local-mode/end" if runs else "local-mode/end-stopped", nodes=local)
+    notes = [remedy, *case.list_side_notes()]
+    return case.conclude(_choose_kind(case), "local-mode", Command(), notes, nodes=local)
+
+
+def diagnose_copied_key(case: Diagnosis) -> Conclusion | None:
+    """Diagnose nodes without quorum that have got the others' key, while Corosync still uses the old one."""
+    nodes = [name for name in case.list_inquorate() if _awaits_key(case.topology.cluster, case.nodes[name])]
+    if not nodes or case.networks.unstable:
+        return None
+    newest = max(node.version for node in case.nodes.values())
+    if older := [name for name in nodes if case.nodes[name].conf.version < newest]:
+        stop = case.node_command(older, "service.stop corosync")
+        return case.conclude(_choose_kind(case), "new-key/old-file", stop, nodes=older)
+    restart = case.node_command(nodes, "service.restart corosync")
+    return case.conclude(_choose_kind(case), "new-key", restart, nodes=nodes)
+
+
+def _awaits_key(cluster: Cluster, node: Node) -> bool:
+    """Return whether a node has no link to a peer whose key it has got, although their network works."""
+    if not node.has_newer_key or node.refused:
+        return False
+    for name, peer in cluster.members.items():
+        is_source = peer.runs and peer.key == node.key and not peer.has_newer_key
+        is_reachable = any(cluster.is_answering(name, node.name, number) for number in peer.running)
+        is_reachable |= any(cluster.is_answering(node.name, name, number) for number in node.running)
+        if is_source and is_reachable and not cluster.connected(node.name, name):
+            return True
+    return False
+
+
+def diagnose_expected_votes(case: Diagnosis) -> Conclusion | None:
+    """Diagnose a ``pvecm expected`` that quorum does not need. A run without steps would leave it."""
+    if not (item := case.get_finding("expected-votes")):
+        return None
+    data = item["data"]
+    command = case.node_command([data["node"]], f"cmd.run 'pvecm expected {data['nodelist']}'")
+    return case.conclude("wrong", "votes-by-hand", command, why=item["text"])
+
+
+def diagnose_split_risk(case: Diagnosis) -> Conclusion | None:
+    """Diagnose an option by which both sides would keep quorum in the next outage."""
+    outage = next_outage.predict_outage(case)
+    if not outage or not any(item["code"] == HALVES for item in outage.obstacles):
+        return None
+    cluster = case.topology.cluster
+    option = "two_node" if "two_node" in list_enabled_options(cluster.view.quorum) else "expected_votes"
+    notes = [format_message("split-risk/remedy", option=option, in_file=in_file(cluster))]
+    words = {"place": case.describe_active_layout(), "option": option, "network": outage.network}
+    return case.conclude("no-failover", "split-risk", Command(), notes, **words)
+
+
+def _choose_kind(case: Diagnosis) -> str:
+    if not case.quorate:
+        return "no-quorum"
+    return "cut-off" if case.list_inquorate() else "wrong"
 
 
 def _expects_fewer_votes(peer: Node, member: str) -> bool:

@@ -22,6 +22,7 @@ from pve_corosync.diagnosis import (
     firewall_rules,
     ha_notes,
     health,
+    manual_work,
     missed_failover,
     moved_names,
     network_failure,
@@ -31,6 +32,7 @@ from pve_corosync.diagnosis import (
     outage,
     unfinished_run,
 )
+from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import (
     Command,
     Conclusion,
@@ -47,6 +49,7 @@ from pve_corosync.plan import planner
 from pve_corosync.plan.request import Request
 from pve_corosync.report import PastRun, Report, Verdict
 from pve_corosync.results import UNDER_WAY
+from pve_corosync.rules.forced_quorum import find_forced_quorum
 from pve_corosync.tools import pve
 from pve_corosync.verification import checklist, repairs
 from pve_corosync.verification.acceptance import check_layout
@@ -116,6 +119,11 @@ def _list_side_notes(case: Diagnosis, conclusion: Conclusion) -> list[str]:
     """Return the notes on what else is the matter."""
     kind, cluster = conclusion.kind, case.topology.cluster
     notes = [] if kind == "busy" else unfinished_run.describe_fired_guards(case)
+    if kind not in ("wrong", "halves", "busy") and (forced := find_forced_quorum(cluster)):
+        if case.on_node and kind == "cut-off" and advise_failover(case).failover.layout:
+            notes.append(format_message("forced-quorum/last", **forced["data"]))
+        else:
+            notes.append(format_message("forced-quorum", **forced["data"]) + ".")
     if kind not in ("fresh", "busy") and (installed := case.list_nodes(Presence.FRESH)):
         join = Command(commands.command("rebuild", installed[0]))
         notes += join.format_note("fresh/later", node=installed[0])
@@ -167,7 +175,8 @@ def attach(
     if report.get("steps") and not report.get("retcode"):
         return report
     judged = of_request(request, observed, report.get("findings") or (), **more)
-    if judged["kind"] in kinds:
+    fails_again = report.get("result") == "failed" and find_forced_quorum(request.view(observed))
+    if judged["kind"] in kinds or fails_again:
         report |= {"verdict": judged, "retcode": exit_codes.FAILED}
         if report.get("state"):
             report["state"] = list_states(observed)
@@ -262,6 +271,17 @@ def silence(case: Diagnosis) -> Conclusion | None:
     )
 
 
+def diagnose_forced_quorum(case: Diagnosis) -> Conclusion | None:
+    """Quorum rests on work by hand, so the runs that later rules name would be refused or end it."""
+    item = find_forced_quorum(case.topology.cluster)
+    if not item or advise_failover(case).failover.layout:
+        return None
+    notes = [f"-> {item['remedy']}", *case.list_side_notes()]
+    return silence(case) or case.conclude(
+        "wrong", "forced-quorum/verdict", Command(), notes, why=item["text"]
+    )
+
+
 def busy(case: Diagnosis) -> Conclusion | None:
     run = at_work(case.observed, case.past_runs)
     if not run:
@@ -271,7 +291,13 @@ def busy(case: Diagnosis) -> Conclusion | None:
     since = case.format_since(run.get("since") or run.get("begun_at"))
     by_watch = any(row["by"] == WATCH for row in case.past_runs if row["result"] == UNDER_WAY)
     key = "watch/running" if by_watch else "busy"
-    return case.conclude("busy", key, Command(follow), run=run["txn"], since=since)
+    notes = []
+    held = [name for name, node in case.nodes.items() if node.busy.get("txn") == run["txn"]]
+    if held and not any(row["result"] == UNDER_WAY for row in case.past_runs):
+        notes = case.node_command(held, f"corosync.finish {shlex.quote(run['txn'])}").format_note(
+            "busy/killed"
+        )
+    return case.conclude("busy", key, Command(follow), notes, run=run["txn"], since=since)
 
 
 def at_work(observed: Cluster, past: Collection[PastRun]) -> dict[str, Any] | None:
@@ -558,6 +584,8 @@ RULES = (
     fresh,
     firewall_rules.diagnose_dropped_members,
     identity,
+    manual_work.diagnose_local_mode,
+    manual_work.diagnose_copied_key,
     node_faults.diagnose_pauses,
     rejoining,
     hangs,
@@ -567,6 +595,7 @@ RULES = (
     node_faults.diagnose_refused_writes,
     read_only,
     ha_released,
+    diagnose_forced_quorum,
     network_failure.diagnose_absent_member,
     moved_names.diagnose_rewritten_hosts,
     network_failure.diagnose_stranded_traffic,
@@ -582,8 +611,10 @@ RULES = (
     unfinished_run.diagnose_backup_link,
     wrong,
     node_faults.diagnose_stopped_services,
+    manual_work.diagnose_expected_votes,
     unchecked,
     unfinished_run.diagnose_unfinished_failback,
+    manual_work.diagnose_split_risk,
     next_outage.diagnose_blocked_failover,
     away,
     network_failure.diagnose_counting_link,

@@ -32,6 +32,7 @@ from pve_corosync.plan import link_timers, planner, steps
 from pve_corosync.plan.escape import Escape, find_escape
 from pve_corosync.plan.plan import Plan, Step, Wait
 from pve_corosync.report import Verdict
+from pve_corosync.rules.forced_quorum import find_forced_quorum
 
 #: findings that an operator expects when a node is told to proceed without its peers.
 EXPECTED_CODES = ("node-skipped", "skip-no-quorum", "ends-quorum", "quorum-not-expected")
@@ -193,7 +194,8 @@ def plan_quorate_step(request: NodeRequest, observed: Cluster, plan: Plan) -> Lo
         return _build_local_step("quorate-part", None, findings, cut_off, partition_view)
     connected = step.wait.connected.items()
     pairs = {n: [pair for pair in rows if set(pair) <= set(partition)] for n, rows in connected}
-    wait = Wait(pairs, quorate=True, writable=True)
+    keeps_quorum = not find_forced_quorum(request.view(observed))
+    wait = Wait(pairs, quorate=keeps_quorum, writable=keeps_quorum)
     deadline = max(step.deadline_s, steps.PVE_DEADLINE_S)
     step = replace(step, number=1, act="cluster", nodes=partition, wait=wait, deadline_s=deadline)
     return _build_local_step("quorate-part", step, findings, cut_off, partition_view)

@@ -6,7 +6,17 @@ forced-quorum | {nodes:and} {nodes:has|have} quorum without {away:and} only beca
 ends-quorum | {cause}, and a reload of the cluster's corosync.conf would end that quorum
     -> bring {away:and} back first. If {away[0]} is gone for good: {salt-run:corosync.remove {away[0]}}
 ends-quorum/edit | {cause} in /etc/corosync/corosync.conf. A run or a restart of pve-cluster would replace that file, and end the quorum
-    -> bring {away:and} back first. If {away[0]} is gone for good, repeat the edits of that file {in_file}, and then type: {salt-run:corosync.remove {away[0]}}
+    -> bring {away:and} back first. If {away[0]} is gone for good, repeat the edits of the local file {in_file}, and then type: {salt-run:corosync.remove {away[0]}}
 ends-quorum/restart | after a restart of Corosync, {nodes:and} would have no quorum until {away:and} {away:is|are} back, because of wait_for_all (which two_node implies)
     -> bring {away:and} back first
+forced-quorum/verdict | {cluster}: {why}.
+forced-quorum/last | Type the failover on {nodes:and} last. It undoes `{setting}`, so there is no quorum until the other nodes have the new link, too.
+votes-by-hand | {cluster} has quorum, but {why}, as after `pvecm expected`. Quorum does not depend on that. To undo it:
+local-mode | {cluster} {quorum}, and pmxcfs runs in local mode (pmxcfs -l) on {nodes:and}, so /etc/pve there is not shared with the other nodes.
+local-mode/end | When your work there is done, type on {nodes:and}: killall --wait pmxcfs; systemctl start pve-cluster
+local-mode/end-stopped | When your work there is done, type `killall --wait pmxcfs` on {nodes:and}. Then run status again, which says how to start Corosync safely.
+new-key | {cluster}: {nodes:and} {nodes:has|have} NO QUORUM. /etc/corosync/authkey has changed there since Corosync started. Restart Corosync, so that it uses the new key:
+new-key/old-file | {cluster}: {nodes:and} {nodes:has|have} NO QUORUM. Corosync needs a restart there to use the new /etc/corosync/authkey, but has an old corosync.conf. Stop it, and then run status again:
+split-risk | {cluster} has quorum{place}, but quorum.{option} is set in corosync.conf: if {network} fails, both sides keep quorum and can start the same guests (split brain).
+split-risk/remedy | Nothing is split now. To end the risk, remove {option} {in_file}. With a QDevice, two nodes survive the loss of one safely.
 """

@@ -64,6 +64,7 @@ accept | Or its minion has another id now: correct corosync:nodes:{node}:minion
 
 # quorum
 busy | {cluster} {quorum}, and run {run} has been running{since}. Wait for it to finish. Its progress:
+busy/killed | Only if that run was killed, release its lock:
 fresh | {cluster} {quorum}, but {installed}. Let {node} join:
 fresh/all | {cluster} does not exist yet: {installed}. Create it, then let the others join:
 fresh/here | {installed}: it has neither corosync.conf nor the key of {cluster}. On the master, let it join:

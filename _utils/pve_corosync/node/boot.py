@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import time
 
 from pve_corosync.node import files, subprocesses
 from pve_corosync.tools import boot
 
 LOG_TIMEOUT_S = 1.0
+PID_FILE = "/run/corosync.pid"
 
 
 def read_uptime_files() -> str:
@@ -22,6 +24,13 @@ def read_boot_time() -> float | None:
     """Return when this boot began by the clock as it is set now; None if that is not known."""
     uptime = boot.parse_uptime(read_uptime_files())
     return None if uptime is None else time.time() - uptime
+
+
+def has_changed_since_start(path: str) -> bool:
+    """Return whether a file was written after Corosync started. ``scp -p`` keeps its mtime, not its ctime."""
+    with contextlib.suppress(OSError):
+        return os.stat(files.path(path)).st_ctime > os.stat(files.path(PID_FILE)).st_mtime
+    return False
 
 
 def has_quit_on_old_file() -> bool:

@@ -112,10 +112,14 @@ def format_remedy(item: Finding, report: Report) -> str:
 def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
     """Render the findings, each with its remedy below it."""
     covered = _find_covered_codes(report)
+    verdict = report.get("verdict")
+    is_waiting = report.get("do") == "status" and verdict and verdict.get("kind") == "busy"
     lines = []
     for item in merge_findings(report.get("findings", []), [row["node"] for row in report.get("state", ())]):
         is_error = item["severity"] == "error"
         if item["severity"] not in severities or (item["code"] in covered and not is_error):
+            continue
+        if item["code"] == "run-busy" and is_waiting:
             continue
         forced = item["data"].get("forced")
         kind = item["severity"].upper() + (" (forced)" if forced else "")

@@ -43,6 +43,8 @@ def format_comment(report: Report) -> str:
         has_advice = has_failed and bool(report.get("verdict"))
         for item in problems:
             lines += wrap_text(item["text"])
+            if item["code"] == "alone-needs-all" and report.get("verdict"):
+                continue  # its remedy leads to the enforced layout, but the verdict ends the outage
             if item["remedy"] and not has_advice:
                 command = item.get("command")
                 lines += (

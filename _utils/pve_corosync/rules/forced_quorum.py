@@ -38,11 +38,13 @@ def check_plan(view: Topology, text: str) -> Finding | None:
     return find_forced_quorum(cluster, file, starts)
 
 
-def find_forced_quorum(cluster: Cluster, file: View, starts: bool = False) -> Finding | None:
+def find_forced_quorum(cluster: Cluster, file: View | None = None, starts: bool = False) -> Finding | None:
     """Return the error on loading a file, if no present membership keeps its quorum with that file.
 
+    :param file: by default the one that a run starts from.
     :param starts: Corosync loads it by a restart.
     """
+    file = file or cluster.view
     quorate = [node for node in cluster.members.values() if node.quorate and node.members]
     if not quorate or not file:
         return None

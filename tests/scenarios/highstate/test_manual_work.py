@@ -32,29 +32,6 @@ def stop_corosync(world, name):
     world.settle()
 
 
-def change_facts(world, node, key, changes):
-    read = world.sim.facts
-
-    def read_changed(name, group):
-        facts = read(name, group)
-        return facts | {key: facts[key] | changes} if name == node else facts
-
-    world.sim.facts = read_changed
-
-
-def expect_one_vote(world, name):
-    world.sim.daemons[name].needs = 1
-    change_facts(world, name, "quorum", {"expected": 1, "highest_expected": 1})
-
-
-def start_local_pmxcfs(world, node):
-    """In local mode, ``/etc/pve`` is writable, and ``.members`` has neither a cluster nor nodes."""
-    local, members = {"nodename": node, "version": 0}, world.sim.members
-    world.sim.members = lambda name, group=None: local if name == node else members(name, group)
-    changes = {"writable": True, "members": local | {"cluster": None, "nodelist": {}}}
-    change_facts(world, node, "pmxcfs", changes)
-
-
 def test_highstate_starts_a_stopped_corosync_if_nothing_shows_a_purpose(starts):
     with open_cluster(2) as world:
         stop_corosync(world, "pve2")
@@ -65,7 +42,7 @@ def test_highstate_starts_a_stopped_corosync_if_nothing_shows_a_purpose(starts):
 def test_highstate_does_not_undo_pvecm_expected_and_names_the_command_that_does(starts):
     with open_cluster(2) as world:
         stop_corosync(world, "pve2")
-        expect_one_vote(world, "pve1")
+        world.sim.expect_votes("pve1", 1)
         state = world.highstate("pve2")["corosync.ring_layout"]
         assert (state["result"], state["changes"], starts) == (False, {}, [])
         assert REJOIN in " ".join(state["comment"].split())
@@ -78,7 +55,7 @@ def test_highstate_starts_nothing_beside_a_pmxcfs_in_local_mode(starts, is_coros
     with open_cluster(3) as world:
         if is_corosync_stopped:
             stop_corosync(world, "pve3")
-        start_local_pmxcfs(world, "pve3")
+        world.sim.daemons["pve3"].local_mode = True
         state = world.highstate("pve3")["corosync.ring_layout"]
         assert (state["result"], state["changes"], starts) == (False, {}, [])
         assert "systemctl start pve-cluster" in " ".join(state["comment"].split())

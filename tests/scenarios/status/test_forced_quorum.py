@@ -1,13 +1,20 @@
 """No command and no screen takes away a quorum that somebody has restored by hand."""
 
-import pytest
+from dataclasses import replace
 
+import pytest
+from pve_corosync import render
+from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
+from pve_corosync.run.planning import plan_request
+
+from tests.support.builders.clusters import as_cluster
 from tests.support.simulator.simulated_daemon import version_of
 
 pytestmark = pytest.mark.slow
 
 TWO_NODE = ("quorum {\n", "quorum {\n  two_node: 1\n")
-#: how the owner has restored quorum -> his edit of the local file, and the setting that screens must name.
+#: how the owner has restored quorum -> the edit of the local file, and the setting that screens must name.
 REPAIRS = {
     "expected": (None, "pvecm expected 1"),
     "two-node": (TWO_NODE, "two_node"),
@@ -82,6 +89,45 @@ def test_no_way_in_reloads_the_survivor(survivor, repair):
     assert world.sim.has_quorum("pve1") and (first.local, first.cluster, first.starts) == before
 
 
+@pytest.mark.parametrize("is_skipped", [True, False])
+@pytest.mark.parametrize("repair", REPAIRS)
+def test_status_names_the_setting_and_no_run(survivor, repair, is_skipped):
+    world = survivor(repair)
+    if not is_skipped:
+        del world.pillar["skip"]
+    for console in (None, "pve1"):
+        verdict = world.ask_status(console)
+        assert REPAIRS[repair][1] in " ".join([verdict["text"], *verdict["also"]])
+        assert not verdict["ok"] and "corosync." not in verdict["command"]
+
+
+def test_a_failback_without_steps_does_not_name_itself(survivor):
+    (report,) = survivor("expected").type("salt-run corosync.failback")
+    screen = " ".join(render.format_report(report, 500))
+    assert report["retcode"] and "pvecm expected 1" in screen and "corosync.failback" not in screen
+
+
+@pytest.mark.parametrize("repair", REPAIRS)
+def test_the_removal_that_status_offers_keeps_quorum(survivor, repair):
+    world = survivor(repair)
+    remove = "salt-run corosync.remove pve2"
+    remedy = world.ask_status()["also"][0]
+    assert remove in remedy
+    if repair not in ("expected", "literal"):  # a removal takes expected_votes out by itself
+        assert find_errors(world.run("corosync.remove", "pve2"))["remove-not-level"]["remedy"] in remedy
+        publish_local_file(world)
+    assert world.type(remove)[0]["result"] == "removed"
+    assert world.sim.has_quorum("pve1")
+
+
+def test_a_rollback_is_not_refused(survivor):
+    world = survivor("two-node")
+    request = build_request(load_config(world.pillar))
+    observed = as_cluster(world.sim.observed())
+    assert not plan_request(request, observed).steps
+    assert plan_request(replace(request, is_rollback=True), observed).steps
+
+
 @pytest.mark.parametrize("code", ["ends-quorum", "skip-no-quorum"])
 def test_the_refusal_yields_to_force(survivor, code):
     world = survivor("two-node")
@@ -120,6 +166,21 @@ def cut_pair(plain_world):
 def test_a_failover_that_reconnects_the_nodes_is_not_refused(cut_pair):
     assert cut_pair.follow(cut_pair.ask_status()["command"])["retcode"] == 0
     assert cut_pair.sim.partitions() == [["pve1", "pve2"]]
+
+
+@pytest.mark.parametrize("consoles", [("pve2", "pve1"), ("pve1", "pve2")])
+def test_the_consoles_reconnect_the_nodes_in_either_order(cut_pair, consoles):
+    reports = cut_pair.type("salt-call --local corosync.apply degraded degraded=True", consoles)
+    assert [report["result"] for report in reports] == ["waiting", "reached"]
+    assert cut_pair.sim.partitions() == [["pve1", "pve2"]]
+
+
+def test_highstate_names_only_the_failover(cut_pair):
+    cut_pair.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    for node in ("pve1", "pve2"):
+        comment = cut_pair.highstate(node)["corosync.ring_layout"]["comment"]
+        assert "corosync.failover" in comment and "corosync.failback" not in comment
+    assert cut_pair.sim.has_quorum("pve1")
 
 
 def test_a_failover_that_reconnects_nobody_is_refused(cut_pair):

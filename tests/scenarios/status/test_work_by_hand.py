@@ -1,0 +1,126 @@
+"""Status names what somebody has done by hand, and its remedy works."""
+
+import pytest
+from pve_corosync import render
+
+from tests.support.simulator.simulation import OTHER_KEY
+
+pytestmark = pytest.mark.slow
+
+NODES = ("pve1", "pve2", "pve3")
+
+
+def read_paragraph(verdict):
+    return " ".join([verdict["text"], verdict["command"], *verdict["also"]])
+
+
+@pytest.mark.parametrize("console", [None, "pve1", "pve3"])
+def test_local_mode_beside_a_running_corosync_is_named(plain_world, console):
+    world = plain_world(NODES)
+    world.sim.daemons["pve3"].local_mode = True
+    verdict = world.ask_status(console)
+    assert not verdict["ok"] and not verdict["command"]
+    assert "systemctl start pve-cluster" in read_paragraph(verdict)
+    world.sim.start_pmxcfs("pve3")
+    assert world.ask_status(console)["ok"]
+
+
+@pytest.mark.parametrize("dead", [(), ("vrack", "public")])
+def test_local_mode_beside_a_stopped_corosync_ends_before_anything_starts(plain_world, dead):
+    world = plain_world(NODES, dead=dead)
+    third = world.sim.daemons["pve3"]
+    world.sim.harm("pve3", "corosync is stopped")
+    third.local_mode = True
+    verdict = world.ask_status()
+    assert world.messages[verdict["text"]][0] == "local-mode"
+    assert not verdict["command"] and "systemctl start" not in read_paragraph(verdict)
+
+    third.local_mode = third.mounted = False
+    world.sim.dead.clear()
+    world.settle()
+    for _command in range(2):
+        world.follow(world.ask_status()["command"])
+    assert third.mounted and world.ask_status()["ok"]
+
+
+def test_local_mode_on_one_node_hides_no_failover_of_the_others(plain_world):
+    world = plain_world(NODES, dead=["vrack"])
+    world.sim.harm("pve3", "corosync is stopped")
+    world.sim.daemons["pve3"].local_mode = True
+    world.follow(world.ask_status()["command"])
+    assert world.sim.partitions() == [["pve1", "pve2"]]
+    assert world.messages[world.ask_status()["text"]][0] == "local-mode"
+
+
+def test_expected_votes_that_quorum_does_not_need_are_undone_without_a_run(plain_world):
+    world = plain_world(NODES)
+    world.power_off("pve3")
+    world.pillar["skip"] = ["pve3"]
+    world.sim.expect_votes("pve1", 2)
+    assert world.ask_status()["command"] == "salt pve1.site.example cmd.run 'pvecm expected 3'"
+    world.sim.expect_votes("pve1", 3)
+    assert world.ask_status()["ok"]
+
+
+def test_two_node_on_a_healthy_pair_is_a_risk_and_no_split_brain(plain_world):
+    world = plain_world()
+    plain = world.sim.daemons["pve1"].local
+    for daemon in world.sim.daemons.values():
+        daemon.cluster = plain.replace("quorum {\n", "quorum {\n  two_node: 1\n")
+        daemon.start(daemon.cluster)
+    verdict = world.ask_status()
+    assert (verdict["kind"], verdict["command"]) == ("no-failover", "")
+    assert "two_node" in verdict["text"] and "force=" not in read_paragraph(verdict)
+
+    world.sim.daemons["pve1"].cluster = plain.replace("config_version: 5", "config_version: 6")
+    world.settle()
+    world.sim.change(["pve1", "pve2"])
+    assert world.ask_status()["kind"] == "healthy"
+
+
+def copy_key(world, name):
+    """Start a node with another key, and then give it the cluster's."""
+    daemon = world.sim.daemons[name]
+    daemon.key = OTHER_KEY
+    daemon.start(daemon.local)
+    daemon.key = world.sim.daemons["pve1"].key
+    world.settle()
+
+
+@pytest.mark.parametrize("nodes", [NODES[:2], NODES])
+def test_a_copied_key_needs_a_restart(plain_world, nodes):
+    world = plain_world(nodes)
+    copy_key(world, "pve2")
+    command = world.ask_status()["command"]
+    assert command == "salt pve2.site.example service.restart corosync"
+    world.follow(command)
+    assert world.ask_status()["ok"]
+
+
+def test_a_node_with_a_copied_key_is_not_started_with_an_old_file(plain_world):
+    world = plain_world(NODES)
+    second = world.sim.daemons["pve2"]
+    second.local = second.cluster = second.local.replace("config_version: 5", "config_version: 4")
+    copy_key(world, "pve2")
+    for _command in range(2):
+        world.follow(world.ask_status()["command"])
+        assert not second.has_quit
+    assert world.ask_status()["ok"]
+
+
+def test_a_copied_key_does_not_explain_a_network_that_is_down(plain_world):
+    world = plain_world(dead=["vrack"])
+    copy_key(world, "pve2")
+    assert world.follow(world.ask_status()["command"])["do"] == "failover"
+    assert world.sim.partitions() == [["pve1", "pve2"]]
+
+
+def test_status_shows_no_error_for_each_node_that_a_run_holds(plain_world):
+    world = plain_world(NODES)
+    world.nodes.busy = dict.fromkeys(NODES, "17")
+    world.nodes.locked_at = dict.fromkeys(NODES, world.nodes.clock)
+    for line in ("salt-run corosync.status", "salt-call --local corosync.status"):
+        (report,) = world.type(line, ["pve1"])
+        screen = "\n".join(render.format_report(report, 500))
+        assert [item["code"] for item in report["findings"]].count("run-busy") == 3
+        assert "run-busy" not in screen and screen.count("corosync.finish 17") == 1
