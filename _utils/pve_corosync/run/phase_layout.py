@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.findings import errors
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
-from pve_corosync.rules.entered_networks import check_entered_networks
-from pve_corosync.rules.networks import check_stability
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.planning import select_active_layout
-from pve_corosync.run.survey import complete_facts
 from pve_corosync.verification.acceptance import check_layout
 
 
@@ -20,18 +15,9 @@ def select_phase_layout(request: Request, backend: MasterBackend, moves_names: b
     active = select_active_layout(request, observed)
     if active.layout.name == request.layout.name:
         return request
-    wanted = request.with_effective_layout(observed)
-    if moves_names:
-        return request if _can_move_names(wanted, backend, observed) else active
-    cluster = wanted.view(observed)
+    cluster = request.with_effective_layout(observed).view(observed)
+    if moves_names:  # the phase itself refuses a network that is down
+        links_run = all(item["ok"] for item in check_layout(cluster)[0])
+        return request if links_run or "links-not-ready" in request.force else active
     has_left = any(cluster.node(name).mounted for name in phases.movers(cluster))
     return active if has_left else request
-
-
-def _can_move_names(request: Request, backend: MasterBackend, observed: Cluster) -> bool:
-    """Return whether a layout's links run, and the networks that it would use again are sound."""
-    items = check_layout(request.view(observed))[0]
-    if "links-not-ready" not in request.force and not all(item["ok"] for item in items):
-        return False
-    cluster = request.view(complete_facts(request, backend, observed))
-    return not errors([*check_entered_networks(cluster), *check_stability(cluster)], request.force)

@@ -32,7 +32,10 @@ def test_each_runner_of_the_table_succeeds_and_stays_on_the_failover(setup, prot
         layout = fail_over(line, network)
         routes = list_routes(line.world)
         for step in runners:
-            (report,) = line.world.type(step.replace("LAYOUT", layout))
+            command = step.replace("LAYOUT", layout)
+            if network == "lan" and step.endswith("move_primary"):  # the pillar's links still run
+                command += f" {layout}"
+            (report,) = line.world.type(command)
             assert (report["retcode"], report["layout"]) == (0, layout), format_report(report)
             assert list_routes(line.world) == routes
 
@@ -45,10 +48,11 @@ def test_each_phase_succeeds_after_a_failover_that_has_moved_only_a_part(setup, 
     with open_watched_cluster(setup, protect=True) as line:
         if skip:
             line.world.power_off(skip)
-        fail_over(line, network, skip=skip)
+        layout = fail_over(line, network, skip=skip)
         routes = list_routes(line.world)
         for phase in ("move_primary", "update_certs", "reload_services", "replicate"):
-            report = line.world.run(f"corosync.{phase}", skip=skip)
+            named = layout if (network, phase) == ("bulk", "move_primary") else None
+            report = line.world.run(f"corosync.{phase}", layout=named, skip=skip)
             assert report["retcode"] == 0, format_report(report)
         assert list_routes(line.world) == routes
 
@@ -86,11 +90,15 @@ def test_a_named_layout_that_does_not_run_is_refused_in_plain_words():
 
 
 @pytest.mark.parametrize("network", ["lan", pytest.param("bulk", marks=pytest.mark.nightly)])
-def test_nothing_returns_to_a_network_that_loses_packets(network):
+def test_a_bare_move_fails_while_the_network_is_down_and_returns_once_it_answers(network):
+    """A script may repeat the command until it succeeds, so success must mean the pillar's layout."""
     with open_watched_cluster("recommended/2") as line:
-        layout = fail_over(line, network)
-        routes = list_routes(line.world)
-        line.sim.lose(network, 20)
+        home = list_routes(line.world)
+        fail_over(line, network)
+        away = list_routes(line.world)
+        report = line.world.run("corosync.move_primary")
+        assert (report["retcode"], report["layout"], list_routes(line.world)) == (1, "nominal", away)
+        line.sim.lose(network, 10)
         line.bring_up(network)
         report = line.world.run("corosync.move_primary")
-        assert (report["retcode"], report["layout"], list_routes(line.world)) == (0, layout, routes)
+        assert (report["retcode"], report["layout"], list_routes(line.world)) == (0, "nominal", home)
