@@ -3,6 +3,7 @@
 import json
 import signal
 import subprocess
+import time
 
 import pytest
 from pve_corosync.adapters import salt_master
@@ -62,6 +63,24 @@ def test_a_tab_in_the_pillar_hides_no_outage(site):
     assert (ret.returncode, ret.data["result"]) == (0, "reached"), ret
     site.write_pillar()  # the minions of the next test have it, too
     site.salt("*", "saltutil.refresh_pillar", "wait=True")
+
+
+@pytest.mark.nightly
+def test_a_previewed_edit_outlasts_a_state_run_but_not_a_refresh_without_it(site):
+    def plan_without_pillar():
+        (site.pillar / "corosync.sls").write_text("corosync:\n\tlayout: nominal\n")
+        return site.run("corosync.plan").data["layout"]
+
+    site.salt("*", "saltutil.refresh_pillar", "wait=True")
+    site.write_pillar(layout="degraded")
+    site.run("corosync.status")
+    time.sleep(1)  # Salt dates a pillar in whole seconds
+    site.salt("*", "state.apply", "corosync.key", "test=True")
+    assert plan_without_pillar() == "degraded"
+
+    site.write_pillar()
+    site.salt("*", "saltutil.refresh_pillar", "wait=True")
+    assert plan_without_pillar() == "nominal"
 
 
 def test_events_tell_the_steps(site):

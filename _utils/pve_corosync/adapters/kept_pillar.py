@@ -8,12 +8,16 @@ from __future__ import annotations
 import logging
 import os
 import time
+from collections.abc import Callable
 
 from pve_corosync.cluster.response_schemas import fits, number, text
 from pve_corosync.node import files, stored_records
 from pve_corosync.pillar.digest import compute_digest
 
 log = logging.getLogger(__name__)
+
+#: ``(minion, time) -> digest`` of the pillar that Salt has last sent it, if that was after this time.
+ReadSentDigest = Callable[[str, float], str | None]
 
 FILE = "pillar.json"
 #: ``digests`` has, by minion, the pillar that it had then.
@@ -33,12 +37,17 @@ def load(folder: str) -> dict:
         return {}
 
 
-def save(folder: str, pillar: dict, digests: dict[str, str]) -> None:
+def save(folder: str, pillar: dict, digests: dict[str, str], read_sent: ReadSentDigest) -> None:
     """Store a pillar unless nothing is new; a failure is only logged."""
     kept = load(folder)
     digests = kept.get("digests", {}) | digests
-    if compute_digest(pillar) == compute_digest(kept.get("pillar")) and digests == kept["digests"]:
-        return
+    own = compute_digest(pillar)
+    if own == compute_digest(kept.get("pillar")) and digests == kept["digests"]:
+        behind = [minion for minion in digests if digests[minion] != own]
+        # an edit that was taken back, and is made again, needs a new date
+        was_taken_back = any(read_sent(minion, kept["since"]) == digests[minion] for minion in behind)
+        if not was_taken_back:
+            return
     record = {"since": time.time(), "digests": digests, "pillar": pillar}
     try:
         files.write_json(os.path.join(folder, FILE), record)
@@ -46,13 +55,19 @@ def save(folder: str, pillar: dict, digests: dict[str, str]) -> None:
         log.warning("the pillar is not kept for an outage: %s", exc)
 
 
-def is_outdated(kept: dict, minion: str, answer: dict) -> bool:
+def is_outdated(kept: dict, minion: str, answer: dict, read_sent: ReadSentDigest) -> bool:
     """Return whether a minion has received the pillar in its answer after the master kept its own, if any.
 
     The time alone says too little: clocks differ, and a node dates a pillar only when it first stores it.
+    A refresh after an edit was taken back changes nothing on the node, so only Salt's master knows of it.
     """
     if not kept:
         return True
-    is_changed = compute_digest(answer["pillar"]) != kept["digests"].get(minion)
+    if not answer.get("is_good", True):
+        return False
+    digest = compute_digest(answer["pillar"])
+    if digest != compute_digest(kept["pillar"]) and read_sent(minion, kept["since"]) == digest:
+        return True
+    is_changed = digest != kept["digests"].get(minion)
     is_later = answer["since"] is None or answer["since"] >= kept["since"]
-    return is_changed and is_later and answer.get("is_good", True)
+    return is_changed and is_later

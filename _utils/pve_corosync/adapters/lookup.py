@@ -329,7 +329,10 @@ class _Lookup:
         own = kept.get("pillar")
         if minion not in reader.map_minions(own).values() or parse_pillar(own).errors:
             kept = {}
-        newer = [name for name, row in self.last.items() if kept_pillar.is_outdated(kept, name, row)]
+        read_sent = self.master.read_sent_digest
+        newer = [
+            name for name, row in self.last.items() if kept_pillar.is_outdated(kept, name, row, read_sent)
+        ]
         sender = self.copies.find_newest(minion, newer)
         if not (sender or kept):
             return None

@@ -161,7 +161,7 @@ class ManagedCluster(MasterRunBackend):
         is_due = is_first or news.items() - self._digests.items()
         if is_due and describes_members(config.get_layout(), observed):
             self._digests |= news
-            kept_pillar.save(self.folder, self.pillar, news)
+            kept_pillar.save(self.folder, self.pillar, news, self.master.read_sent_digest)
 
     def call_nodes(
         self,

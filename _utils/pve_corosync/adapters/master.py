@@ -12,6 +12,7 @@ from typing import Any
 
 from pve_corosync.adapters.background_task import BackgroundTask
 from pve_corosync.adapters.job_publisher import JobPublisher
+from pve_corosync.adapters.kept_pillar import ReadSentDigest
 from pve_corosync.adapters.minion_restart import await_restarts
 from pve_corosync.api.settings import compute_facts_timeout
 from pve_corosync.cluster.response_schemas import LAST_PILLAR, checked
@@ -46,6 +47,7 @@ class Master(JobPublisher):
     without_grains: Callable[[list[str]], list[str]] = lambda minions: []
     served: Callable[[], list[Finding]] = list  #: findings on files that stand in place of this project's
     read_mines: Callable[[Collection[str]], dict[str, dict]] = lambda minions: {}  #: from the master's cache
+    read_sent_digest: ReadSentDigest = lambda minion, since: None
 
     def publish(self, ids: Collection[str], *args: Any, **options: Any) -> dict[str, dict]:
         """Call a function on minions. The first call to a minion waits for its announced restart."""

@@ -97,6 +97,7 @@ def of(runner: dict) -> master.Master:
         served=Served(opts).findings,
         reached=lambda minions: _reached(opts, minions),
         read_mines=functools.partial(salt_pillar.read_mines, opts),
+        read_sent_digest=functools.partial(salt_pillar.read_sent_digest, opts),
     )
     read_grains = functools.partial(salt_pillar.read_grains, opts)
     read_request_time = functools.partial(salt_pillar.read_request_time, opts)

@@ -24,6 +24,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.node import last_pillar as last
 from pve_corosync.pillar import last_good
+from pve_corosync.pillar.digest import compute_digest
 from salt.exceptions import SaltCacheError, SaltException
 
 log = logging.getLogger(__name__)
@@ -94,6 +95,26 @@ def read_request_time(opts: dict, minion: str) -> float | None:
     try:
         return salt.cache.factory(opts).updated(bank, key)
     except (KeyError, SaltCacheError):  # not every cache driver keeps times
+        return None
+
+
+def read_sent_digest(opts: dict, minion: str, since: float) -> str | None:
+    """Return the digest of the pillar that a minion has last requested, if it is known to be after a time.
+
+    With ``minion_data_cache``, Salt keeps each pillar that it sends, for a refresh or for a highstate
+    (``_pillar`` in salt/master.py; in 3008 ``PillarCache``, as MINION or MINION:PILLARENV).
+    """
+    bank, name = ("pillar", minion) if IS_BANKED else (f"minions/{minion}", "data")
+    try:
+        cache = salt.cache.factory(opts, driver=opts.get("pillar.cache_driver"))
+        keys = [key for key in cache.list(bank) if key == name or key.startswith(f"{name}:")]
+        sent_at, newest = max(((cache.updated(bank, key) or 0, key) for key in keys), default=(0, ""))
+        if sent_at <= since:
+            return None
+        entry = cache.fetch(bank, newest)
+        pillar = entry if IS_BANKED else entry["pillar"]
+        return compute_digest(pillar["corosync"])
+    except (KeyError, TypeError, SaltException):  # the entry is damaged, or its driver keeps no times
         return None
 
 

@@ -4,12 +4,14 @@ import copy
 import errno
 import math
 import pathlib
+import shutil
 
 import pytest
 from pve_corosync.adapters import kept_pillar
 from pve_corosync.node import files
 from pve_corosync.pillar.digest import compute_digest
 
+from tests.support.package_layout import REPO
 from tests.support.simulator.failback_site import list_links
 from tests.support.simulator.timeline import open_watched_cluster
 
@@ -36,6 +38,7 @@ def check(world):
 
 
 def refresh(world):
+    world.nodes.sleep(1)  # Salt dates a pillar in whole seconds
     for name in world.running:
         world.pillars.refresh(name)
 
@@ -126,6 +129,54 @@ def test_a_refresh_outranks_the_masters_copy_also_if_it_reverts_an_edit(line):
     assert fail_over(line) == ["public", "private"]
 
 
+def test_a_skip_that_was_previewed_taken_back_and_refreshed_leaves_no_node_out():
+    with open_watched_cluster("guide/3") as line:
+        world = line.world
+        world.pillars.freeze()
+        world.pillar["skip"] = ["pve3"]
+        world.run("corosync.plan")
+        del world.pillar["skip"]
+        refresh(world)
+        delay_pillar(world, 10)
+        fail_over(line)
+        assert not line.outsiders
+
+
+def test_a_watch_that_was_armed_again_by_a_refresh_fails_over(line):
+    world = line.world
+    policy = world.pillar["watch"]
+    world.pillar["watch"] = {}
+    check(world)
+    world.pillar["watch"] = policy
+    refresh(world)
+    delay_pillar(world, math.inf)
+    line.cut_network("private")
+    check(world)
+    assert not line.outsiders
+
+
+def test_a_highstate_does_not_make_the_nodes_old_copy_win(line):
+    world = line.world
+    drop_backup_link(world)
+    world.run("corosync.status")
+    world.nodes.sleep(5)
+    world.highstate("pve1")
+    delay_pillar(world, math.inf)
+    assert fail_over(line) == ["public"]
+
+
+def test_an_edit_counts_that_is_made_again_after_it_was_taken_back(line):
+    world = line.world
+    link = drop_backup_link(world)
+    world.run("corosync.status")
+    world.pillar["layouts"]["degraded"]["links"][1] = link
+    refresh(world)
+    drop_backup_link(world)
+    world.run("corosync.status")
+    delay_pillar(world, math.inf)
+    assert fail_over(line) == ["public"]
+
+
 @pytest.mark.parametrize(
     ("had", "answer", "is_newer"),
     [
@@ -136,8 +187,8 @@ def test_a_refresh_outranks_the_masters_copy_also_if_it_reverts_an_edit(line):
     ],
 )
 def test_whose_copy_is_newer(had, answer, is_newer):
-    kept = {"since": 1000, "digests": {"pve1": compute_digest(had)}}
-    assert kept_pillar.is_outdated(kept, "pve1", answer | {"pillar": "same"}) is is_newer
+    kept = {"since": 1000, "digests": {"pve1": compute_digest(had)}, "pillar": "edited"}
+    assert kept_pillar.is_outdated(kept, "pve1", answer | {"pillar": "same"}, lambda *_: None) is is_newer
 
 
 @pytest.mark.parametrize("slip", ["name", "node", "minions", "key"])
@@ -170,6 +221,16 @@ def test_the_nodes_copy_replaces_a_damaged_file(line, text):
     find_file(line.world).write_text(text)
     delay_pillar(line.world, math.inf)
     assert fail_over(line) == ["public", "private"]
+
+
+def test_the_copy_that_0_13_0_has_kept_counts(line):
+    folder = find_file(line.world).parents[1]
+    shutil.copytree(REPO / "tests/compat/stored/16b393c2-pillar-master", folder, dirs_exist_ok=True)
+    del line.world.pillar["watch"]  # as the nodes had it then
+    line.world.pillars.cached = {}
+    delay_pillar(line.world, math.inf)
+    fail_over(line)
+    assert "token: 5000" in line.sim.daemons["pve1"].cluster
 
 
 def test_a_file_that_cannot_be_written_stops_no_rescue(line, monkeypatch):

@@ -260,6 +260,7 @@ class Master(master.Master):
             fire=lambda data, tag: world.events.append((tag, json.loads(json.dumps(data)))),
             jid=str(next(world.jids)),
             command=command,
+            read_sent_digest=world.pillars.read_sent_digest,
         )
         vars(self).update(world.master_fields)
 
@@ -479,7 +480,7 @@ class Scenario:
         self.nodes.unsynced.discard(name)
         minion = self._get_minion(name)
         if name in self.pillars.cached and not minion.is_local:  # a state run gets a pillar of its own
-            minion.pillar = self.pillars.compile(name)
+            minion.pillar = self.pillars.request(name)
         results = minion.highstate(states) if states else minion.highstate()
         self.on_effect()
         return results
