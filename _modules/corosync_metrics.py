@@ -74,12 +74,13 @@ def metrics(path: Path | None = None) -> str:
             watch["blocked"] = runs.is_watch_blocked()
     except reader.LayoutError:
         known = {}  # corosync.status reports a wrong pillar; here its layouts are missing
-    facts = __salt__["corosync.facts"]()
+    facts = __salt__["corosync.facts"](periodic=True)
     if wanted:
         facts = node_view.add_pings(facts, known[wanted], __salt__["corosync.ping"])
     if writes.can_time_write(Node(facts["node"], facts)):
         facts |= timed_write.time_write_unless_stuck()
-    facts["orphaned_imports"] = stalled_transfers.count_orphans()
+    is_hung = facts["pmxcfs"]["state"] == "hung"
+    facts["orphaned_imports"] = None if is_hung else stalled_transfers.count_orphans()
     stats = daemon.parse_output(corosync.cmap, subprocesses.run(counters.COMMAND, daemon.TIMEOUT))
     text = metrics_of.text(
         facts,

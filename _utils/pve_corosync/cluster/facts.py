@@ -38,8 +38,10 @@ COMMANDS = (
     ),
     (
         "cmap",
-        "corosync-cmapctl totem. nodelist. quorum. logging. system. runtime.config.totem. runtime.votequorum."
-        " runtime.members. config.",
+        # never all of "nodelist.": each reload deletes its key local_node_pos, and Corosync crashes if that
+        # happens twice while a listing stands on the key (libqb, lib/trie.c)
+        "corosync-cmapctl totem. nodelist.node. quorum. logging. system. runtime.config.totem."
+        " runtime.votequorum. runtime.members. config.",
     ),
     ("stats", "corosync-cmapctl -m stats stats.knet. stats.srp.mcast_retx stats.schedmiss."),
     ("quorum", "corosync-quorumtool -siH"),

@@ -28,10 +28,9 @@ from pve_corosync.masterless.local_step import EXPECTED_CODES
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.rules import all_rules
+from pve_corosync.tools.corosync import RELOADED
 from pve_corosync.verification import checklist
 
-#: ``config.reload_status`` of a daemon that runs its file: no reload yet, or a successful one.
-RELOADED = (None, 1)
 #: the schema of a stored note.
 NOTE_SCHEMA = {
     "authkey! sha256! ring_id!": response_schemas.maybe(response_schemas.text),

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import shlex
 import tempfile
 import time
@@ -14,7 +13,7 @@ from typing import Any
 from pve_corosync.api.settings import FACTS_S
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.networks import external_servers
-from pve_corosync.node import etc_pve, etc_pve_client, files, subprocesses
+from pve_corosync.node import etc_pve, etc_pve_client, files, hung_requests, subprocesses
 from pve_corosync.tools import corosync, system
 
 #: timeout for all queries together; a healthy node answers each in milliseconds. It must be well below the
@@ -26,15 +25,13 @@ RELOAD_TIMEOUT = 30.0
 #: the pause between attempts at a deferred reload, and the minimum timeout of an attempt.
 RETRY_PAUSE_S = 0.1
 MIN_ATTEMPT_S = 0.5
-#: this setting would hide all but syntax errors from standard error.
-STDERR_DISABLED = re.compile(rb"to_stderr\s*:\s*no\b")
 
 
 def query(*keys: str, timeout: float = TIMEOUT) -> dict[str, subprocesses.Result]:
     """Run the given queries in parallel. Daemon queries use the same commands as on a peer."""
     command_lines = dict(node_facts.COMMANDS)
     pmxcfs_commands = {
-        "pve": etc_pve.command(),
+        "pve": [*etc_pve.command(), hung_requests.READER],
         "mount": etc_pve_client.look_command(),
     }
     commands = {key: pmxcfs_commands.get(key) or shlex.split(command_lines[key]) for key in keys}
@@ -107,8 +104,7 @@ def check_config(data: bytes, timeout: float = CHECK_TIMEOUT) -> dict:
     with tempfile.TemporaryDirectory(prefix="pve-corosync-check.", ignore_cleanup_errors=True) as folder:
         path = os.path.join(folder, "corosync.conf")
         with open(path, "wb") as file:
-            # errors other than syntax errors go to the log, so send the log to stderr (measured)
-            file.write(STDERR_DISABLED.sub(b"to_stderr: yes", data))
+            file.write(corosync.prepare_check(data))
         os.symlink(files.path("/etc/corosync/uidgid.d"), os.path.join(folder, "uidgid.d"))
         result = subprocesses.run(["corosync", "-t", "-c", path], timeout=timeout)
     if result.late:

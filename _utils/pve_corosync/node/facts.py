@@ -30,6 +30,7 @@ from pve_corosync.node import (
     files,
     firewall_facts,
     free_space,
+    hung_requests,
     mail,
     partial_volumes,
     pong_sample,
@@ -62,13 +63,20 @@ AUTHKEY = "/etc/corosync/authkey"
 WATCHDOG = "/run/watchdog-mux.active"
 
 
-def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: bool = False) -> dict[str, Any]:
+def gather_facts(
+    minion: str | None, timeout: float = daemon.TIMEOUT, quick: bool = False, periodic: bool = False
+) -> dict[str, Any]:
     """Return the facts that rules and plans need. See ``corosync.facts`` for the keys.
 
     :param minion: this node's minion id. :param timeout: seconds for all tools together.
     :param quick: do not wait for ifupdown2. A node without quorum never waits.
+    :param periodic: start no further reader of ``/etc/pve`` while many hang.
     """
-    results = daemon.query("version", "unit", "cmap", "stats", "quorum", "pve", "addresses", timeout=timeout)
+    queries = ["version", "unit", "cmap", "stats", "quorum", "pve", "addresses"]
+    if periodic and hung_requests.is_at_limit(only_readers=True):
+        queries.remove("pve")
+    results = daemon.query(*queries, timeout=timeout)
+    results.setdefault("pve", subprocesses.Result(rc=None, out="", err="", seconds=0))
     read_at = time.monotonic()
     rows = {name: _to_row(result) for name, result in results.items() if name != "pve"}
     rows |= _build_pve_rows(results["pve"], timeout)

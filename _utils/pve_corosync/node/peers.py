@@ -213,6 +213,7 @@ class Peers:
         if name not in self.addresses:
             return f"corosync -t could not be asked: {self.why.get(name) or 'no address of it answered'}"
         command = ["corosync", "-t", "-c", "/dev/stdin"]
+        data = corosync.prepare_check(data)
         result = self._run_command(name, self.addresses[name], command, CHECK_TIMEOUT, data)
         if result.late:
             return f"corosync -t gave no answer within {CHECK_TIMEOUT:g} s"

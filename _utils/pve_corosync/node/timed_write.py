@@ -4,22 +4,18 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import os
 import time
 from typing import Any
 
 from pve_corosync.cluster import writes
 from pve_corosync.cluster.networks.samples import count_lost_pings, is_resending
-from pve_corosync.node import etc_pve, etc_pve_client, files, sampler
-from pve_corosync.node.processes import ProcessTable
+from pve_corosync.node import etc_pve_client, files, hung_requests, sampler
 from pve_corosync.tools import system
 
 #: the errors of a pmxcfs that has quorum; without, it is EACCES (dcdb.c dcdb_send_fuse_message).
 REFUSALS = (errno.EBUSY, errno.EIO, errno.EPERM, errno.ENOSPC)
 #: seconds between two tries of a write that was refused.
 RETRY_S = 0.5
-#: with so many processes waiting for ``/etc/pve``, writes are known to hang.
-MAX_STUCK = 12
 IO_PRESSURE = "/proc/pressure/io"
 
 
@@ -38,14 +34,8 @@ def time_write() -> dict[str, Any]:
 
 
 def time_write_unless_stuck() -> dict[str, Any]:
-    """Return what :func:`time_write` does, for a caller that comes every minute, for days.
-
-    No signal ends a process whose write hangs, so they would fill the memory.
-    """
-    command = etc_pve.command()
-    running = ProcessTable().read_commands(os.path.basename(command[0])).values()
-    is_stuck = sum(command[-1] in argv for argv in running) >= MAX_STUCK
-    return {"write_hangs": True} if is_stuck else time_write()
+    """Return what :func:`time_write` does, for a caller that comes every minute, for days."""
+    return {"write_hangs": True} if hung_requests.is_at_limit() else time_write()
 
 
 def _try_writes() -> etc_pve_client.NoAnswer | None:

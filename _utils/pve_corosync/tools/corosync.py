@@ -119,14 +119,13 @@ def runtime(values: dict) -> dict:
     interfaces = _groups(values, r"totem\.interface\.(\d+)\.(.+)\Z")
     for link, keys in _groups(values, r"runtime\.config\.totem\.interface\.(\d+)\.(.+)\Z").items():
         interfaces.setdefault(link, {}).update(keys)
-    local = by_place.get(values.get("nodelist.local_node_pos", -1), {}).get("nodeid")
     joined = _groups(values, r"runtime\.members\.(\d+)\.(.+)\Z")
     version = values.get("totem.config_version")
     return {
         "version": version if isinstance(version, int) else 0,
         "cluster_name": values.get("totem.cluster_name"),
         "reload_status": values.get("config.reload_status"),
-        "nodeid": values.get("runtime.votequorum.this_node_id", local),
+        "nodeid": values.get("runtime.votequorum.this_node_id"),
         "token": values.get("runtime.config.totem.token"),
         "consensus": values.get("runtime.config.totem.consensus"),
         "members": {
@@ -149,6 +148,8 @@ def runtime(values: dict) -> dict:
 #: keys of totem that a daemon takes at its start: it accepts a reload that changes them, and keeps its own
 #: (exec/cfg.c remove_ro_entries).
 AT_START = ("cluster_name", "transport")
+#: ``config.reload_status`` of a daemon that runs its file: no reload yet, or a successful one.
+RELOADED = (None, 1)
 #: sections of corosync.conf whose keys are in cmap as they were read, but for sections in ``logging``.
 SECTIONS = ("logging", "nodelist", "quorum", "system", "totem")
 
@@ -157,12 +158,12 @@ def configuration(values: dict) -> str | None:
     """Return what the daemon runs as a file in PVE's form, from :func:`cmap` of the main map.
 
     None if cmap does not have all of it. A reload that is refused after parsing has deleted the keys that the
-    new file lacked, such as secauth, and ``nodelist.local_node_pos`` (exec/cfg.c; measured with 3.1.9).
+    new file lacked, such as secauth; only that sets an error in ``config.reload_status`` (exec/cfg.c).
     ``totem.key`` is the cluster's key itself, which stays on its node.
     """
-    if "nodelist.local_node_pos" not in values or "totem.key" in values:
-        return None
     nodes = _groups(values, r"nodelist\.node\.(\d+)\.(.+)\Z")
+    if not nodes or values.get("config.reload_status") not in RELOADED or "totem.key" in values:
+        return None
     blocks = _groups(values, r"totem\.interface\.(\d+)\.(.+)\Z")
     links: set[int] = set()
     for keys in nodes.values():
@@ -345,6 +346,32 @@ def find_exit_reason(errors: Iterable[str]) -> str:
     """Return the logged error that made Corosync exit, without its subsystem; "" if there is none."""
     reasons = [line for line in errors if "exiting" not in line.lower()]
     return _SUBSYSTEM_TAG.sub("", reasons[-1], count=1) if reasons else ""
+
+
+#: ``key: (the value for a check, the values that Corosync allows)`` of ``logging`` (exec/logconfig.c).
+_CHECK_LOGGING = {
+    b"to_stderr": (b"yes", b"yes no on off"),
+    b"to_syslog": (b"no", b"yes no on off"),
+    b"logfile_priority": (b"warning", b"emerg alert crit err warning notice info debug"),
+    b"blackbox": (b"off", b"on off"),
+}
+
+
+def prepare_check(data: bytes) -> bytes:
+    """Return a configuration with which ``corosync -t`` reports on standard error, and leaves no trace.
+
+    Otherwise it logs that Corosync is exiting, and if it is killed, its black box stays in ``/dev/shm``.
+    The last value of a key counts, so a section is appended, and the lines keep their numbers.
+    """
+    settings = []
+    for key, (value, allowed) in _CHECK_LOGGING.items():
+        own = re.findall(rb"^[ \t]*%b[ \t]*:(.*)" % key, data, re.MULTILINE)
+        if all(text.strip(b" \t") in allowed.split() for text in own):  # the check must see a wrong one
+            settings.append(b"  %b: %b\n" % (key, value))
+    code = re.sub(rb"^[ \t]*#.*", b"", data, flags=re.MULTILINE)
+    if code.count(b"{") > code.count(b"}"):  # the parser refuses that, before anything is logged
+        return data
+    return data + b"\nlogging {\n" + b"".join(settings) + b"}\n"
 
 
 def check_result(rc: int | None, stdout: str, stderr: str) -> dict:

@@ -6,7 +6,7 @@ import threading
 
 import pytest
 from pve_corosync.cluster import writes
-from pve_corosync.node import etc_pve, timed_write
+from pve_corosync.node import etc_pve, hung_requests, subprocesses
 from salt.exceptions import CommandExecutionError
 
 from tests.support.fakes._corosync_world import Node
@@ -55,9 +55,37 @@ def test_a_refusal_that_passes_is_no_fault(node, monkeypatch):
 
 
 def test_no_write_is_added_to_many_that_hang(node):
-    for pid in range(timed_write.MAX_STUCK):
+    for pid in range(hung_requests.MAX_HUNG):
         add_process(node.root, pid + 100, etc_pve.command())
     assert "pve_corosync_writable 0\n" in node.salt["corosync.metrics"]()
+
+
+@pytest.mark.parametrize(
+    ("function", "hung", "reads"),
+    [
+        ("metrics", "readers", False),
+        ("watch_facts", "readers", False),
+        ("fleet_facts", "readers", False),
+        ("watch_facts", "writers", True),
+        ("facts", "readers", True),
+    ],
+)
+def test_only_a_periodic_read_is_left_out_while_many_reads_hang(node, monkeypatch, function, hung, reads):
+    started = []
+    run = subprocesses.run
+
+    def note_and_run(argv, *args, **options):
+        if "etc_pve" in str(argv) or "/etc/pve" in str(argv):
+            started.append(argv)
+        return run(argv, *args, **options)
+
+    monkeypatch.setattr(subprocesses, "run", note_and_run)
+    node.salt["corosync.facts"]()
+    for pid in range(hung_requests.MAX_HUNG):
+        add_process(node.root, pid + 100, started[0] if hung == "readers" else etc_pve.command())
+    started.clear()
+    node.salt[f"corosync.{function}"]()
+    assert bool(started) == reads
 
 
 def test_a_look_of_the_watch_is_in_the_metrics_of_the_node(pair):

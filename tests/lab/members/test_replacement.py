@@ -163,6 +163,6 @@ def test_a_removal_without_quorum_reaches_a_member_whose_minion_is_stopped(lab_p
 
         assert follow(lab, "salt-run corosync.remove pve4 force=remove-no-quorum")["result"] == "removed"
         wait_for(lambda: "pve4" not in lab.read("pve2", FILES[0]), 30, what="the file on pve2")
-        nodelist = ["corosync-cmapctl", "nodelist"]
+        nodelist = ["corosync-cmapctl", "nodelist.node."]
         wait_for(lambda: "pve4" not in lab.exec("pve2", nodelist, check=True).stdout, 10, what="its reload")
         assert all(lab.quorate(node) and lab.writable(node) for node in ("pve1", "pve2"))

@@ -165,7 +165,7 @@ class FirewallPrograms:
             return self._nft(arguments, data)
         if program == "pve-firewall" and arguments == ["status"]:
             return 0, "Status: enabled/running\n"
-        if program == "corosync-cmapctl" and "nodelist." in arguments:
+        if program == "corosync-cmapctl" and "nodelist.node." in arguments:
             return self._list_nodelist()
         if program == "systemctl" and arguments[-1] == UNIT:
             disk = {path: text for path, text in self.daemon.disk.items() if path != UNIT_LINK}
@@ -188,11 +188,10 @@ class FirewallPrograms:
     def _list_nodelist(self):
         if not self.daemon.runs:
             return 1, "Failed to initialize the cmap API. Error CS_ERR_LIBRARY"
-        lines = []
+        lines = [f"runtime.votequorum.this_node_id (u32) = {self.daemon.nodeid}\n"]
         for place, name in enumerate(self.daemon.votes):
             lines.append(f"nodelist.node.{place}.name (str) = {name}\n")
             lines.append(f"nodelist.node.{place}.nodeid (u32) = {self.sim.daemons[name].nodeid}\n")
-            lines += [f"nodelist.local_node_pos (u32) = {place}\n"] * (name == self.name)
             for number, ends in self.daemon.links.items():
                 if name in ends:
                     lines.append(f"nodelist.node.{place}.ring{number}_addr (str) = {ends[name]}\n")

@@ -152,7 +152,9 @@ def test_what_the_daemon_runs_is_told_where_a_reload_did_not_change_it():
         f"totem.{key} = {value}"
         for key, value in (("config_version (u64)", 5), ("cluster_name (str)", "prod"))
     ]
-    cmap = "\n".join([*rows, "nodelist.local_node_pos (u32) = 0", "nodelist.node.0.nodeid (u32) = 1\n"])
+    cmap = "\n".join(
+        [*rows, "runtime.votequorum.this_node_id (u32) = 1", "nodelist.node.0.nodeid (u32) = 1\n"]
+    )
 
     def runs(local):
         return node_facts.build({"cmap": Row(0, cmap), "local": Row(0, local)})["runtime"]["text"]

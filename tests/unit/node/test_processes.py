@@ -5,7 +5,16 @@ import signal
 from unittest import mock
 
 import pytest
-from pve_corosync.node import etc_pve, files, migrations, processes, services, timed_write, transfers
+from pve_corosync.node import (
+    etc_pve,
+    files,
+    hung_requests,
+    migrations,
+    processes,
+    services,
+    timed_write,
+    transfers,
+)
 
 from tests.support.fakes.fake_proc import add_process
 
@@ -57,7 +66,7 @@ def signals(root, monkeypatch):
 def test_only_a_process_of_root_on_the_node_counts(root, monkeypatch, reader, owner, counts):
     monkeypatch.setattr(timed_write, "time_write", dict)
     argv, read = READERS[reader]
-    for number in range(timed_write.MAX_STUCK):
+    for number in range(hung_requests.MAX_HUNG):
         add_process(root, PID + number, argv, **owner)
     assert bool(read()) == counts
 

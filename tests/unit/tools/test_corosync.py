@@ -131,8 +131,8 @@ def test_what_a_daemon_runs_is_a_whole_file():
 @pytest.mark.parametrize(
     "change",
     [
-        # after a refused reload secauth may be gone, and this key is
-        lambda values: values.pop("nodelist.local_node_pos"),
+        # after a refused reload secauth may be gone
+        lambda values: values.update({"config.reload_status": 7}),
         lambda values: values.update({"totem.key": "the key of the cluster"}),
     ],
 )
@@ -165,9 +165,7 @@ def test_runtime():
 
 
 def test_runtime_after_a_refused_reload_and_of_nothing():
-    found = corosync.cmap(
-        CMAP.replace("nodelist.local_node_pos (u32) = 1\n", "runtime.votequorum.this_node_id (u32) = 2\n")
-    )
+    found = corosync.cmap(CMAP.replace("reload_status (i32) = 1", "reload_status (i32) = 7"))
     assert corosync.runtime(found)["nodeid"] == 2
     assert corosync.runtime({}) == {
         "version": 0,
