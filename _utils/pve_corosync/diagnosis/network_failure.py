@@ -10,6 +10,7 @@ from typing import Any
 from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.cluster import Pair
 from pve_corosync.cluster.layouts.active_layout import list_replaced_networks
+from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.cluster.networks import load
 from pve_corosync.commands import Console, call
 from pve_corosync.diagnosis import failover_choice, network_users, outage
@@ -116,17 +117,37 @@ def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:
     return Conclusion(KIND, text, diagnosis.layout_command(failover.layout, skip=failover.skip), notes)
 
 
-def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose a network that only a repair brings back: one that is in use, or that the failback needs."""
+def find_faulty_networks(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
+    """Return ``{network: pairs}`` of all that the rules of this file report, even behind worse news."""
     view = diagnosis.networks
-    awaited = {name: pairs for name, pairs in (view.slow | view.down).items() if name in view.left}
+    # the view lacks these pairs, so they would be described as down
+    stalling: dict[str, list[Pair]] = {name: [] for name in absent_members.find_stalling(view)}
+    toward_absent = stalling | absent_members.find_faults(view)
+    full = {name: view.unstable[name] for name in load.list_full(view)}
+    return toward_absent | view.disturbing | full | _find_awaited(diagnosis) | _find_missed(diagnosis)
+
+
+def _find_awaited(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
+    """Return the faulty networks that the failback needs."""
+    view = diagnosis.networks
+    return {name: pairs for name, pairs in (view.slow | view.down).items() if name in view.left}
+
+
+def _find_missed(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
+    """Return the networks in use whose faults load does not explain."""
+    view = diagnosis.networks
     # storage stays on an unstable network, and so do names and data traffic if no other is better
     used = {name for name, usage in view.usage.items() if usage.has_movable_users or usage.storages}
     used.update(view.slow)
     endured = {name: pairs for name, pairs in view.harmful.items() if name in used} | view.bypassed
     full = load.list_full(view)
-    missed = {name: row for name, row in (endured | diagnosis.failed_networks).items() if name not in full}
-    down = awaited | missed
+    return {name: row for name, row in (endured | diagnosis.failed_networks).items() if name not in full}
+
+
+def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
+    """Diagnose a network that only a repair brings back: one that is in use, or that the failback needs."""
+    missed = _find_missed(diagnosis)
+    down = _find_awaited(diagnosis) | missed
     if not down or (not missed and _has_other_obstacle(diagnosis)):
         return None
     repair = _advise_repair(diagnosis, down)
@@ -171,10 +192,15 @@ def _describe_failback(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> str
     is_dealt_with = left.issuperset(down) and not _list_services(diagnosis, down)
     if not (pin and pin.layout == diagnosis.active_layout and is_dealt_with):
         return format_message("dead-link/home", sentence=_describe_repair(diagnosis, down))
-    primary = diagnosis.layouts[pin.layout].primary
-    target = pin.layout if primary == diagnosis.layouts[diagnosis.wanted].primary else primary
-    fields = _describe_failure(diagnosis, down) | {"target": target, "time": diagnosis.format_time(pin.since)}
+    fields = _describe_failure(diagnosis, down) | describe_pin(diagnosis, pin)
     return diagnosis.format_message("dead-link/failed-over", **fields)
+
+
+def describe_pin(diagnosis: Diagnosis, pin: LayoutRecord) -> dict[str, str]:
+    """Return the ``target`` and the ``time`` of the active failover, as words of a message."""
+    layout = diagnosis.layout
+    network = layout.via if layout.primary == diagnosis.layouts[diagnosis.wanted].primary else layout.primary
+    return {"target": network or pin.layout, "time": diagnosis.format_time(pin.since)}
 
 
 def _has_other_obstacle(diagnosis: Diagnosis) -> bool:

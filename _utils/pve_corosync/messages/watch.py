@@ -116,7 +116,6 @@ mail-move/given-up | The watch has given up the move to layout {layout}.
 mail-move/failing | The watch's move to layout {layout} keeps failing.
 mail/report | The run, step by step: {salt-run:corosync.report}
 mail/blocked | the state of {cluster} is not known: the checks of the watch fail
-mail/also-blocked | the watch is BLOCKED
 mail/next | Next, on the Salt master: {salt-run:corosync.status}
 mail/unchecked | cluster {cluster}: the watch has stopped checking
 mail/unchecked/text | The Salt master has not checked {node} for {seconds:duration}. If a network fails, no failover may follow.

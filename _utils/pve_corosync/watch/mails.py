@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import logging
 import re
+import time
 from dataclasses import replace
 
 from pve_corosync.adapters.managed_cluster import ManagedCluster
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis.diagnosis import Diagnosis
+from pve_corosync.diagnosis.network_failure import find_faulty_networks
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
@@ -21,7 +23,8 @@ from pve_corosync.render.screen_blocks import format_verdict
 from pve_corosync.report import Report, Verdict
 from pve_corosync.watch import readiness
 from pve_corosync.watch.followup import REST_TRIES
-from pve_corosync.watch.mail_topics import OUTAGE, REPAIRED
+from pve_corosync.watch.mail_subject import format_subject
+from pve_corosync.watch.mail_topics import OUTAGE, READ_ONLY, REPAIRED, note_told
 from pve_corosync.watch.state import HOUR_S, ROUTINE_S, Goal, State
 from pve_corosync.watch.store import Mail, WatchStore
 
@@ -64,7 +67,7 @@ def note_move(state: State, goal: Goal, findings: list[Finding]) -> State:
     if not outcome or is_told or not state.senders:
         return state
     problems = [_format(item) for item in findings if item["code"] != "watch-certificates"]
-    notes = [*state.mail.notes, format_message(f"mail-move/{outcome}", layout=goal.layout), *problems, *notes]
+    notes = [format_message(f"mail-move/{outcome}", layout=goal.layout), *problems, *notes, *state.mail.notes]
     key = f"{outcome} {goal.layout} {goal.version}"
     return replace(state, mail=replace(state.mail, move=key, notes=notes))
 
@@ -90,25 +93,22 @@ def is_block_due(state: State, now: float) -> bool:
 
 def queue_verdict(store: WatchStore, state: State, verdict: Verdict, diagnosis: Diagnosis) -> State:
     """Queue a mail with the first paragraph of status, and the networks that it leaves out for worse news."""
-    down = diagnosis.networks.disturbing | diagnosis.failed_networks
-    headline = re.split(r"[.:]$|\. |; (?![^(]*\))", verdict["text"])[0]
-    named = re.findall(r"[\w-]+", headline)
+    down = find_faulty_networks(diagnosis)
+    named = re.findall(r"[\w-]+", verdict["text"])
     others = diagnosis.describe_down_networks({name: down[name] for name in down if name not in named})
     lines = format_verdict(verdict)
     text = " ".join([verdict["text"], *verdict["also"]])
     lines += [format_message("besides", what=cause) for cause in others if cause not in text]
     if not verdict["command"] and not verdict["ok"]:
         lines.append(format_message("mail/next"))
-    if verdict["ok"] and state.blocked:
-        others.append(format_message("mail/also-blocked"))
-    state = replace(state, mail=replace(state.mail, told=sorted(state.mail.since)))
-    return queue_mail(store, state, "; ".join([headline, *others]), "\n".join(lines))
+    state = replace(state, mail=note_told(state.mail, time.time()))
+    return queue_mail(store, state, format_subject(state, verdict, diagnosis), "\n".join(lines))
 
 
 def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> State:
     """Queue a mail, with the move and the blocker that the state has; return the state that knows of it."""
     kept = state.mail
-    paragraphs = [text, *kept.notes]
+    paragraphs = [*kept.notes[:1], text, *kept.notes[1:]]
     topics = sorted(kept.since)
     if period := state.blocked:
         if period.blocker.kind not in (readiness.OUTAGE, readiness.NO_NETWORK):  # those add nothing
@@ -117,7 +117,7 @@ def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> Stat
         mailed = sorted({*period.mailed, period.blocker.reason})
         state = replace(state, blocked=replace(period, mailed=mailed))
     key = kept.move or " ".join(topics)
-    seconds = SAME_NEWS_S if kept.move or {OUTAGE, REPAIRED} & {*topics} else ROUTINE_S
+    seconds = SAME_NEWS_S if kept.move or {OUTAGE, READ_ONLY, REPAIRED} & {*topics} else ROUTINE_S
     store.queue_mail(Mail(subject=subject, body="\n\n".join(paragraphs), key=key, seconds=seconds))
     return replace(state, mail=replace(kept, move="", notes=[]))
 

@@ -115,9 +115,10 @@ class MailState:
 
     since: dict[str, float] = field(default_factory=dict)  #: ``{topic: when it was first seen}``
     told: list[str] = field(default_factory=list)  #: the topics that a mail has named
+    mailed: dict[str, float] = field(default_factory=dict)  #: when, for those with one mail a day
     awaits_repair: bool = False  #: a network that the present failover has left was seen down
     move: str = ""  #: the key of the mail on a move that has ended; the next check adds its verdict
-    notes: list[str] = field(default_factory=list)  #: the paragraphs on that move
+    notes: list[str] = field(default_factory=list)  #: the paragraphs on that move; the first opens the mail
 
 
 @dataclass(frozen=True)

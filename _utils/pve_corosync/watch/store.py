@@ -72,6 +72,7 @@ _STATE_SHAPE = {
     },
     "mail": {
         "since!": {response_schemas.text: response_schemas.number},
+        "mailed": {response_schemas.text: response_schemas.number},
         "told! notes!": response_schemas.TEXTS,
         "move!": response_schemas.text,
     },

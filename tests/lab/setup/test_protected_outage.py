@@ -29,7 +29,8 @@ def await_mail(lab, number):
     verdict = read_verdict(lab)
     (message,) = read_mails(lab)[number - 1 :]
     print(f"Subject: {message['Subject'].strip()}", message.get_content(), sep="\n\n")
-    assert verdict["text"].startswith(message["Subject"].strip().partition(" (")[0])  # without the uptime
+    assert "vrack" in message["Subject"]
+    assert verdict["text"].partition(" (")[0] in " ".join(message.get_content().split())  # without the uptime
     assert verdict["command"] == "salt-run corosync.failback" and verdict["command"] in message.get_content()
     return message
 

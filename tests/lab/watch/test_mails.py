@@ -121,8 +121,10 @@ def test_a_failover_by_the_watch_sends_exactly_one_mail(watched):
     await_mails(lab, 1)
     run(lab, "corosync.watch_look")
     (message,) = read_mails(lab)
-    assert run(lab, "corosync.status")[1]["verdict"]["text"].startswith(message["Subject"].strip())
-    assert format_message("mail-move/failover", layout="degraded") in message.get_content()
+    assert format_message("mail-subject/failover", target="public", time="") in message["Subject"]
+    assert format_message("mail-subject/down", networks=["vrack"]) in message["Subject"]
+    assert message.get_content().startswith(format_message("mail-move/failover", layout="degraded"))
+    assert run(lab, "corosync.status")[1]["verdict"]["text"] in " ".join(message.get_content().split())
     assert "pvenode cert info" in message.get_content()
 
 

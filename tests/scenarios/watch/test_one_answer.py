@@ -3,23 +3,16 @@
 import pytest
 from pve_corosync.messages import format_message
 from pve_corosync.node import runs
-from pve_corosync.render.screen_blocks import format_verdict
 
 from tests.support.incidents.flap_counts import report_flapping
+from tests.support.simulator.failed_over_site import run_highstate
+from tests.support.simulator.mailbox import check_after, take_mail
 from tests.support.simulator.timeline import NEVER, begins_like, open_watched_cluster
 
 pytestmark = pytest.mark.slow
 nightly = pytest.mark.nightly
 
 HOUR_S = 3600
-
-
-def check_after(line, *waits):
-    """Have the watch check after each of some waits, and again after a run."""
-    for seconds in waits:
-        line.world.nodes.sleep(seconds)
-        if line.check().get("steps"):
-            line.check()
 
 
 def read_mode(line):
@@ -29,14 +22,6 @@ def read_mode(line):
     (mode,) = {world.run(function)["watch"]["state"] for function in ("corosync.watch", "corosync.status")}
     assert world.nodes.run_on_node("pve1", runs.is_watch_blocked) == (mode == "blocked")
     return mode
-
-
-def take_mail(line):
-    """Return the only new mail, which must begin as status does."""
-    ((_node, message),) = line.world.nodes.mails
-    line.world.nodes.mails.clear()
-    assert message.get_content().startswith("\n".join(format_verdict(line.world.ask_status())))
-    return message
 
 
 def lacks_quorum(message):
@@ -51,7 +36,7 @@ def test_the_watch_is_armed_throughout_its_failover_and_mails_that_and_the_repai
         assert begins_like(line.world.ask_status()["text"], "watch/holds") and read_mode(line) == "armed"
         line.watch(150)
         check_after(line, HOUR_S, HOUR_S)
-        message = take_mail(line)
+        message = take_mail(line, is_on_move=True)
         assert "private" in message["Subject"] and not lacks_quorum(message) and read_mode(line) == "armed"
 
         line.bring_up("private")
@@ -72,12 +57,13 @@ def test_an_outage_that_no_failover_ends_blocks_the_watch_and_sends_one_mail(pro
         line.cut_network("private", "public")
         assert line.world.run("corosync.status")["watch"]["state"] == "blocked"
         line.watch(300, lambda: line.world.nodes.mails)
-        assert line.now < 300 and lacks_quorum(take_mail(line)) and read_mode(line) == "blocked"
+        assert line.now < 300 and lacks_quorum(take_mail(line, is_on_move=failover != "auto"))
+        assert read_mode(line) == "blocked"
         check_after(line, HOUR_S, HOUR_S)
         assert not line.world.nodes.mails
         line.bring_up("public")
         check_after(line, 0, 600)  # a try that has failed is repeated within this time
-        assert not lacks_quorum(take_mail(line)) and read_mode(line) == "armed"
+        assert not lacks_quorum(take_mail(line, is_on_move=True)) and read_mode(line) == "armed"
 
 
 def test_each_outage_beyond_at_most_sends_the_command_that_ends_it():
@@ -147,11 +133,11 @@ def test_a_mail_names_its_network_although_status_has_other_news():
 
 
 @nightly
-def test_neither_an_optional_link_nor_single_lost_pings_send_a_mail():
+def test_single_lost_pings_are_no_outage_and_an_optional_link_sends_no_mail():
     with open_watched_cluster("guide/2") as line:
         counts = {"0": {"failures": 3, "sent": 120, "lost": 4}}
         report_flapping(line.world, {"pve1": {"pve2": counts}, "pve2": {"pve1": counts}})
-        check_after(line, 0, HOUR_S)
+        check_after(line, 0, HOUR_S / 2)
         assert not line.world.nodes.mails and read_mode(line) == "armed"
     with open_watched_cluster("recommended/2") as line:
         links = line.world.pillar["layouts"]["nominal"]["links"]
@@ -211,9 +197,13 @@ def test_a_repair_has_no_mail_if_highstate_fails_back():
         line.world.pillar["failback"] = "auto"
         line.cut_network("private")
         check_after(line, 0)
-        take_mail(line)
+        take_mail(line, is_on_move=True)
         line.bring_up("private")
         check_after(line, 60, HOUR_S)
+        for _ in range(2):  # the first one starts the wait
+            run_highstate(line.world)
+            check_after(line, 700)
+        check_after(line, HOUR_S)
         assert not line.world.nodes.mails
 
 

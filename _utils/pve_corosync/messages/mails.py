@@ -1,0 +1,18 @@
+"""The parts of the subjects of the watch's mails."""
+
+TEXT = """
+mail-subject/failover | failed over to {target} at {time}
+mail-subject/home | failed back to {layout} at {time}
+mail-subject/given-up | the watch has given up the move to {layout}
+mail-subject/failing | the move to {layout} keeps failing
+mail-subject/because | {move}, because {causes:and}
+mail-subject/split-brain | SPLIT BRAIN
+mail-subject/quorum | the cluster {quorum}
+mail-subject/inquorate | {nodes:and} {nodes:has|have} NO QUORUM
+mail-subject/writes | {nodes:and} cannot write to /etc/pve
+mail-subject/pauses | Corosync keeps pausing
+mail-subject/down | {networks:and} {networks:is|are} down
+mail-subject/unstable | {networks:and} {networks:is|are} unstable
+mail-subject/repaired | {networks:and} {networks:is|are} up again, and the cluster has not failed back yet
+mail-subject/other | the cluster needs attention
+"""
