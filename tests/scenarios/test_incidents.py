@@ -399,6 +399,20 @@ def test_a_restart_under_a_backup_is_judged_as_harm():
     assert "backup on pve2" in str(play(Sequence.parse(f"guide/2/generated: {events}")))
 
 
+@pytest.mark.slow
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    ("percent", "constant", "rule"),
+    [(10, "watch.mail_topics.HOUR_S", "mail"), (40, "cluster.networks.load.HEAVY_LOSS", "watch")],
+)
+def test_a_backup_excuses_neither_heavy_loss_nor_a_missing_mail(monkeypatch, percent, constant, rule):
+    events = f"a backup begins on pve1; lan loses {percent} % on pve2; the watch checks"
+    sequence = Sequence.parse(f"recommended/2/generated: {events}")
+    assert not play(sequence)
+    monkeypatch.setattr(f"pve_corosync.{constant}", 10**6)
+    assert play(sequence).rule == rule
+
+
 def test_a_sequence_is_read_as_it_is_written():
     for sequence in map(draw_sequence, range(50)):
         assert Sequence.parse(str(sequence)) == sequence

@@ -5,6 +5,7 @@ no harm    Nothing makes writes stall, or slow ones hang. Nothing moves names, m
 stability  If a sound network connects the nodes, their writes do not stall, Corosync prefers no link that
            flaps, and their traffic is on a sound network.
 
+Loss below 30 % beside a transfer that still moves is excused, but has a mail (``watch_duty.py``).
 Where filters stop both echoes and test packets, only the writes are judged: nothing else shows the loss.
 """
 
@@ -25,6 +26,8 @@ EVENTS = {
 #: the share of the sequences in which failures may be partial, and of these failures that the watch meets.
 SHARE = 0.35
 WATCHED_SHARE = 0.4
+#: load explains no loss of this percentage.
+HEAVY_LOSS = 30
 
 
 class Instability:
@@ -94,18 +97,29 @@ class StabilityJudge(Judge):
                     text = f"Corosync sends on {network}, which flaps, though {networks[0]} is sound"
                     raise BrokenRule("stability", text)
 
-    def _may_be_loaded(self, network, pair):
-        """Return whether a path only loses packets, beside a backup, while all nodes write."""
-        sim, running = self.sim, self.world.running
-        is_only_lossy = sim.alive(network, *pair) and not sim.is_black_hole(network)
-        has_backup = any("transfers" in self.world.nodes.report_work(name) for name in running)
-        return is_only_lossy and has_backup and not any(map(sim.network_seconds, list_quorate(sim)))
+    def _may_be_loaded(self, network):
+        """Return whether a network only loses some packets, beside a backup that moves, while all write."""
+        sim = self.sim
+        nodes = list_quorate(sim)
+        if sim.is_black_hole(network) or network in sim.flaps or any(map(sim.is_disturbed, nodes)):
+            return False
+        for pair in itertools.permutations(self.list_movable(), 2):
+            if not sim.alive(network, *pair) or sim.loss(network, *pair) >= HEAVY_LOSS:
+                return False
+        tasks = [task for name in self.world.present for task in self.world.nodes.list_running_tasks(name)]
+        return any(task.type == "vzdump" for task in tasks) and not any(task.hangs for task in tasks)
+
+    def list_loaded(self):
+        """Return the unstable networks on which traffic may stay only because of a backup."""
+        routes = find_routes(self.sim, self.list_movable())
+        unstable = {net for (_user, *pair), net in routes.items() if not self.sim.seems_sound(net, *pair)}
+        return sorted(filter(self._may_be_loaded, unstable))
 
     def check_traffic(self):
         super().check_traffic()
         networks = self.list_sound(list_quorate(self.sim))
         for (user, *pair), network in find_routes(self.sim, self.list_movable()).items() if networks else ():
-            if not self.sim.seems_sound(network, *pair) and not self._may_be_loaded(network, pair):
+            if not self.sim.seems_sound(network, *pair) and not self._may_be_loaded(network):
                 text = (
                     f"{user} of {'-'.join(pair)} is on the unstable {network}, though {networks[0]} is sound"
                 )

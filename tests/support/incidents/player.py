@@ -294,8 +294,17 @@ class Player(
             self.world.nodes.sleep(2 * WATCH["healthy_for"])
         if is_on_duty and not self.is_disturbed:
             watch_duty.check_duty(self.judge)
+            if self.judge.list_loaded():
+                self._await_loss_mail()
         if is_left:
             self._await_mail(begun + watch_duty.MAIL_S)
+
+    def _await_loss_mail(self):
+        self.world.nodes.sleep(watch_duty.LOSS_MAIL_S)
+        self._type("salt-run corosync.watch_look")
+        for network in self.judge.list_loaded():
+            if name := pillar_edits.find_name(self.world, network):
+                watch_duty.check_loss_mail(self.world, name)
 
     def _await_mail(self, due):
         self.world.nodes.sleep(max(0, due - self.world.nodes.clock))

@@ -2,8 +2,11 @@
 
 watch Where docs/watch.md says that it acts, it may not stay idle.
 mode  After a check, status and ``corosync.watch`` show the same mode.
-mail  If it leaves a cluster without quorum for five minutes, root has a mail that says so.
+mail  If it leaves a cluster without quorum for five minutes, root has a mail that says so. The same
+      holds if it leaves traffic for an hour on a network that loses packets beside a backup.
 """
+
+import re
 
 from pve_corosync.messages import format_message
 
@@ -14,6 +17,7 @@ WATCH = {"failover": "auto", "home": "auto", "healthy_for": 60, "at_most": 100}
 #: the default of ``boot_grace``.
 GRACE_S = 300
 MAIL_S = 300
+LOSS_MAIL_S = 3600
 
 
 def is_booting(world):
@@ -77,6 +81,14 @@ def check_mail(world):
     subjects = [message["Subject"] for _node, message in world.nodes.mails]
     if not subjects or format_message("quorum/none") not in subjects[-1]:
         raise BrokenRule("mail", f"there has been no quorum for {MAIL_S} s, and root has only {subjects}")
+
+
+def check_loss_mail(world, network):
+    """Root knows of a fault of a network; a mail on a failover to it does not count."""
+    subjects = [message["Subject"] for _node, message in world.nodes.mails]
+    as_target = format_message("mail-subject/failover", target=network, time="")
+    if not any(network in re.findall(r"[\w-]+", subject.replace(as_target, "")) for subject in subjects):
+        raise BrokenRule("mail", f"{network} has lost packets for an hour, and root has only {subjects}")
 
 
 def check_duty(judge):
