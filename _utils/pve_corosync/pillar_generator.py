@@ -106,6 +106,10 @@ def adopt(
     silent = [node for node in exported["nodes"] if node not in cluster.answered]
     if silent:
         raise RunError([found("adopt-silent", node=node, words=words) for node in silent], exit_codes.FAILED)
+    for name, node in cluster.answered.items():
+        if name not in exported["nodes"] and node.conf.version > cluster.view.version:
+            older = [other.name for other in nodes.values() if other.version == cluster.view.version]
+            raise RunError(found("adopt-unlisted", node=name, older=older), exit_codes.FAILED)
     nominal = cluster.toward(load_config(exported).get_layout())
     damage = []
     if call:

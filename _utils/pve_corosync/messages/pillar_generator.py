@@ -23,6 +23,8 @@ adopt-without | If it stays away, first write {file} by hand, with all nodes and
 adopt-error | {minion}: {error}
     -> name the nodes' minions only, or {sync:{minion}}
 adopt-error/nameless | {minion}: it did not report the name of its node
+adopt-unlisted | {older:and} {older:runs|run} an older corosync.conf than {node} has, and that file does not list {node}
+    -> if {node} is no member, leave it out of the pattern. Otherwise stop Corosync on {older:and}, which ends any quorum there, and repeat the command
 adopt-twice | {minions:and} both are node {node}
     -> repeat the command with a pattern that matches only the real one. Do not start Corosync on a clone
 adopt-several | several clusters: {which:;}

@@ -1,0 +1,1 @@
+"""Installing on a cluster that is already damaged."""

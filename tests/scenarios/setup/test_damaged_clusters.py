@@ -1,0 +1,32 @@
+"""Whoever installs on a damaged cluster and types only the screens loses no quorum and goes in no circle."""
+
+import itertools
+
+import pytest
+
+pytest.importorskip("salt")
+
+from tests.support.remedies.damages import DAMAGES
+from tests.support.remedies.newcomer import open_newcomer
+
+
+def play(*damages):
+    with open_newcomer(4 if "removed" in damages else 3) as newcomer:
+        for damage, node in zip(damages, ("pve3", "pve2")):
+            DAMAGES[damage](newcomer.premises, node)
+        report = newcomer.install()
+        assert [*newcomer.premises.pillar["nodes"]] == ["pve1", "pve2", "pve3"]
+        assert report["verdicts"] or all(map(newcomer.sim.has_quorum, newcomer.remaining))
+        newcomer.finish(report)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("damage", DAMAGES)
+def test_one_damage(damage):
+    play(damage)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("damages", [*itertools.combinations(DAMAGES, 2)], ids="+".join)
+def test_two_damages(damages):
+    play(*damages)
