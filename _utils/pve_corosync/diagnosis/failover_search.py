@@ -3,7 +3,7 @@
 An error about a node is a cost, not a veto: the layout is tried again without that node, until it works or
 the votes run out. The failover that skips the fewest nodes wins. A reload is preferred to a restart.
 
-No node is skipped if that could cause a split brain: neither a node that has quorum now, nor any node of a
+No node is skipped if that could cause a split brain: neither a node that has quorum now, nor any member of a
 cluster in which a minority of the votes can have quorum.
 """
 
@@ -120,7 +120,7 @@ def find_skippable(cluster: Cluster) -> set[str]:
     expected.append(parse_integer(quorum.get("expected_votes")))
     expects_fewer = any(votes is not None and votes < total for votes in expected)
     if expects_fewer or MINORITY_QUORUM_SWITCHES & list_enabled_options(quorum):
-        return set()
+        return {name for name, node in cluster.nodes.items() if node.fresh}  # it can form no second side
     return {*cluster.silent, *(name for name, node in cluster.nodes.items() if not node.quorate)}
 
 

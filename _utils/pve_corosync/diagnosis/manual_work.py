@@ -37,10 +37,14 @@ def is_in_local_mode(node: Node) -> bool:
     return bool(node.pmxcfs.get("writable") and node.pmxcfs.get("members")) and not node.in_cluster
 
 
+def list_in_local_mode(case: Diagnosis) -> list[str]:
+    nodes = map(case.observed.node, case.members)
+    return [node.name for node in nodes if is_in_local_mode(node) and node.text("cluster_file")]
+
+
 def diagnose_local_mode(case: Diagnosis) -> Conclusion | None:
     """Diagnose a ``pmxcfs -l``. Only a failover that restores quorum without its node comes first."""
-    nodes = list(map(case.observed.node, case.members))
-    local = [node.name for node in nodes if is_in_local_mode(node) and node.text("cluster_file")]
+    local = list_in_local_mode(case)
     if not local:
         return None
     advice = advise_failover(case)

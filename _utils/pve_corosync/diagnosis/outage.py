@@ -335,6 +335,7 @@ def group_obstacles(diagnosis: Diagnosis, failover: Failover) -> dict[str, list[
         items = [
             reason.finding for reason in reasons if reason.finding and reason.code not in CONNECTIVITY_REASONS
         ]
+        items.sort(key=lambda item: item["code"] == "alone-not-member")  # a join needs sound members
         if items and items not in blocking.values():
             blocking[name] = diagnosis.expand_parse_errors(items)
     return blocking

@@ -125,6 +125,8 @@ def _list_side_notes(case: Diagnosis, conclusion: Conclusion) -> list[str]:
             notes.append(format_message("forced-quorum/last", **forced["data"]))
         else:
             notes.append(format_message("forced-quorum", **forced["data"]) + ".")
+    if conclusion.command.line and (local := manual_work.list_in_local_mode(case)):
+        notes.append(format_message("local-mode/besides", nodes=local))
     if kind not in ("fresh", "busy") and (installed := case.list_nodes(Presence.FRESH)):
         join = Command(commands.command("rebuild", installed[0]))
         notes += join.format_note("fresh/later", node=installed[0])
@@ -323,6 +325,10 @@ def fresh(case: Diagnosis) -> Conclusion | None:
         return case.conclude("fresh", "fresh/here", join, **about)
     if not case.quorate and (case.down_networks or case.unreachable or case.stopped_on or case.hung):
         return None  # quorum comes first
+    if case.down_networks and find_forced_quorum(case.topology.cluster):
+        return outage.diagnose_partial_quorum(case)  # the join would end that quorum, and bring no vote
+    if any(node.quorate and not node.mounted for node in case.nodes.values()):
+        return read_only(case)  # the join compares the members' files in /etc/pve
     return case.conclude("fresh", "fresh", join, case.list_side_notes(), **about)
 
 

@@ -351,6 +351,12 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
     run.report_state(cluster)
     verify_hint = format_message("next-look", command=format_command(run.request, "verify"))
     run.report["next"] = [format_message("next-work", command=commands.command("rebuild", node)), verify_hint]
+    if not locate(cluster, run.request.config.layouts).active:  # a repeat would be refused
+        apply = format_command(run.request, "apply")
+        run.report["next"].insert(0, format_message("next-links", command=apply))
+    elif any(item["item"] == "certificates" and not item["ok"] for item in items):
+        renew = format_command(run.request, "update_certs")
+        run.report["next"].insert(0, format_message("next-certs", command=renew))
     return run.ends("failed", format_message("join/not-true", node=node))
 
 

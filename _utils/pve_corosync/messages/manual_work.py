@@ -13,6 +13,7 @@ forced-quorum/verdict | {cluster}: {why}.
 forced-quorum/last | Type the failover on {nodes:and} last. It undoes `{setting}`, so there is no quorum until the other nodes have the new link, too.
 votes-by-hand | {cluster} has quorum, but {why}, as after `pvecm expected`. Quorum does not depend on that. To undo it:
 local-mode | {cluster} {quorum}, and pmxcfs runs in local mode (pmxcfs -l) on {nodes:and}, so /etc/pve there is not shared with the other nodes.
+local-mode/besides | Besides, pmxcfs runs in local mode (pmxcfs -l) on {nodes:and}. Run status again afterwards, which says how to end that.
 local-mode/end | When your work there is done, type on {nodes:and}: killall --wait pmxcfs; systemctl start pve-cluster
 local-mode/end-stopped | When your work there is done, type `killall --wait pmxcfs` on {nodes:and}. Then run status again, which says how to start Corosync safely.
 new-key | {cluster}: {nodes:and} {nodes:has|have} NO QUORUM. /etc/corosync/authkey has changed there since Corosync started. Restart Corosync, so that it uses the new key:

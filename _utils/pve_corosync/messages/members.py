@@ -105,6 +105,8 @@ join/no-address | {node} is a member, but lacks {addresses:the address|the addre
 join/owns | {summary}. It owns {guests:guest|guests} {guests:and}
 checks/diskless | the cluster works, but guests lack their disks
 join/guests-gone | {node} has joined, but a guest has vanished meanwhile
+next-links | first apply the pillar's links: {command}
+next-certs | first renew the certificates: {command}
 join/not-true | {node} is a member, but some checks failed
 admit/firewall | open the firewall for {node}
 admit/masters | accept the Salt master in the host.fw of {node}

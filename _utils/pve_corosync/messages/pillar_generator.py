@@ -36,7 +36,7 @@ conf-none/adopt | no node has a copy of corosync.conf that parses
 adopt-renumbered | no node has or configures its address of link {link} any more ({old}). The pillar moves that link to {network}, where the node names are
     -> if the link belongs on another network, correct the pillar before you apply it
 adopt-renumbered/unsure | no node has its address of link {link} ({old}), and the pillar keeps these as network {network}
-    -> if that network has a new subnet, correct corosync:nodes:NODE:addresses:{network} in the pillar for each node. Otherwise repair it
+    -> repair that network. If it has a new subnet instead, the pillar lists that as another network: put its name in place of {network} below corosync:layouts, and keep only one link on it
 adopt-edit | corosync.conf ({where}) differs from this pillar, which describes what the cluster runs. If that is an edit by hand, a highstate would undo it
     -> to keep a change of the links, make it in the pillar first. Repeat any other change in /etc/pve/corosync.conf afterwards
 adopt-cluster | {cluster}: {minions}

@@ -9,6 +9,9 @@ pytest.importorskip("salt")
 from tests.support.remedies.damages import DAMAGES
 from tests.support.remedies.newcomer import open_newcomer
 
+#: one node is not on the new subnet. All others get quorum, but status keeps asking to repair the old subnet.
+KEEP_OLD_LINK = [("new-subnet", "dead"), ("new-subnet", "card")]
+
 
 def play(*damages):
     with open_newcomer(4 if "removed" in damages else 3) as newcomer:
@@ -17,7 +20,7 @@ def play(*damages):
         report = newcomer.install()
         assert [*newcomer.premises.pillar["nodes"]] == ["pve1", "pve2", "pve3"]
         assert report["verdicts"] or all(map(newcomer.sim.has_quorum, newcomer.remaining))
-        newcomer.finish(report)
+        newcomer.finish(report, ends_well=damages not in KEEP_OLD_LINK)
 
 
 @pytest.mark.slow

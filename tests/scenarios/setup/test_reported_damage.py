@@ -96,6 +96,11 @@ def test_old_addresses_that_a_node_may_still_configure_stay(newcomer, answer, as
     report = newcomer.install()
     assert newcomer.premises.pillar["layouts"]["nominal"]["links"][0] == {"network": "net0"}
     assert ("adopt-renumbered" in list_codes(report)) == asks
+    if asks:  # the remedy: the new subnet's name in place of the old one, with one link
+        for layout in newcomer.premises.pillar["layouts"].values():
+            layout["links"] = {0: {"network": "private"}}
+        assert newcomer.obey_status()["ok"]
+        assert OLD_SUBNET not in read_conf(newcomer)
 
 
 def test_failed_cards_remain_a_network_although_the_names_are_on_another():

@@ -17,6 +17,7 @@ from tests.support.remedies.damages import list_members
 from tests.support.remedies.premises import RING, Premises
 from tests.support.remedies.readings import NODE, STATUS, list_advice
 from tests.support.remedies.terminal import Terminal
+from tests.support.screen_rules import ARGUMENT, COMMAND
 from tests.support.simulator import simulation
 
 PILLAR = "srv/pillar/corosync.sls"
@@ -78,12 +79,15 @@ class Newcomer:
         assert self._describe_daemons() == before
         return report
 
-    def finish(self, report):
-        """Follow setup's screen to its end, repair the hardware, and insist on a healthy cluster."""
+    def finish(self, report, ends_well=True):
+        """Follow setup's screen to its end, repair the hardware, and insist on quorum and one file.
+
+        :param ends_well: whether status finds no fault then.
+        """
         if verdict := report["verdicts"].get("prod"):
             self._follow({"do": "status", "retcode": 1, "verdict": verdict, "findings": []})
             self.obey_status(until="pillar-changed")
-        assigned = [minion for minion in self.master.minions if self.master.read_top(minion)]
+        assigned = [minion for minion in self.premises.world.node_of if self.master.read_top(minion)]
         highstate = f"salt {','.join(assigned)} state.apply"
         has_quorum = all(map(self.sim.has_quorum, self.remaining))
         assert not (self._type(highstate)["retcode"] and has_quorum), "the highstate has failed"
@@ -92,7 +96,7 @@ class Newcomer:
         self.sim.gone.clear()
         self.premises.set_dead(*self.sim.dead - {RING})
         self.premises.world.nodes.sleep(600)
-        assert self.obey_status()["ok"], "the screens end before the cluster is healthy"
+        assert self.obey_status()["ok"] == ends_well
         assert all(map(self.sim.has_quorum, self.remaining))
         daemons = [self.sim.daemons[name] for name in self.remaining]
         assert len({text for row in daemons for text in (row.text, row.local, row.cluster)}) == 1
@@ -115,6 +119,10 @@ class Newcomer:
             if "killall --wait pmxcfs" in remedy:
                 self._end_local_mode(NODE.findall(remedy), "systemctl start pve-cluster" in remedy)
                 return True
+            if removed := self.premises.gone.intersection(re.findall(r"corosync:nodes:(pve\d) ", remedy)):
+                self.premises.pillar.pop("skip")
+                self.premises.forget(*removed)
+                return True
             if code == "authkey-differs":
                 print("-- the key is copied")
                 for daemon in self.sim.daemons.values():
@@ -130,10 +138,18 @@ class Newcomer:
                 self._run(f"salt {simulation.minion(name)} service.start pve-cluster")
 
     def _run(self, line):
-        attempt = line.replace(" cluster=prod", ""), self.premises.describe(), self._describe_daemons()
+        """Type a command. If it fails, type the one that its screen names, or else add its argument."""
+        state = self.premises.describe() + self._describe_daemons()
+        state = re.sub(r"config_version: \d+", "", state)  # a higher version alone is no progress
+        attempt = line.replace(" cluster=prod", ""), state
         assert attempt not in self._typed, f"named twice without progress: {line}"
         self._typed.add(attempt)
-        self._type(line)
+        report = self._type(line)
+        if report["result"] in ("refused", "failed"):
+            advice = " ; ".join(f"{fault} ; {remedy}" for _code, fault, remedy in list_advice(report))
+            forced = [f"{line} {match[0]}" for match in ARGUMENT.finditer(advice)]
+            for command in (COMMAND.findall(advice) or forced)[:1]:
+                self._run(command)
 
     def _type(self, line):
         """Type a line. It may cost no member its quorum, and start no Corosync with an old file."""
