@@ -244,6 +244,14 @@ def play_master_cut_off(operator):
     operator.cut()
     operator.type("salt-run corosync.failback", "reached")
 
+    world.pillar["leave_lossy_links"] = True
+    operator.run("salt-run corosync.apply")
+    assert "pong_count" in world.sim.daemons["pve2"].text
+    world.has_master = False
+    operator.cut("ring1")
+    operator.type("salt-call --local corosync.apply", "reached", on=["pve1"])
+    assert "pong_count" not in world.sim.daemons["pve2"].text
+
 
 @situation(RUNBOOK, "One node unreachable")
 def play_node_unreachable(operator):
@@ -256,6 +264,10 @@ def play_node_unreachable(operator):
     operator.type("salt pve3 corosync.apply rejoin=True", "reached")
     assert world.sim.has_quorum("pve3")
 
+    lose_node_with_guests(operator, "3")
+    (item,) = operator.type("salt-run corosync.recover 101", "refused")["findings"]
+    assert "/etc/pve/nodes/pve1/qemu-server/101.conf" in item["remedy"]
+
 
 @situation(RUNBOOK, "One of two nodes is gone for good")
 def play_lost_node(operator):
@@ -267,6 +279,7 @@ def play_lost_node(operator):
 
 def lose_node_with_guests(operator, cluster):
     """Destroy pve2, which has the HA guest 100 and the guest 101; return the premises."""
+    operator.stack.close()
     premises = operator.stack.enter_context(open_premises(cluster, "plain"))
     operator.world = premises.world
     guests = premises.guests
@@ -307,6 +320,23 @@ def play_survivor_with_quorum(operator):
     operator.type("salt-run corosync.remove pve2", "removed")
     premises.forget("pve2")
     assert premises.world.ask_status()["kind"] == "healthy"
+
+
+@situation(RUNBOOK, "After a repair by hand")
+def play_lowered_votes(operator):
+    world = operator.start("guide/2/generated")
+    operator.cut("private")
+    world.sim.expect_votes("pve1", 1)
+    command = operator.type("salt-run corosync.status", "errors")["verdict"]["command"]
+    assert operator.run(command)["result"] == "reached"
+    assert operator.read_links() == ["public", "private"]
+
+    world = operator.start("guide/2/generated")
+    world.power_off("pve2")
+    world.settle()
+    world.sim.expect_votes("pve1", 1)
+    assert operator.run("salt-run corosync.remove pve2")["result"] == "removed"
+    assert world.sim.has_quorum("pve1")
 
 
 @situation(RUNBOOK, "Split brain")

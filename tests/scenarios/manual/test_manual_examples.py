@@ -15,6 +15,7 @@ from unittest import mock
 import pytest
 import yaml
 from pve_corosync import render
+from pve_corosync.watch import check
 
 from lab.runbook import commands
 from tests.support import golden
@@ -83,6 +84,13 @@ def read_verdict(world, kind):
     return screen.partition("\n\n")[0]
 
 
+def read_verdict_while_the_watch_waits(line):
+    """The simulator has one thread, so this check returns instead of sleeping through its hold."""
+    with replaced([(check, "WAIT_S", 0)]):
+        line.watch(1)
+    return read_verdict(line.world, "dead-link")
+
+
 def take_mail(world):
     """Return the only mail since the last call."""
     ((_node, message),) = world.nodes.mails
@@ -109,7 +117,7 @@ def test_the_first_failover_shows_what_happens():
         before = daemon.text
 
         line.cut_network("vrack")
-        examples["down"] = read_verdict(world, "dead-link")
+        examples["down"] = read_verdict_while_the_watch_waits(line)
         line.watch(300)
         examples["mail"] = take_mail(world)
         _old, _new, _range, *diff = difflib.unified_diff(before.splitlines(), daemon.text.splitlines(), n=99)
