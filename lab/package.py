@@ -16,6 +16,19 @@ from lab.state import MASTER
 
 #: where the disk of the master has the wheel.
 FOLDER = "/root/wheel"
+#: replaces the package of a copied checkout with the files that its own setup serves.
+_PACK = """
+import pathlib, shutil, sys
+package = pathlib.Path(sys.argv[1], "_utils/pve_corosync")
+sys.path.insert(0, str(package.parent))
+from pve_corosync.node.files import read_package
+from pve_corosync.setup.packing import pack_package
+packed = pack_package(read_package(str(package)))
+shutil.rmtree(package)
+for name, data in packed.items():
+    (package / name).parent.mkdir(parents=True, exist_ok=True)
+    (package / name).write_bytes(data)
+"""
 
 
 class Machines(Protocol):
@@ -34,6 +47,14 @@ def copy_source(folder: Path, checkout: Path = host.REPO) -> Path:
         ".*", "__pycache__", "tests", "benchmarks", "lab", "artifacts", "build", "*.egg-info"
     )
     return shutil.copytree(checkout, folder / "source", symlinks=True, ignore=ignored)
+
+
+def copy_as_served(folder: Path, checkout: Path = host.REPO) -> Path:
+    """Copy a checkout into a folder, with its package in the form that nodes get after setup."""
+    source = copy_source(folder, checkout)
+    if (source / "_utils/pve_corosync/setup/packing.py").exists():  # since 0.14.0
+        run([sys.executable, "-B", "-c", _PACK, source], timeout=300)
+    return source
 
 
 def build_wheel(folder: Path, checkout: Path = host.REPO) -> Path:

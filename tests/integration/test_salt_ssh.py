@@ -12,7 +12,9 @@ import subprocess
 import sys
 
 import pytest
+import salt.config
 import salt.version
+from pve_corosync.setup.deployment import MasterDisk, build_deployment
 
 from lab.patience import patient
 from lab.runbook import read_section
@@ -58,6 +60,14 @@ class Door:
             "ssh_options": ["UserKnownHostsFile=/dev/null", "StrictHostKeyChecking=no", "LogLevel=ERROR"],
         }
         (self.conf / "master").write_text(json.dumps(config | more))
+
+    def set_up(self):
+        """Give the master the files of setup, in which the package is one archive."""
+        path = self.conf / "master"
+        disk = MasterDisk(salt.config.master_config(str(path)))
+        assert disk.link.is_relative_to(self.folder) and disk.modules.is_relative_to(self.folder)
+        disk.write(build_deployment({}))
+        self.master(**json.loads(path.read_text()) | {"file_roots": {"base": [str(disk.link / "states")]}})
 
     def run(self, *words, code=0):
         """Return what salt-ssh printed."""
@@ -111,8 +121,11 @@ def unfold(screen):
 
 
 @pytest.mark.nightly
-def test_the_page_is_followed_from_no_quorum_to_the_way_out(door):
+@pytest.mark.parametrize("installation", ["by-hand", "setup"])
+def test_the_page_is_followed_from_no_quorum_to_the_way_out(door, installation):
     """Each command of docs/master.md, as it stands there; the first screen names the one that helps."""
+    if installation == "setup":
+        door.set_up()
     text = re.sub(r"\bpve\d\b", lambda name: door.site.naming.minion(name[0]), PAGE)  # as the page says
     lines = [shlex.split(line) for line in re.findall(r"^ {4,}salt-ssh (.*)$", text, re.M)]
     page = {next(word for word in words if re.fullmatch(r"[a-z]+\.[a-z]+", word)): words for words in lines}

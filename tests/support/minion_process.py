@@ -25,6 +25,10 @@ KINDS = ("modules", "states", "utils")
 SYNC_INTERVAL_S = 86400
 
 
+def list_synced(folder):
+    return [*folder.rglob("*.py"), *folder.rglob("*.zip")]
+
+
 def sync(tree, folder, age):
     """Replace what is different, and remove what is gone, file by file (salt/utils/extmods.py).
 
@@ -32,8 +36,8 @@ def sync(tree, folder, age):
     """
     for kind in KINDS:
         source, target = tree / f"_{kind}", folder / kind
-        wanted = {path.relative_to(source) for path in source.rglob("*.py")}
-        for path in target.rglob("*.py"):
+        wanted = {path.relative_to(source) for path in list_synced(source)}
+        for path in list_synced(target):
             if path.relative_to(target) not in wanted:
                 path.unlink()
         for name in wanted:

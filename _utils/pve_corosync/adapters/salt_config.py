@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 import salt.config
+import salt.fileserver
 import salt.utils.dictupdate
 import salt.utils.yaml
 from pve_corosync.adapters.installation import get_served_folder
@@ -52,6 +53,11 @@ class _SlsDumper(salt.utils.yaml.SafeOrderedDumper):
 
     def represent_scalar(self, tag: str, value: str, style: str | None = None) -> Any:
         return super().represent_scalar(tag, value, style if escape_jinja(value) == value else '"')
+
+
+def is_hidden(opts: Mapping[str, Any], path: str) -> bool:
+    """Return whether ``file_ignore_glob`` or ``file_ignore_regex`` keeps the master from serving a file."""
+    return salt.fileserver.is_file_ignored(opts, path)
 
 
 def format_yaml(data: Mapping[str, Any]) -> str:

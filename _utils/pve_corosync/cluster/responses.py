@@ -33,6 +33,8 @@ def decode_error(answer: dict[str, Any]) -> NodeError | None:
     kind = salt_errors.classify_error(text)
     if kind == "unavailable":
         return NodeError(format_message("answer/no-code", error=text), "no-code")
+    if kind == "damaged":
+        return NodeError(text, "no-code")
     if compat.is_upgrade_error(text):
         return NodeError(compat.UPGRADE_ERROR, "upgrade")
     if kind == "import-failed":  # its process has files of two releases
@@ -99,7 +101,7 @@ def decode_cluster(
 def _to_refusal(error: NodeError) -> NodeError:
     """Reduce an error to its last line. Only that line shows missing code: a traceback may quote anything."""
     message = shorten_error(error.text)
-    if error.code == "no-code" and salt_errors.classify_error(message) != "unavailable":
+    if error.code == "no-code" and salt_errors.classify_error(message) not in ("unavailable", "damaged"):
         return NodeError(message)
     return NodeError(message, error.code)
 

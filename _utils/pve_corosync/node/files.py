@@ -21,6 +21,7 @@ import pathlib
 import re
 import socket
 import stat
+import sys
 import tempfile
 import time
 import zlib
@@ -344,7 +345,14 @@ def digest_core() -> str:
 
 @functools.lru_cache(maxsize=1)
 def _digest_tree(folder: str, _stats: tuple) -> str:
-    return _digest(_read_sources(folder, recursive=True))
+    return _digest(read_package(folder))
+
+
+def read_package(folder: str) -> dict[str, bytes]:
+    """Return ``{relative path: content}`` of this package's sources, also if setup has packed them."""
+    on_disk = _read_sources(folder, recursive=True)
+    archive = getattr(sys.modules[upgrade.CORE], "archive", None)  # see setup/archive_importer.py
+    return archive.read_sources(on_disk) if archive else on_disk
 
 
 def _read_sources(folder: str, recursive: bool = False, prefix: str = "") -> dict[str, bytes]:

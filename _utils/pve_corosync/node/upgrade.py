@@ -13,8 +13,8 @@ holds the new release by then. A downgrade works too, if the older release's mod
 ``saltutil.sync_all`` copies ``_modules`` first and ``_utils`` among the last, seconds or minutes later. Until
 then, a module that needs the new core reports that an upgrade is under way.
 
-Shipping the core as one ``.zip`` would not close that gap. Salt syncs it just as late, overwriting in place
-(salt/utils/extmods.py). It does not put it on ``sys.path``, and a checkout or GitFS would need it built.
+The archive in which setup serves the core (``setup/archive_importer.py``) only shortens that gap: Salt syncs
+it just as late (salt/utils/extmods.py). This file is also served beside it, and must import nothing of it.
 """
 
 from __future__ import annotations
@@ -105,11 +105,11 @@ def _find_package_folder(path: str) -> str | None:
 
 
 def stat_sources(folder: str, recursive: bool = True) -> dict:
-    """Return ``{path: (mtime, size)}`` for the source files in a folder; recursively if ``recursive``."""
+    """Return ``{path: (mtime, size)}`` for the sources and archives in a folder, and by default below it."""
     stats = {}
     for entry in os.scandir(folder):
         try:
-            if entry.name.endswith(".py"):
+            if entry.name.endswith((".py", ".zip")):
                 status = entry.stat()
                 stats[entry.path] = (status.st_mtime_ns, status.st_size)
             elif recursive and entry.is_dir() and entry.name != "__pycache__":
@@ -121,6 +121,10 @@ def stat_sources(folder: str, recursive: bool = True) -> dict:
 
 def _reimport_package(folder: str) -> None:
     """Replace the imported package with the one in a folder, and drop all imported submodules."""
+    spec = importlib.util.spec_from_file_location(CORE, os.path.join(folder, "__init__.py"))
+    package = importlib.util.module_from_spec(spec)  # type: ignore[arg-type]
+    # first, so that a damaged archive takes nothing from running code
+    spec.loader.exec_module(package)  # type: ignore[union-attr]
     end = time.monotonic() + IMPORT_WAIT_S
     while True:
         _imp.acquire_lock()  # no thread begins an import now
@@ -130,13 +134,11 @@ def _reimport_package(folder: str) -> None:
             if not any(map(_is_loading, submodules)) or time.monotonic() > end:
                 for name in submodules:
                     del sys.modules[name]
-                break
+                sys.modules[CORE] = package
+                return
         finally:
             _imp.release_lock()
         time.sleep(0.01)
-    spec = importlib.util.spec_from_file_location(CORE, os.path.join(folder, "__init__.py"))
-    sys.modules[CORE] = importlib.util.module_from_spec(spec)  # type: ignore[arg-type]
-    spec.loader.exec_module(sys.modules[CORE])  # type: ignore[union-attr]
 
 
 def _is_loading(name: str) -> bool:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import functools
 import io
 import os
-import pathlib
 import sys
 import time
 
@@ -105,16 +104,15 @@ def remove(test: bool) -> bool:
 
 
 @functools.lru_cache(maxsize=1)
-def _build_program(package: str, sources: frozenset[tuple[str, object]]) -> bytes:
+def _build_program(package: str, _stats: frozenset[tuple[str, object]]) -> bytes:
     """Return an archive that Python can run; the same code gives the same bytes."""
     import zipfile  # every call for facts loads this file
 
     data = io.BytesIO()
     with zipfile.ZipFile(data, "w") as archive:
         archive.writestr(zipfile.ZipInfo("__main__.py"), _MAIN_TEXT)
-        for path in sorted(dict(sources)):
-            entry = zipfile.ZipInfo(f"pve_corosync{path.removeprefix(package)}")
-            archive.writestr(entry, pathlib.Path(path).read_bytes())
+        for name, source in sorted(files.read_package(package).items()):
+            archive.writestr(zipfile.ZipInfo(f"pve_corosync/{name}"), source)
     return data.getvalue()
 
 

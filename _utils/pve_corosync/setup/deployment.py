@@ -20,11 +20,15 @@ from typing import Any
 from pve_corosync.adapters import salt_config
 from pve_corosync.adapters.installation import get_served_folder
 from pve_corosync.node import files
+from pve_corosync.setup.archive_importer import ARCHIVE
+from pve_corosync.setup.packing import pack_package
 
 #: ``{relative path: content}``
 Tree = dict[str, bytes]
 #: the kinds of Salt modules that a master loads.
 MASTER_KINDS = ("utils", "modules", "output", "runners", "states")
+#: the package, in the served copy.
+PACKAGE = "states/_utils/pve_corosync/"
 #: what marks a Salt module of any release as this project's.
 SIGNATURE = b"from pve_corosync.node.upgrade import renew\n"
 
@@ -39,11 +43,18 @@ class Deployment:
     is_private: bool = False  #: only root and the master's user may read the drop-in
 
 
-def build_deployment(settings: Mapping[str, Any], is_private: bool = False) -> Deployment:
-    """Return the deployment of the running release, with these settings in the drop-in."""
+def build_deployment(settings: Mapping[str, Any], is_private: bool = False, packs: bool = True) -> Deployment:
+    """Return the deployment of the running release, with these settings in the drop-in.
+
+    :param packs: serve the package as one archive.
+    """
     base = Path(__file__).resolve().parents[3]
     states = base / "states" if (base / "states").is_dir() else base  # a checkout, or the package
     served = _read_tree(states, "states") | _read_tree(states.parent / "docs", "docs")
+    if packs:
+        names = [name for name in served if name.startswith(PACKAGE) and name.endswith(".py")]
+        sources = {name.removeprefix(PACKAGE): served.pop(name) for name in names}
+        served |= {PACKAGE + name: data for name, data in pack_package(sources).items()}
     code = {
         name.removeprefix("states/_"): data
         for kind in MASTER_KINDS
@@ -63,7 +74,8 @@ class MasterDisk:
         self.drop_in = Path(opts["conf_file"]).parent / salt_config.DROP_IN
         self.pidfile = opts["pidfile"]
         self.user = opts["user"]
-        self.code_names = build_deployment({}).code.keys()
+        self.code_names = build_deployment({}, packs=False).code.keys()
+        self.can_serve_archive = not salt_config.is_hidden(opts, PACKAGE.removeprefix("states/") + ARCHIVE)
 
     def read(self) -> Deployment:
         """Return what is deployed now."""

@@ -76,7 +76,8 @@ class Setup(MasterChange):
         nodes = self.survey_nodes()
         environments = sorted({node.environment for node in nodes})
         settings = own.build_drop_in(environments)
-        present, wanted = self.disk.read(), build_deployment(settings, own.is_private())
+        present = self.disk.read()
+        wanted = build_deployment(settings, own.is_private(), self.disk.can_serve_archive)
         shared = [SharedNames(str(self.disk.modules), self.disk.list_foreign_modules(present), False)]
         for name in dict.fromkeys(["base", *environments]):
             shared += self._find_shared_names(own, settings, wanted, name)

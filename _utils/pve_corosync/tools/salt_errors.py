@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-SaltError = Literal["unavailable", "import-failed", "bad-arguments"]
+SaltError = Literal["unavailable", "damaged", "import-failed", "bad-arguments"]
 
 
 def classify_error(text: str) -> SaltError | None:
@@ -15,11 +15,12 @@ def classify_error(text: str) -> SaltError | None:
 
     ``unavailable``: the minion lacks the function. ``import-failed``: the function's module could not import
     this package. ``bad-arguments``: a TypeError, to which Salt appends the function's docstring.
+    ``damaged``: the import failed because the package's archive is not whole.
     """
     if "is not available" in text:
         return "unavailable"
     if "returned False" in text and "pve_corosync" in text:
-        return "import-failed"
+        return "damaged" if "/__code__.zip " in text else "import-failed"
     return "bad-arguments" if text.startswith("Passed invalid arguments") else None
 
 

@@ -7,6 +7,7 @@ import sys
 
 import pytest
 
+from lab.package import copy_as_served
 from lab.patience import patient
 from tests.support.repeats import repeat_nightly, repeat_weekly
 
@@ -45,15 +46,20 @@ def fresh(tmp_path_factory):
     return found
 
 
+@pytest.fixture(scope="module", params=["checkout", "packed"])
+def today(request, tmp_path_factory):
+    return REPO if request.param == "checkout" else copy_as_served(tmp_path_factory.mktemp("packed"))
+
+
 @pytest.mark.parametrize("release", LOADED)
-def test_a_minion_that_was_not_restarted_has_the_new_code_and_nothing_else(release, fresh, tmp_path):
+def test_a_minion_that_was_not_restarted_has_the_new_code_and_nothing_else(release, today, fresh, tmp_path):
     old = releases.unpack(release, tmp_path / release)
-    assert ended(tmp_path / "x", old, REPO) == fresh
+    assert ended(tmp_path / "x", old, today) == fresh
 
 
-def test_a_minion_that_was_not_restarted_goes_back_to_an_earlier_release(tmp_path):
+def test_a_minion_that_was_not_restarted_goes_back_to_an_earlier_release(today, tmp_path):
     old = releases.unpack(releases.GOES_BACK, tmp_path / "old")
-    assert ended(tmp_path / "x", REPO, old) == ended(tmp_path / "y", old)
+    assert ended(tmp_path / "x", today, old) == ended(tmp_path / "y", old)
 
 
 def failed_over(tmp_path, master, *nodes, force=""):

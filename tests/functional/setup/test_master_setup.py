@@ -5,6 +5,7 @@ import pwd
 import random
 import stat
 import sys
+import zipfile
 
 import pytest
 import yaml
@@ -326,6 +327,13 @@ def test_a_pillar_that_outlived_a_removal_is_checked_for_the_protection(master):
     assert [path.name for path in master.root.glob("srv/pillar/corosync*")] == ["corosync.sls"]
 
 
+@pytest.mark.parametrize("setting", ["file_ignore_glob: ['*.zip']", "file_ignore_regex: ['zip$']"])
+def test_a_master_that_hides_archives_serves_single_files(master, setting):
+    master.write({"etc/master": setting})
+    assert master.type()["result"] == "done"
+    assert [path.name for path in (master.root / SERVED).glob("_utils/pve_corosync/*")] == ["texts.py"]
+
+
 @pytest.mark.parametrize("failing_starts", [0, 1, 2])
 def test_an_upgrade_replaces_the_release_or_restores_it(master, failing_starts):
     master.type()
@@ -333,8 +341,9 @@ def test_an_upgrade_replaces_the_release_or_restores_it(master, failing_starts):
     master.failing_starts = failing_starts
     report = master.type()
     for folder in (f"{SERVED}/_utils", f"{MODULES}/utils"):
-        names = [path.name for path in (master.root / folder).rglob("*.py")]
-        assert names == ["texts.py" if failing_starts else "new.py"]
+        (path,) = (master.root / folder).rglob("*.zip")
+        with zipfile.ZipFile(path) as archive:
+            assert archive.namelist() == ["texts.py" if failing_starts else "new.py"]
     assert [item["data"]["is_restored"] for item in report["findings"]] == [[], [True], [False]][
         failing_starts
     ]

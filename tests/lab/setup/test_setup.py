@@ -168,6 +168,7 @@ def test_from_git_as_the_user_salt_with_a_rebuild_and_the_removal(boot, tmp_path
     assert lab.call("pve*", "sys.list_functions", "corosync") == {"pve1": [], "pve2": []}
     for node in lab.nodes:
         assert lab.healthy(node) and lab.connected(node)
+        assert "corosync" not in lab.exec(node, ["find", "/var/cache/salt/minion/extmods/utils"]).stdout
         assert "corosync" not in lab.exec(node, ["nft", "list", "tables"]).stdout
 
 

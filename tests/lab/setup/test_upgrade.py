@@ -6,9 +6,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from lab.package import copy_as_served
 from lab.patience import SYNC_S, patient
 from lab.seed import MASTER, SOURCE
 from tests.compat import releases
+from tests.lab.support.installed import upload
 from tests.lab.support.links import DEGRADED, NOMINAL, addresses
 from tests.lab.support.phases import PUBLIC, VRACK, failing, heal, members, run, starts
 from tests.lab.support.watching import (
@@ -46,6 +48,16 @@ def earlier(booted_lab, request):
     restart_master(lab)
 
 
+@pytest.fixture
+def packed(booted_lab, tmp_path):
+    """A folder of the master with today's code as setup serves it."""
+    copy_as_served(tmp_path)
+    upload(booted_lab, tmp_path)
+    booted_lab.exec(MASTER, ["mv", "/root/source", "/srv/packed"], check=True)
+    yield "/srv/packed"
+    booted_lab.exec(MASTER, ["rm", "-r", "/srv/packed"])
+
+
 def restart_minions(lab):
     for node in lab.nodes:
         lab.exec(node, ["systemctl", "restart", "salt-minion"], check=True)
@@ -59,12 +71,12 @@ def synced(lab, folder):
     sync(lab)
 
 
-def pull(lab, folder):
+def pull(lab, folder, source):
     """Put today's code in place of the release in a folder, as `git pull` does."""
     names = ["states", *(f"_{kind}" for kind in releases.KINDS)]
     lab.exec(MASTER, ["rm", "-r", *(f"{folder}/{name}" for name in names)], check=True)
     names.append("_grains")
-    lab.exec(MASTER, ["cp", "-dr", *(f"{SOURCE}/{name}" for name in names), folder], check=True)
+    lab.exec(MASTER, ["cp", "-dr", *(f"{source}/{name}" for name in names), folder], check=True)
 
 
 def sync(lab):
@@ -99,14 +111,14 @@ def asked(lab):
 
 
 @pytest.mark.parametrize("earlier", [OLD], indirect=True)
-def test_upgrade_downgrade_and_upgrade_again(earlier):
+def test_upgrade_downgrade_and_upgrade_again(packed, earlier):
     lab, old = earlier
     synced(lab, SOURCE)
     assert set(asked(lab).values()) == {"quorate"}, "no minion was restarted"
     synced(lab, old)
     restart_minions(lab)  # as docs/upgrade.md says
     assert set(asked(lab).values()) == {"quorate"}
-    synced(lab, SOURCE)
+    synced(lab, packed)
     forgotten(lab)
     lab.cut("vrack")
     in_force(lab, DEGRADED, 180)
@@ -124,8 +136,10 @@ def daemons(lab):
     return starts(lab, "salt-minion", "corosync") | {MASTER: lab.exec(MASTER, ask, check=True).stdout}
 
 
-@pytest.mark.parametrize("earlier", [releases.LAST], indirect=True)
-def test_an_upgrade_in_an_outage_needs_no_restart_and_the_failback_follows(earlier):
+@pytest.mark.parametrize(
+    ("earlier", "form"), [(releases.LAST, "checkout"), ("16b393c2", "packed")], indirect=["earlier"]
+)
+def test_an_upgrade_in_an_outage_needs_no_restart_and_the_failback_follows(packed, earlier, form):
     lab, checkout = earlier
     forgotten(lab)
     policy(lab, home="ask")
@@ -135,7 +149,7 @@ def test_an_upgrade_in_an_outage_needs_no_restart_and_the_failback_follows(earli
     started, failovers = daemons(lab), [row["jid"] for row in runs(lab, "degraded")]
     old_code = code_digest(lab)
 
-    pull(lab, checkout)
+    pull(lab, checkout, packed if form == "packed" else SOURCE)
     sync(lab)
     assert code_digest(lab) != old_code
     assert set(asked(lab).values()) == {"quorate"}
