@@ -4,20 +4,24 @@ Each has a lab of its own, with the same stand-ins. One lab idles while the othe
 that of all processes of master and nodes, with the daemons and the stand-ins.
 """
 
+import contextlib
 import json
 import os
 import resource
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 from collections import defaultdict
 from functools import partial
+from pathlib import Path
 
 from benchmarks.bench_moves import cut_only_link
 from benchmarks.bench_recovery import at_packet_loss, seen, watch
 from lab.cluster import MASTER, Lab, LabError, wait_for
 from lab.host import REPO
+from lab.package import copy_as_served
 from lab.seed import MORE_PILLAR
 
 ROWS = ("plan", "job", "status", "failover", "failback", "loss", "watch", "highstate")
@@ -160,13 +164,21 @@ def compare_in_turn(measure, old, new, nodes, runs):
     return lines
 
 
+@contextlib.contextmanager
+def boot_both(other, suite, nodes):
+    """Yield a lab of another checkout and one of this one, each with the code as its setup serves it."""
+    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
+        labs = []
+        for side, checkout in (("old", other), ("new", REPO)):
+            served = copy_as_served(Path(folder, side), checkout)
+            labs.append(stack.enter_context(Lab(f"{side}{os.getpid()}", suite, nodes, checkout=served)))
+        yield labs
+
+
 def compare_labs(other, rows, nodes, runs, suite):
     """Boot a lab for each checkout, and return the lines of their medians."""
     lines = []
-    with (
-        Lab(f"old{os.getpid()}", suite, nodes, checkout=other) as old,
-        Lab(f"new{os.getpid()}", suite, nodes) as new,
-    ):
+    with boot_both(other, suite, nodes) as (old, new):
         compare = partial(compare_in_turn, old=old, new=new, nodes=nodes, runs=runs)
         for lab in (old, new):
             lab.salt_run("corosync.verify")  # Python compiles the code, and the master indexes the cluster
@@ -199,5 +211,9 @@ def compare_checkouts(other, rows, sizes, runs, suite):
     if set(rows) - {"plan"}:
         for nodes in sizes:
             lines += compare_labs(other, rows, nodes, runs, suite)
+    print_medians(lines, other, runs, suite)
+
+
+def print_medians(lines, other, runs, suite):
     print(f"\n{suite}, medians of {runs}; old is {other}\n")
     print(f"{'what':<32} {'nodes':>5} {'old':>9} {'new':>9} {'ratio':>6}", *lines, sep="\n")
