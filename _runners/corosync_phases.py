@@ -106,8 +106,7 @@ def move_primary(
     the names.
 
     layout
-        The name of a layout. Default: the pillar's, if its links run and its networks are sound; otherwise
-        the active one.
+        The name of a layout. Default: the pillar's, if its links run; otherwise the active one.
 
     test
         Show what would be done, and change nothing.
