@@ -10,7 +10,7 @@ DOCS = REPO / "docs"
 PAGES = sorted(
     [*REPO.glob("*.md"), *DOCS.rglob("*.md"), *REPO.glob("lab/*/*.md"), *REPO.glob("tests/*/*.md")]
 )
-#: What releases since 0.11.0 have named in screens, mails, help and generated pillars, which outlive an upgrade.
+#: What releases since 0.11.0 name in screens, mails, help and generated pillars. These outlive an upgrade.
 RELEASED = """
     guests.md install.md links.md master.md monitoring.md nodes.md pillar.md rules.md runbook.md upgrade.md
     uses.md watch.md changelog.md programs.md pve-corosync.conf
