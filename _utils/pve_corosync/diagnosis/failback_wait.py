@@ -27,6 +27,7 @@ class FailbackWait:
     required_s: float
     remaining_s: float
     period: StablePeriod | None = None  #: for the next check; None if the networks were not judged
+    awaits_highstate: bool = False  #: the time does not count yet, because no highstate has seen the repair
 
     def describe(self) -> str:
         """Return the sentences that say when highstate fails back."""
@@ -73,7 +74,9 @@ def judge_failback(
     period = _find_period(config, pin, view, needed, now)
     stable_s = max(0, now - max(period["since"], watched_since or 0))
     remaining_s = compute_wait(max(times.values()), pin.relapses or 0, stable_s)
-    return FailbackWait(rule if remaining_s else "", left, rule, required_s, remaining_s, period)
+    reason = rule if remaining_s else ""
+    awaits_highstate = config.failback == "auto" and not stable_s
+    return FailbackWait(reason, left, rule, required_s, remaining_s, period, awaits_highstate)
 
 
 def list_uptimes(view: NetworkView, networks: list[str]) -> list[float | None]:

@@ -532,7 +532,8 @@ def away(case: Diagnosis) -> Conclusion | None:
         )
     if (wait := failover_notes.find_failback_wait(case)) and wait.reason == wait.rule and not unseen:
         words = {"place": place, "layout": case.wanted, "networks": wait.networks, **wait.describe_time()}
-        return case.conclude("away", "away/unproven", case.layout_command(case.wanted), **words)
+        key = "away/uncounted" if wait.awaits_highstate else "away/unproven"
+        return case.conclude("away", key, case.layout_command(case.wanted), **words)
     text = case.format_message(
         "away/unseen" if unseen else "away/some" if case.topology.absent else "away",
         between=[*case.topology.members],

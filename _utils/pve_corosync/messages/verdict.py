@@ -213,6 +213,7 @@ changed/what | Different from the pillar: {what}
 open | {cluster} has quorum, but its checklist fails: {why}. To finish, run:
 away | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between all nodes{time}. Fail back to {layout}:
 away/unproven | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up again, but not yet known to be stable. Fail back to {layout} after {time} more without a fault ({rule}):
+away/uncounted | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up again. The wait of {time} ({rule}) has not begun, because only a highstate starts it. If you trust the repair, you can fail back to {layout} yourself:
 away/some | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between {between:and}{time}. Fail back to {layout}:
 away/unseen | {cluster} has quorum{place}. It is not known whether {networks:and} {networks:is|are} repaired. Test it: {probe}; if it passes, fail back to {layout}:
 hosts-rewritten | {cluster} has quorum, but /etc/hosts of {nodes:and} was rewritten since the failover. Point the names to {network} again:

@@ -218,6 +218,7 @@ def test_a_repair_has_a_mail_if_no_highstate_has_failed_back_an_hour_later(is_ty
         assert not world.nodes.mails
         check_after(line, 600)
         assert take_mail(line)["Subject"].strip() == build_subject("repaired", networks=["private"])
+        assert world.messages[world.ask_status()["text"]][0] == "away/uncounted"
 
         run_highstate(world)
         check_after(line, 60)
