@@ -115,6 +115,8 @@ def gather_facts(
         report["pauses"] = pause_record.parse_log(logged, time.time())
     if node.is_stopped and boot.has_quit_on_old_file():
         report["quit_on_old_file"] = True
+    if node.runs and boot.has_changed_since_start(AUTHKEY):
+        report["has_newer_key"] = True
     if node.quorate and node.ha.get("late_manager"):
         report["ha"]["lacks_manager"] = _lacks_manager(node)
     pong_sample.mark_counting(node, read_at)

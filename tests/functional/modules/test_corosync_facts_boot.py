@@ -1,5 +1,6 @@
 """What a node reports of its boot, and its run lock when the clock is set."""
 
+import os
 import time
 
 import pytest
@@ -100,3 +101,16 @@ def test_the_lock_of_an_earlier_release_expires_by_the_clock(clocks):
     assert runs.holder() and report_lock()
     clocks.wait(901)
     assert runs.holder() is None and report_lock() is None
+
+
+def test_a_file_that_was_copied_with_its_old_date_has_changed_since_the_start(clocks, tmp_path):
+    key = tmp_path / "authkey"
+    key.touch()
+    os.utime(key, (0, 0))
+    assert not boot.has_changed_since_start("/authkey"), "no start is known"
+    pid_file = tmp_path / "run/corosync.pid"
+    pid_file.parent.mkdir()
+    pid_file.touch()
+    for seconds, has_changed in ((-60, True), (60, False)):
+        os.utime(pid_file, (0, key.stat().st_ctime + seconds))
+        assert boot.has_changed_since_start("/authkey") == has_changed
