@@ -136,13 +136,19 @@ def list_outsiders(nodes: Sequence[NodeSurvey]) -> list[NodeSurvey]:
             outsiders.append(node)
     for cluster in clusters:
         quorate = [node for node in cluster.nodes if node.quorate_ring]
-        outsiders += [node for node in cluster.list_lacking() if is_disowned(node, quorate)]
+        # a clone or a twin cluster can have quorum too, but not together with a node that has no namesake
+        names = [node.name for node in cluster.nodes]
+        rings = {node.quorate_ring for node in quorate if names.count(node.name) == 1}
+        taken = {node.name for node in quorate if node.quorate_ring in rings}
+        for node in cluster.list_lacking():
+            if is_disowned(node, quorate) or (node.name in taken and not node.quorate_ring):
+                outsiders.append(node)
     named = {minion for node in nodes for minion in reader.map_minions(node.pillar).values()}
     return [node for node in outsiders if node.minion not in named]
 
 
 def is_disowned(node: NodeSurvey, witnesses: Sequence[NodeSurvey]) -> bool:
-    """Return whether another node shows that this machine is no member.
+    """Return whether another node's file shows that this machine is no member.
 
     An older file shows nothing, since the machine may have joined later.
     """
@@ -151,8 +157,7 @@ def is_disowned(node: NodeSurvey, witnesses: Sequence[NodeSurvey]) -> bool:
     for witness in witnesses:
         is_outvoted = bool(witness.quorate_ring) and not node.quorate_ring
         is_ahead = witness.version > node.version or (witness.version == node.version and is_outvoted)
-        is_unlisted = bool(witness.members) and node.name not in witness.members
-        if (is_unlisted and is_ahead) or (node.name == witness.name and is_outvoted):
+        if is_ahead and witness.members and node.name not in witness.members:
             return True
     return False
 

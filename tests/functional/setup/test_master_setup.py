@@ -405,6 +405,18 @@ def test_a_machine_that_is_no_member_gets_nothing(master, changes):
     assert master.type("remove")["result"] == "done" and master.read_files() == own_files
 
 
+@pytest.mark.parametrize("copies", [1, 2], ids=["a clone", "a twin cluster"])
+def test_in_an_outage_no_namesake_with_quorum_takes_the_place_of_a_member(master, copies):
+    members = [*master.minions]
+    for minion in members[:copies]:
+        master.facts[f"{minion}.copy"] = master.facts[minion] | {"minion": f"{minion}.copy"}
+    for minion in members:
+        master.facts[minion]["quorum"] = master.facts[minion]["quorum"] | {"quorate": False}
+    report = master.type()
+    assert set(list_codes(report)) == {"adopt-twice"}
+    assert master.type(tgt="pve* and not *.copy")["result"] == "done"
+
+
 def test_a_status_that_fails_does_not_fail_the_setup(master, monkeypatch):
     def fail(*_call):
         raise files.Failed("salt-run: timed out")
