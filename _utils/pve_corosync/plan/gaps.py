@@ -18,6 +18,7 @@ from pve_corosync.findings import Finding
 from pve_corosync.plan.broken_pillar import check_skip, is_pillar_broken
 from pve_corosync.plan.request import Request
 from pve_corosync.rules.entered_networks import find_entered, list_sources
+from pve_corosync.rules.forced_quorum import find_forced_quorum
 from pve_corosync.tools import pve
 
 
@@ -64,7 +65,8 @@ def list_required(request: Request, observed: Cluster, purpose: Purpose) -> list
     if purpose is not Purpose.CHANGE or _is_lone_console(request, observed):
         return []
     untested = list_untested(request, observed)
-    if any(node.lost_quorum for node in request.view(observed).members.values()):
+    cluster = request.view(observed)
+    if any(node.lost_quorum for node in cluster.members.values()) or find_forced_quorum(cluster):
         return untested
     abandoned = set(request.layout.abandoned_addresses)
     return [name for name in untested if abandoned & {*request.layout.networks[name].values()}]

@@ -188,3 +188,13 @@ def test_a_failover_that_reconnects_nobody_is_refused(cut_pair):
     assert not cut_pair.ask_status()["command"]
     assert cut_pair.type(FAILOVER)[0]["result"] == "refused"
     assert cut_pair.sim.has_quorum("pve1")
+
+
+def test_a_restart_counts_on_a_stopped_node_only_if_its_network_works(cut_pair):
+    cut_pair.nodes.service_stop("pve2", "corosync")
+    cut_pair.settle()
+    assert "ends-quorum" in find_errors(cut_pair.type("salt-run corosync.restart")[0])
+    assert cut_pair.sim.has_quorum("pve1")
+    cut_pair.sim.dead.clear()
+    assert cut_pair.type("salt-run corosync.restart")[0]["retcode"] == 0
+    assert cut_pair.sim.partitions() == [["pve1", "pve2"]]
