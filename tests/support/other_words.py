@@ -10,6 +10,7 @@ from pve_corosync import messages
 #: a field, a name in backquotes, a command line to its end; or a word, and no unit
 _PARTS = re.compile(
     r"\{[^{}]*(?:\{[^{}]*\}[^{}]*)*\}|`[^`]*`"
+    r"|\ba run with (?=\w+=)"  # by this, ``screen_rules`` knows an argument of another command
     r"|\b(?:salt|salt-\w+|pvecm|pvesr|ha-manager|systemctl|hostnamectl|ssh|nft|grep|mv|qm|pct"
     r"|[a-z]+(?= -)) .*"
     r"|(?<![^\s(])(?!ms |min )(?P<word>[A-Za-z]{2,})(?=[,.;:?)]*(?:\s|$))"
