@@ -11,6 +11,7 @@ from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.rules.conf_copies import in_file
+from pve_corosync.rules.forced_quorum import find_forced_quorum
 from pve_corosync.rules.votes import HALVES
 
 
@@ -102,6 +103,23 @@ def diagnose_split_risk(case: Diagnosis) -> Conclusion | None:
     notes = [format_message("split-risk/remedy", option=option, in_file=in_file(cluster))]
     words = {"place": case.describe_active_layout(), "option": option, "network": outage.network}
     return case.conclude("no-failover", "split-risk", Command(), notes, **words)
+
+
+def list_side_notes(case: Diagnosis, conclusion: Conclusion) -> list[str]:
+    """Return the notes on work by hand that a conclusion does not name."""
+    notes = []
+    forced = find_forced_quorum(case.topology.cluster)
+    if forced and conclusion.kind not in ("wrong", "fresh", "halves", "busy"):
+        if case.on_node and conclusion.kind == "cut-off" and advise_failover(case).failover.layout:
+            notes.append(format_message("forced-quorum/last", **forced["data"]))
+        else:
+            notes.append(format_message("forced-quorum", **forced["data"]) + ".")
+    if conclusion.command.line and (local := list_in_local_mode(case)):
+        notes.append(format_message("local-mode/besides", nodes=local))
+    unnamed = [network for network in case.down_networks if network not in case.layout.networks]
+    if unnamed and case.skip and conclusion.kind == "dead-link":
+        notes.append(format_message("kept-link", networks=unnamed, nodes=case.skip))
+    return notes
 
 
 def _choose_kind(case: Diagnosis) -> str:

@@ -50,7 +50,7 @@ from pve_corosync.plan import planner
 from pve_corosync.plan.request import Request
 from pve_corosync.report import PastRun, Report, Verdict
 from pve_corosync.results import UNDER_WAY
-from pve_corosync.rules.forced_quorum import find_forced_quorum
+from pve_corosync.rules.forced_quorum import check_join, find_forced_quorum
 from pve_corosync.tools import pve
 from pve_corosync.verification import checklist, repairs
 from pve_corosync.verification.acceptance import check_layout
@@ -120,13 +120,7 @@ def _list_side_notes(case: Diagnosis, conclusion: Conclusion) -> list[str]:
     """Return the notes on what else is the matter."""
     kind, cluster = conclusion.kind, case.topology.cluster
     notes = [] if kind == "busy" else unfinished_run.describe_fired_guards(case)
-    if kind not in ("wrong", "halves", "busy") and (forced := find_forced_quorum(cluster)):
-        if case.on_node and kind == "cut-off" and advise_failover(case).failover.layout:
-            notes.append(format_message("forced-quorum/last", **forced["data"]))
-        else:
-            notes.append(format_message("forced-quorum", **forced["data"]) + ".")
-    if conclusion.command.line and (local := manual_work.list_in_local_mode(case)):
-        notes.append(format_message("local-mode/besides", nodes=local))
+    notes += manual_work.list_side_notes(case, conclusion)
     if kind not in ("fresh", "busy") and (installed := case.list_nodes(Presence.FRESH)):
         join = Command(commands.command("rebuild", installed[0]))
         notes += join.format_note("fresh/later", node=installed[0])
@@ -327,6 +321,8 @@ def fresh(case: Diagnosis) -> Conclusion | None:
         return None  # quorum comes first
     if case.down_networks and find_forced_quorum(case.topology.cluster):
         return outage.diagnose_partial_quorum(case)  # the join would end that quorum, and bring no vote
+    if loss := check_join(case.topology.cluster, fresh[0]):
+        return case.conclude("fresh", "forced-quorum/verdict", pick_command([loss]), why=loss["text"])
     if any(node.quorate and not node.mounted for node in case.nodes.values()):
         return read_only(case)  # the join compares the members' files in /etc/pve
     return case.conclude("fresh", "fresh", join, case.list_side_notes(), **about)

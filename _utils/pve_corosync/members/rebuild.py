@@ -27,7 +27,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.report import ChecklistItem
 from pve_corosync.results import Result
-from pve_corosync.rules import votes
+from pve_corosync.rules import forced_quorum, votes
 from pve_corosync.rules.nodes import busy, not_member
 from pve_corosync.run.guest_disks import add_needs, survey_guests
 from pve_corosync.run.link_ports import open_firewall
@@ -74,6 +74,8 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
         return _put_in_service(run, node, "already")
 
     problems = check_join(request.layout, node, cluster, joinable, fresh, request.skip)
+    if loss := forced_quorum.check_join(request.view(cluster), node):
+        problems.append(loss)
     if run.refused([*busy(cluster), *problems]):
         return "refused"
     others = [name for name in request.nodes if name != node]

@@ -7,6 +7,7 @@ At each reload, Corosync forgets ``pvecm expected``, and takes the votes and ``t
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 
 from pve_corosync.cluster import conf_copies, device_votes
 from pve_corosync.cluster.cluster import Cluster
@@ -36,6 +37,23 @@ def check_plan(view: Topology, text: str) -> Finding | None:
         if _has_quorum(cluster, file, group, starts):
             return None
     return find_forced_quorum(cluster, file, starts)
+
+
+def check_join(cluster: Cluster, joining: str) -> Finding | None:
+    """Return the error on a join whose reload ends the quorum, and whose vote may not bring it back."""
+    if not (forced := find_forced_quorum(cluster)):
+        return None
+    file = cluster.view
+    if joining not in cluster.nodelist:
+        file = replace(file, nodes=[*file.nodes, {"name": joining, "votes": 1}])
+    nodes = forced["data"]["nodes"]
+    away = [name for name in forced["data"]["away"] if name != joining]
+    # a network that parts the running nodes is unlikely to connect the new one
+    is_split = any(cluster.node(name).runs for name in away)
+    if not away or (not is_split and _has_quorum(cluster, file, [*nodes, joining])):
+        return None
+    words = {"cause": format_message("forced-quorum", **forced["data"]), "joining": joining}
+    return found(ENDS_QUORUM, "join", nodes=nodes, away=away, setting=forced["data"]["setting"], words=words)
 
 
 def find_forced_quorum(cluster: Cluster, file: View | None = None, starts: bool = False) -> Finding | None:
@@ -101,4 +119,4 @@ def _name_setting(node: Node, file: View) -> str:
     for key in ("expected_votes", "last_man_standing"):
         if parse_integer(node.conf.quorum.get(key)):
             return key
-    return f"pvecm expected {expected}"
+    return format_message("forced-quorum/command", votes=expected)

@@ -124,3 +124,20 @@ def test_status_shows_no_error_for_each_node_that_a_run_holds(plain_world):
         screen = "\n".join(render.format_report(report, 500))
         assert [item["code"] for item in report["findings"]].count("run-busy") == 3
         assert "run-busy" not in screen and screen.count("corosync.finish 17") == 1
+
+
+def test_a_link_on_an_old_subnet_stays_only_until_the_skipped_node_is_removed(plain_world):
+    world = plain_world(NODES)
+    for number, name in enumerate(NODES, 1):
+        world.sim.renumber("vrack", name, f"10.77.0.{number}")
+        world.pillar["nodes"][name]["addresses"]["vrack"] = f"10.77.0.{number}"
+        world.sim.daemons[name].published = f"10.77.0.{number}"
+    world.power_off("pve3")
+    world.pillar["skip"] = ["pve3"]
+    world.follow(world.ask_status()["command"])
+    assert any("10.66.0.1" in note and "pve3" in note for note in world.ask_status()["also"])
+
+    assert world.run("corosync.remove", "pve3")["result"] == "removed"
+    del world.pillar["skip"], world.pillar["nodes"]["pve3"]
+    world.type(world.ask_status()["command"])
+    assert world.ask_status()["ok"] and "10.66.0." not in world.sim.daemons["pve1"].text
