@@ -435,9 +435,9 @@ class _Export:
         return sorted(self.world.nodes.values(), key=lambda viewer: viewer.name != name)
 
     def named(self, addresses: dict[str, str], fallback: str) -> str:
-        """Add a network, and return its name: that of the card, if all nodes have it on the same one."""
+        """Add a network, and return its name: that of the card, if no node has it on another one."""
         own = {name: node.own for name, node in self.world.nodes.items()}
-        cards = {own[node].get(a, ("", ""))[0] for node, a in addresses.items() if node in own}
+        cards = {own[node][a][0] for node, a in addresses.items() if a in own.get(node, ())}
         card = cards.pop() if len(cards) == 1 else ""
         name = card if NETWORK_NAME.fullmatch(card) and card not in self.networks else fallback
         self.networks[name] = addresses

@@ -388,6 +388,13 @@ def test_interfaces_of_different_names_give_a_network_after_the_link():
     assert pillar["layouts"]["nominal"]["links"] == {0: {"network": "net0"}}
 
 
+def test_a_network_keeps_its_name_if_one_node_has_lost_the_card():
+    world = observed()
+    del world["nodes"]["pve2"]["addresses"]["eno2"]
+    pillar = pillar_generator.export(as_cluster(world))
+    assert pillar["layouts"]["nominal"]["links"] == {0: {"network": "eno2"}}
+
+
 def test_two_links_on_one_interface_have_two_networks():
     world = observed(text=conf(links=links()))
     for name, row in world["nodes"].items():
