@@ -147,7 +147,9 @@ def test_a_cut_is_looked_at_twice_and_the_whole_way_is_gone(world):
     assert times["decided"] - times["dead_since"] == pytest.approx(POLICY["hold"] + 2 * CALL_S)
     assert list_tags(world) == ["watch-second-look", "watch-failover", "ended"]
     end = world.events[-1][1]
-    assert end["ok"] is True and "degraded" in end["steps"]["way"]["report"] and end["cluster"] == "prod"
+    assert end["ok"] is True and end["cluster"] == "prod"
+    headline = end["steps"]["way"]["report"].splitlines()[0]
+    assert headline.startswith("prod ") and "public" in headline
     told = watch(world)["watch"]
     assert told["armed"] and told["failovers"] == 1 and told["last"]["ok"] and told["goal"] is None
 
