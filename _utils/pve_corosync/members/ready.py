@@ -32,6 +32,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.report import Report
 from pve_corosync.rules import next_boot
 from pve_corosync.rules.conf_copies import in_file
+from pve_corosync.rules.forced_quorum import find_forced_quorum
 from pve_corosync.rules.knet import check_slow_links
 from pve_corosync.tools import salt_errors
 from pve_corosync.tools.tasks import is_work
@@ -286,6 +287,8 @@ class _RebootChecks(NodeChecks):
         elif loss.others:
             params = {"nodes": loss.others, "votes": loss.votes, "needed": loss.needed}
             yield Check(subject, format_message("ready-quorum", **params))
+        elif forced := find_forced_quorum(self.cluster, starts=True):
+            yield self._fail(subject, "reboot-quorum", "last", **data, away=forced["data"]["away"])
         else:
             yield Check(subject, format_message("ready-quorum/nobody", node=self.node.name))
 

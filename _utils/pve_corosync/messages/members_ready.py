@@ -33,6 +33,8 @@ reboot-quorum/away | {away:and} {away:is|are} offline; without {node}, too, {nod
     -> bring back {away:and} first: {salt-run:corosync.status}
 reboot-quorum/mute | the quorum device gives no vote; {nodes:and} would lose quorum while {node} is down: {votes} of {needed} votes
     -> {salt-run:corosync.status}
+reboot-quorum/last | after the reboot, {node} would have no quorum without {away:and}, so no guest would start
+    -> bring {away:and} back first
 reboot-quorum/none | no node has quorum: no guest would start on {node} after the reboot
     -> {salt-run:corosync.status}
 reboot-replication | replication of {jobs} failed or never ran: if {node} does not come back, its replica is old

@@ -120,6 +120,17 @@ def test_the_removal_that_status_offers_keeps_quorum(survivor, repair):
     assert world.sim.has_quorum("pve1")
 
 
+@pytest.mark.parametrize("repair", ["expected", "two-node"])
+def test_the_survivor_is_rebooted_only_by_force(survivor, repair):
+    world = survivor(repair)
+    first = world.sim.daemons["pve1"]
+    starts = first.starts
+    assert [*find_errors(world.type("salt-run corosync.reboot pve1")[0])] == ["reboot-quorum"]
+    assert world.sim.has_quorum("pve1") and first.starts == starts
+    world.type("salt-run corosync.reboot pve1 force=reboot-quorum")
+    assert first.starts > starts
+
+
 def test_a_rollback_is_not_refused(survivor):
     world = survivor("two-node")
     request = build_request(load_config(world.pillar))
