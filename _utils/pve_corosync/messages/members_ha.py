@@ -6,7 +6,7 @@ ha-manager-stuck | HA has no working manager (the last was on {node}), so it can
 reboot-unread/watchdog | not known whether HA is armed on {members:and}, and resets {members:it|them} without quorum
     -> bring back {members:and} first: {salt-run:corosync.status}
 reboot-fence | without quorum, HA resets {nodes:and} after 60 s
-    -> to disarm HA during the reboot: {salt-run:corosync.reboot {node} maintenance=True force=reboot-quorum}
+    -> to take HA out of service during the reboot: {salt-run:corosync.reboot {node} maintenance=True force=reboot-quorum}
 reboot-guests | {guests} {guests:runs|run} on {node}, and {guests:stops|stop} with it
     -> move {guests:it|them}, on {node}: {moves}
 reboot-guests/off | {guests} {guests:runs|run} on {node}, and {guests:stops|stop} with it; {off} {off:does|do} not start again by {off:itself|themselves}
