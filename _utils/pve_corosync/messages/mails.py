@@ -3,8 +3,8 @@
 TEXT = """
 mail-subject/failover | failed over to {target} at {time}
 mail-subject/home | failed back to {layout} at {time}
-mail-subject/given-up | the watch has given up the move to {layout}
-mail-subject/failing | the move to {layout} keeps failing
+mail-subject/given-up | the watch has given up the move to layout {layout}
+mail-subject/failing | the move to layout {layout} keeps failing
 mail-subject/because | {move}, because {causes:and}
 mail-subject/split-brain | SPLIT BRAIN
 mail-subject/quorum | the cluster {quorum}

@@ -5,16 +5,16 @@ TEXT = """
 forced-quorum | {nodes:and} {nodes:has|have} quorum without {away:and} only because of the setting `{setting}`
 ends-quorum | {cause}, and a reload of the cluster's corosync.conf would end that quorum
     -> bring {away:and} back first. If {away[0]} is gone for good: {salt-run:corosync.remove {away[0]}}
-ends-quorum/edit | {cause} in /etc/corosync/corosync.conf. A run or a restart of pve-cluster would replace that file, and end the quorum
+ends-quorum/edit | {cause} in /etc/corosync/corosync.conf. Changing the links, or restarting pve-cluster, would replace that file and end the quorum
     -> bring {away:and} back first. If {away[0]} is gone for good, repeat the edits of the local file {in_file}, and then type: {salt-run:corosync.remove {away[0]}}
 ends-quorum/join | {cause}, and the join of {joining} would end that quorum
 ends-quorum/restart | after a restart of Corosync, {nodes:and} would have no quorum until {away:and} {away:is|are} back, because of wait_for_all (which two_node implies)
     -> bring {away:and} back first
 forced-quorum/verdict | {cluster}: {why}.
 forced-quorum/command | pvecm expected {votes}
-forced-quorum/last | Type the failover on {nodes:and} last. It undoes `{setting}`, so there is no quorum until the other nodes have the new link, too.
-kept-link | The pillar has no network with the addresses {networks:and}. That link only stays for {nodes:and}, which {nodes:is|are} skipped. If the addresses are gone for good, repair nothing: bring {nodes:and} back or remove {nodes:it|them}, and run status again.
-votes-by-hand | {cluster} has quorum, but {why}, as after `pvecm expected`. Quorum does not depend on that. To undo it:
+forced-quorum/last | Type the failover on the other nodes first, and on {nodes:and} last. It undoes `{setting}`, so quorum would be lost until the other nodes have the new link, too.
+kept-link | The pillar has no network with the addresses {networks:and}. The link on these addresses is kept only for {nodes:and}, which {nodes:is|are} skipped. If the addresses are gone for good, repair nothing: bring {nodes:and} back or remove {nodes:it|them}, and run status again.
+votes-by-hand | {cluster} has quorum, but {why}, as after `pvecm expected`. The cluster keeps quorum if you undo that:
 local-mode | {cluster} {quorum}, and pmxcfs runs in local mode (pmxcfs -l) on {nodes:and}, so /etc/pve there is not shared with the other nodes.
 local-mode/besides | Besides, pmxcfs runs in local mode (pmxcfs -l) on {nodes:and}. Run status again afterwards, which says how to end that.
 local-mode/end | When your work there is done, type on {nodes:and}: killall --wait pmxcfs; systemctl start pve-cluster

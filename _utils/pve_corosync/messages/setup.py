@@ -32,7 +32,7 @@ setup/again | after the edit: {command}
 setup/apply | read the pillar, then apply it: {command}
 setup/probe | then rehearse the failover: {salt-run:corosync.probe cluster={cluster}}
 setup/apply-later | after that, read the pillar and apply it: {command}
-setup/probe-later | after the repair, rehearse the failover: {salt-run:corosync.probe cluster={cluster}}
+setup/probe-later | after the repair, follow status, and then rehearse the failover: {salt-run:corosync.probe cluster={cluster}}
 setup/check | check the cluster: {salt-run:corosync.status cluster={cluster}}
 setup/uninstall | remove the package: salt-pip uninstall saltext.pve-corosync
 setup/by-hand | Setup has written no files on this master. For an installation by hand, see upgrade.md in the manual.

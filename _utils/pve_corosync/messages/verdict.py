@@ -120,7 +120,7 @@ blocked/key | Accept its key first:
 blocked/off | Look at the console of {nodes:and}. If {nodes:it|one} is off, boot it before you change anything.
 blocked/member | Corosync runs on {nodes:and}, so do not reboot {nodes:it|them}. Make {nodes:it|them} answer again:
 blocked/console | Or continue from {nodes:its console|their consoles}:
-blocked/runs | If {nodes:it|one} runs, type there: salt-call --local corosync.status
+blocked/runs | If {nodes:or} runs, type there: salt-call --local corosync.status
 blocked/runs-all | If all nodes run, check this node's own cables and firewall. If only ssh fails: see "Master cut off" in runbook.md in the manual.
 blocked/qdevice | The QDevice's vote is missing. Start corosync-qdevice on {nodes:and}:
 blocked/arbiter | The QDevice's vote is missing: {remedy}

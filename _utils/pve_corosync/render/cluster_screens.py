@@ -98,7 +98,7 @@ def _format_watch_history(watch: WatchStatus) -> Block:
         result = format_flag(last["ok"], "done", "FAILED")
         lines += wrap_text(f"last move: {last['do']} to {last['layout']}, {result} {when}", "    ")
     if watch.get("policy") is not None and not watch.get("said") and watch.get("state") != "silent":
-        text = "no check yet: it needs the beacon on the nodes and the reactor on the master"
+        text = "no check yet. If that stays, repeat setup (for the reactor) and highstate (for the beacon)"
         lines += wrap_text(text, "    ")
     return lines
 
