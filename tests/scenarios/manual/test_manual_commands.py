@@ -296,6 +296,14 @@ def recover_guests(operator, guests):
     assert guests.is_recovered("100", "pve1")
 
 
+def delete_jobs(operator, guests):
+    for job in ("100-0", "101-0"):
+        guests.delete_job(job, "--keep")
+    operator.typed.add("pvesr delete 100-0 --keep")
+    guests.run_scheduler()
+    assert not guests.jobs
+
+
 @situation(RUNBOOK, "The survivor has no quorum")
 def play_survivor_without_quorum(operator):
     premises = lose_node_with_guests(operator, "2")
@@ -303,6 +311,7 @@ def play_survivor_without_quorum(operator):
     operator.type("salt-run corosync.remove pve2 force=remove-no-quorum", "removed")
     assert premises.list_quorate() == ["pve1"]
     recover_guests(operator, premises.guests)
+    delete_jobs(operator, premises.guests)
     premises.forget("pve2")
     assert premises.world.ask_status()["kind"] == "healthy"
 
@@ -312,10 +321,7 @@ def play_survivor_with_quorum(operator):
     premises = lose_node_with_guests(operator, "2Q")
     guests = premises.guests
     recover_guests(operator, guests)
-    for job in ("100-0", "101-0"):
-        guests.delete_job(job, "--keep")
-    operator.typed.add("pvesr delete 100-0 --keep")
-    guests.run_scheduler()
+    delete_jobs(operator, guests)
     premises.pillar["device"] = False
     operator.type("salt-run corosync.remove pve2", "removed")
     premises.forget("pve2")
