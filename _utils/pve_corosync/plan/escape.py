@@ -90,14 +90,31 @@ def find_escape(topology: Topology) -> Escape:
             for pair in (*topology.pairs, *topology.watched):
                 if _prefers_other_network(topology, pair, sets) and not _is_last_path(topology, pair, sets):
                     paths.setdefault(pair, set()).update(sets)
-    ends = [set(pair) for pairs in disturbed.values() for pair in pairs]
-    suspects = sorted(set.intersection(*ends) or set.union(*ends)) if ends else []
+    suspects = _list_suspects(networks, disturbed)
     measured = (
         quality.measure_path(topology.cluster, networks.get_ends(network, pair))
         for network, pairs in disturbed.items()
         for pair in pairs
     )
     return Escape(paths, disturbed, suspects, any(row and row.loss >= HOPELESS_LOSS for row in measured))
+
+
+def _list_suspects(networks: reach.NetworkView, disturbed: dict[str, list[Pair]]) -> list[str]:
+    """Return the node with the bad cable, or else all that are disturbed.
+
+    The first to leave a slow ring looks like that node, but the others form no membership in time either.
+    """
+    cluster = networks.cluster
+    ends = [set(pair) for pairs in disturbed.values() for pair in pairs]
+    if not ends:
+        return []
+    common = {cluster.node(name).nodeid for name in set.intersection(*ends)}
+    for network in disturbed:
+        for pair in networks.unstable[network]:
+            needs_membership = any(common.intersection(cluster.node(name).members) for name in pair)
+            if needs_membership and quality.is_slow(cluster, networks.get_ends(network, pair)):
+                ends.append(set(pair))
+    return sorted(set.intersection(*ends) or set.union(*ends))
 
 
 def list_unstable_addresses(topology: Topology) -> set[str]:

@@ -7,6 +7,7 @@ import pytest
 pytest.importorskip("salt")
 
 from pve_corosync.cluster.writes import HANGING_S
+from pve_corosync.plan.escape import BLOCK_AFTER_S
 from pve_corosync.run.exchange import WINDOW_S
 
 from tests.support.simulator.protected_cluster import get_version, open_cluster, run, succeed
@@ -104,6 +105,20 @@ def test_a_write_that_ends_with_its_membership_does_not_restart_the_hold():
         world.sim.without_mtu = frozenset([("private", "pve2")])
         world.settle()
         assert check(world) == ("failover", [FACTS, EXCHANGE])
+
+
+@pytest.mark.parametrize(
+    "have_others_quorum, first", [(False, ["pve1", "pve2", "pve3"]), nightly(True, ["pve2"])]
+)
+def test_the_first_node_to_leave_a_slow_ring_is_not_taken_for_a_bad_cable(have_others_quorum, first):
+    with open_cluster("guide/3", protect=False) as world:
+        if have_others_quorum:
+            world.sim.without_mtu = frozenset([("private", "pve2")])
+        else:  # they still report their last membership
+            world.sim.show_group = lambda name, group: [name] if name == "pve2" else group
+        delay(world, "private", 800)
+        after_s = run(world, "plan degraded")["steps"][0]["block"]["after_s"]
+        assert [name for name in after_s if after_s[name] == BLOCK_AFTER_S] == first
 
 
 @pytest.mark.nightly
