@@ -145,4 +145,4 @@ def test_the_page_is_followed_from_no_quorum_to_the_way_out(door, installation):
     assert "corosync.ring_layout" in seen and "prod has NO QUORUM" in seen, seen
     seen = door.run(*page["corosync.apply"], "patience=0", code=AGGREGATE)
     assert "add link 2 on public" in seen, seen
-    assert PUBLIC.encode() in door.site.world.local("pve1"), "the node did its own part"
+    assert PUBLIC.encode() in door.site.world.local("pve1"), f"the node did not do its part: {seen}"

@@ -33,6 +33,8 @@ CORE = __name__.partition(".")[0]
 IMPORT_WAIT_S = 5.0
 #: seconds after a sync of Salt modules during which the core may still arrive.
 SYNC_S = 300.0
+#: seconds without a new file after which a sync has stopped copying.
+COPY_PAUSE_S = 10.0
 UNDER_WAY = "an upgrade is under way here, try again in some seconds"
 
 
@@ -125,6 +127,8 @@ def _reimport_package(folder: str) -> None:
     package = importlib.util.module_from_spec(spec)  # type: ignore[arg-type]
     # first, so that a damaged archive takes nothing from running code
     spec.loader.exec_module(package)  # type: ignore[union-attr]
+    if not hasattr(package, "archive") and _is_archive_being_replaced(folder):
+        raise ImportError(UNDER_WAY)
     end = time.monotonic() + IMPORT_WAIT_S
     while True:
         _imp.acquire_lock()  # no thread begins an import now
@@ -139,6 +143,15 @@ def _reimport_package(folder: str) -> None:
         finally:
             _imp.release_lock()
         time.sleep(0.01)
+
+
+def _is_archive_being_replaced(folder: str) -> bool:
+    """Return whether a sync is still copying single files. It deletes this process's archive last."""
+    archive = getattr(sys.modules[CORE], "archive", None)
+    if not archive or not os.path.exists(archive.path):
+        return False
+    copied = max(mtime for mtime, _size in stat_sources(folder).values()) / 1e9
+    return abs(time.time() - copied) < COPY_PAUSE_S
 
 
 def _is_loading(name: str) -> bool:

@@ -15,7 +15,7 @@ import pytest
 import salt.config
 import salt.utils.extmods
 from pve_corosync.cluster.responses import decode_cluster
-from pve_corosync.node import files, watch_timer
+from pve_corosync.node import files, upgrade, watch_timer
 from pve_corosync.setup import archive_importer, deployment
 from pve_corosync.setup.packing import pack_package
 
@@ -200,14 +200,34 @@ def test_a_running_minion_follows_two_upgrades(node, earlier, packed, later, cle
     assert len([*node.root.rglob("*.zip")]) == 2, "the synced one, and that of Salt's file cache"
 
 
-def test_a_running_minion_follows_a_downgrade_which_leaves_nothing(node, earlier, packed):
+def test_a_running_minion_follows_a_downgrade_which_leaves_nothing(node, earlier, packed, monkeypatch):
     node.sync(packed)
     minion = node.start()
     minion.ask("load()")
+    copy_file = shutil.copyfile
+    answers = set()
+
+    def copy_and_start_job(source, target):
+        copy_file(source, target)
+        if target.endswith("__init__.py"):
+            answers.add(minion.attempt("load()").get("text"))
+
+    monkeypatch.setattr(shutil, "copyfile", copy_and_start_job)
     node.sync(earlier)
+    assert answers == {upgrade.UNDER_WAY}
     assert {path.suffix for path in node.package.rglob("*")} == {"", ".py"}
     assert minion.ask("load()") == node.start().ask("load()") != files.digest_core()
     assert minion.ask("sys.modules['pve_corosync'].__version__") == "0.13.0"
+
+
+def test_an_archive_that_no_sync_deletes_does_not_stop_a_downgrade(node, earlier, packed):
+    node.sync(packed)
+    minion = node.start()
+    minion.ask("load()")
+    shutil.copytree(earlier / "_utils", node.package.parent, dirs_exist_ok=True)
+    for path in node.package.rglob("*"):
+        os.utime(path, (1e9, 1e9))
+    assert minion.ask("load()") == node.start().ask("load()") != files.digest_core()
 
 
 def test_a_job_keeps_its_release_through_an_upgrade_and_the_removal(node, packed, later, tmp_path):
