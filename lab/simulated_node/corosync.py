@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 import time
 
@@ -25,7 +26,8 @@ def daemon(_node: Node, words: list[str]) -> int:
         return 0
     path = words[words.index("-c") + 1]
     with open(path, "rb") as file:
-        conf = cluster.parsed(file.read())
+        # Corosync takes a second section of this name, but the parser here is that of Proxmox VE
+        conf = cluster.parsed(re.sub(rb"\nlogging \{\n(  \w+: \w+\n)*\}\n\Z", b"", file.read()))
     if conf and len(conf["totem"].get("key", KEY)) < len(KEY):
         return fail("key is too short", 8)
     if conf:
