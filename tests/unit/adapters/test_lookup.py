@@ -38,6 +38,9 @@ class Master:
     def without_grains(self, minions):
         return sorted(self.bare & set(minions))
 
+    def read_sent_digest(self, _minion, _since):
+        return None
+
     def last_pillars(self, minions):
         self.asked.append(sorted(minions))
         return {minion: self.last[minion] for minion in minions if minion in self.last}

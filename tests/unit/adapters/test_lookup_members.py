@@ -55,6 +55,9 @@ class FakeMaster:
     def without_grains(self, _minions):
         return []
 
+    def read_sent_digest(self, _minion, _since):
+        return None
+
     def last_pillars(self, minions):
         return {minion: self.answers[minion] for minion in minions if minion in self.answers}
 

@@ -51,7 +51,7 @@ def test_the_report_of_a_failover_has_the_findings_and_the_steps(failover):
     assert len(failover.deeds) == 5 and links.title == "links"
     assert all(deed.ok and deed.ended >= deed.begun for deed in failover.deeds)
     assert failover.found and failover.links == {"0": "public", "1": "vrack"}
-    about = {"link": 1, "network": "vrack", "pairs": ["pve1-pve2"]}
+    about = {"link": 1, "network": "vrack", "pairs": "pve1 and pve2"}
     assert failover.open[0] == "{1}. Why: {0}".format(*format_finding("link-dead", "", about))
     assert all(item["ok"] for item in failover.checklist) and failover.checklist
     assert "ring1_addr" in failover.diffs["pve1"]
