@@ -92,7 +92,7 @@ def record(lab):
     base.provide(lab.suite)
     lab.up()
     use_readme_pillar(lab)
-    lab.cut("vrack")
+    lab.stop_switch("vrack")
     wait_for(lambda: not any(map(lab.quorate, lab.nodes)), 60, what="both nodes to lose quorum")
     recorder = Recorder()
     for words in COMMANDS:
