@@ -115,7 +115,7 @@ def test_a_node_joins_by_an_address_that_it_reaches(reachable, chosen):
         reinstall(world, "pve2")
         world.nodes.open = {(world.sim.address(network, "pve1"), 22) for network in reachable}
         summary = world.run("corosync.rebuild", "pve2", test=True)["summary"]
-        assert f"by pve1 ({world.sim.address(chosen, 'pve1')})" in summary
+        assert f"through pve1 ({world.sim.address(chosen, 'pve1')})" in summary
 
 
 def replace_hardware(world, dead, new):

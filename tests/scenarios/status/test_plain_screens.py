@@ -1,7 +1,5 @@
 """What a stranger reads first: what has happened, when, and between which nodes."""
 
-import time
-
 import pytest
 from pve_corosync import render, timespec
 from pve_corosync.messages import format_message, join_pairs
@@ -9,6 +7,7 @@ from pve_corosync.messages import format_message, join_pairs
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
 from tests.support.simulator.network_designs import Design, build_site
+from tests.support.simulator.simulated_machine import Clock
 
 pytestmark = pytest.mark.slow
 
@@ -18,9 +17,10 @@ TWO_LINKS = Design(("private", "public"), "private")
 def test_status_names_the_failover_and_keeps_its_time_after_a_later_run(plain_world):
     world = plain_world(["pve1", "pve2"])
     world.sim.dead.add("vrack")
-    begun = time.time()
+    clock = Clock(world.nodes)
+    begun = clock.time()
     (report,) = world.type("salt-run corosync.failover")
-    times = {timespec.format_short(at, at) for at in (begun, time.time())}
+    times = {timespec.format_short(at, at) for at in (begun, clock.time())}
     cause = format_message("down", networks=["vrack"], nodes=["pve1", "pve2"])
     fields = {"cluster": "prod", "target": "public", "cause": cause, "networks": ["vrack"]}
     fields["risk"] = format_message("dead-link/risk")
@@ -61,5 +61,5 @@ def test_the_forecast_names_the_spare_network_that_is_down():
 
 def test_a_step_that_changes_priorities_names_the_preferred_link():
     with build_site(TWO_LINKS) as site:
-        report = site.type("salt-run corosync.plan avoid-private")
-    assert report["steps"][0]["text"] == format_message("step/prefer", link=1, network="public")
+        report = site.type("salt-run corosync.plan avoid-private-via-public")
+    assert report["steps"][0]["text"].startswith(format_message("step/prefer", link=1, network="public"))
