@@ -1,4 +1,4 @@
-"""Work that may hang, done beside the caller."""
+"""A background thread for work that may hang, so that the caller can stop waiting for it."""
 
 from __future__ import annotations
 
@@ -9,12 +9,15 @@ from typing import Any
 
 
 class BackgroundTask:
-    """Calls a function in a thread. Unlike that of a ``ThreadPoolExecutor``, it keeps no process alive."""
+    """Calls a function in a daemon thread.
+
+    Unlike the threads of a ``ThreadPoolExecutor``, this thread does not keep the process from exiting.
+    """
 
     def __init__(self, work: Callable[[], Any]):
         self._value: Any = None
         self._error: BaseException | None = None
-        context = contextvars.copy_context()  # Salt's loader keeps its dunders there
+        context = contextvars.copy_context()  # Salt's loader keeps __opts__ etc. in context variables
         self._thread = threading.Thread(target=context.run, args=(self._run, work), daemon=True)
         self._thread.start()
 

@@ -17,8 +17,8 @@ from pve_corosync.cluster.busy_daemon import presume_busy_daemons
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.render import progress
 
-#: how long a check is retried, in seconds. A membership change takes 4 to 10 s if the quorum device's
-#: arbiter hangs (measured, 3.1.7), otherwise less than one.
+#: seconds for which the nodes are checked again while a Corosync does not respond. A membership change takes
+#: 4 to 10 s if the quorum device's arbiter hangs (measured, 3.1.7), and otherwise less than a second.
 SETTLE_S = 10.0
 PAUSE_S = 0.5
 

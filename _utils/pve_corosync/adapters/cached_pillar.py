@@ -17,12 +17,16 @@ log = logging.getLogger(__name__)
 
 
 def describe_pillar(own_pillar: dict) -> dict:
-    """Return ``{"node", "cluster", "pillar", "since", "is_good"}``.
+    """Return this node's name, its cluster's name and the pillar ``corosync`` that it uses.
 
-    The last good pillar replaces one that did not compile; without such a copy ``is_good`` is False. It
-    also replaces an invalid one, which is then in the further key ``invalid``.
+    The keys are ``node``, ``cluster``, ``pillar``, ``since`` and ``is_good``. ``since`` is when the pillar
+    was cached, or None if it is not the cached copy.
 
-    :param own_pillar: ``__pillar__``.
+    If the current pillar did not compile, the cached last good pillar is returned instead. Without such a
+    copy, ``is_good`` is False. The copy also replaces an invalid pillar, which is then returned under the
+    additional key ``invalid``.
+
+    :param own_pillar: Salt's ``__pillar__``.
     """
     text = facts.read_local_conf()
     cached = last_pillar.load()
@@ -45,10 +49,11 @@ def describe_pillar(own_pillar: dict) -> dict:
 def save_pillar(opts: Mapping, own_pillar: dict, node: Node) -> None:
     """Cache the pillar from the master, if it is valid and describes this node's cluster.
 
-    Only a call from a master gets here: within a state, the pillar may be one that the caller passed in.
+    Use this only in a call from a master: within a state, the caller may have passed in another pillar.
 
-    :param opts, own_pillar: ``__opts__`` and ``__pillar__``.
-    :param node: this node.
+    :param opts: Salt's ``__opts__``.
+    :param own_pillar: Salt's ``__pillar__``.
+    :param node: The facts of this node.
     """
     if opts["file_client"] == "local" or own_pillar.get("_errors"):
         return

@@ -1,4 +1,4 @@
-"""The status of one cluster, as its master asks for it."""
+"""The work of ``corosync.status`` on the master, for one cluster."""
 
 from __future__ import annotations
 
@@ -32,6 +32,6 @@ def query_status(
     report, observed = examine_cluster(
         managed.name, managed.parsed_pillar, managed, observed, findings, **context
     )
-    if report["verdict"]["ok"]:  # in an outage, nobody waits for this
+    if report["verdict"]["ok"]:  # skipped while something is wrong: the check would delay the report
         report["findings"] = ordered([*report["findings"], *master_checks.check_place(managed, observed)])
     return report, observed

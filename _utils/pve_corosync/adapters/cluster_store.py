@@ -22,18 +22,21 @@ from pve_corosync.report import PastRun
 log = logging.getLogger(__name__)
 
 LOCK = "lock"
-#: locked while a command waits for the holder to give way.
+#: a second lock file. A command locks it to ask the current run to give up the cluster's lock.
 PREEMPTION_LOCK = "lock.wanted"
 TRIES = 4
 PAUSE_S = 0.1
-#: seconds that it waits. A run of an earlier release first ends its step, which can take 20 s.
+#: seconds that a command waits for the current run to give up the cluster's lock. A run of an earlier release
+#: first finishes its step, which can take 20 s.
 PREEMPTION_S = 40
-#: how many journals are kept per cluster, and the seconds without a write after which one counts as closed.
+#: how many journals are kept per cluster. A journal that was written in the last RECENT_S seconds is kept
+#: too, because it may still be in use.
 MAX_JOURNALS = 500
 RECENT_S = 86400
-#: how many rehearsals are skipped in the search for other runs: a month of nightly ones.
+#: how many extra journals are read so that rehearsals do not hide other runs: a month of nightly rehearsals.
 MAX_REHEARSALS = 31
-#: only the head of a line is validated: journals are long, and a fleet has many.
+#: only ``event``, ``time`` and ``at`` of a journal line are validated: journals are long, and a fleet has
+#: many.
 _LINE_FORM = response_schemas.fits(
     "a mapping with an event and its time",
     lambda line: (
@@ -50,7 +53,7 @@ def is_idle(folder: str) -> bool:
 
 
 def read_lock_holder(folder: str) -> dict:
-    """Return what the run that holds the cluster's lock has written into it; ``{}`` without one."""
+    """Return the identity that the current run has written into the lock file; ``{}`` if the lock is free."""
     owner = None if is_idle(folder) else files.read_json(os.path.join(folder, LOCK))
     return owner if isinstance(owner, dict) else {}
 
@@ -62,19 +65,23 @@ def find_lock_holder(folder: str) -> str | None:
 
 
 def yields_to_outage(holder: dict) -> bool:
-    """Return whether an outage displaces the holder of a lock. Earlier releases write only ``gives_way``."""
+    """Return whether the run that holds the lock must give it up to a run that deals with an outage.
+
+    :param holder: The content of the lock file. Earlier releases write only the key ``gives_way``.
+    """
     return bool(holder.get("gives_way") or holder.get("yields_to_outage"))
 
 
 @contextlib.contextmanager
 def locked(folder: str, owner: dict, displaces: Callable[[dict], bool]) -> Iterator[Callable[[], bool]]:
-    """Hold the cluster's lock. Yield a function that gives it up if a command waits for it, and says so.
+    """Hold the cluster's lock, and yield a function with which the run can hand it over.
 
-    The lock is a ``flock``, so it ends with its process.
+    The function releases the lock if this run may be displaced and another command waits for the lock. It
+    returns whether it did so. The lock is a ``flock``, so it ends with its process.
 
-    :param owner: the run's identity, which is written into the file.
-    :param displaces: whether this run goes before a holder.
-    :raises RunError: another run holds the lock.
+    :param owner: The run's identity, which is written into the lock file.
+    :param displaces: Gets the identity of the current holder, and returns whether this run may displace it.
+    :raises RunError: Another run holds the lock.
     """
     os.makedirs(folder, mode=0o700, exist_ok=True)
     preemption_path = os.path.join(folder, PREEMPTION_LOCK)
@@ -109,7 +116,7 @@ def _try_lock(file: IO) -> bool:
 
 
 def _preempt_holder(file: IO, preemption_path: str) -> bool:
-    """Ask the holder to give way, take the lock after it, and return success."""
+    """Ask the run that holds the lock to release it, wait for that, and return whether the lock was taken."""
     deadline = time.monotonic() + PREEMPTION_S
     with open(preemption_path, "a", encoding="ascii") as preemption_file:
         _try_lock(preemption_file)
@@ -140,9 +147,11 @@ def read_journal(path: str) -> list[dict]:
 
 
 def prune_journals(folder: str) -> None:
-    """Remove all but the latest :data:`MAX_JOURNALS` journals, except recently written ones, which may be in
-    use."""
-    with contextlib.suppress(OSError):  # the next run does it
+    """Remove all but the latest :data:`MAX_JOURNALS` journals.
+
+    A journal that was written recently stays, because it may be in use.
+    """
+    with contextlib.suppress(OSError):  # the next run prunes again
         for path in list_journals(folder)[MAX_JOURNALS:]:
             if os.stat(path).st_mtime < time.time() - RECENT_S:
                 files.remove(path)
@@ -151,8 +160,8 @@ def prune_journals(folder: str) -> None:
 def read_past_runs(folder: str, limit: int) -> list[PastRun]:
     """Return summaries of a cluster's latest runs, newest first.
 
-    Of repeated rehearsals of the same layouts only the newest is listed, and it does not count toward
-    ``limit``.
+    If the same layouts were rehearsed several times, only the newest rehearsal is listed. Rehearsals do not
+    count toward ``limit``.
     """
     paths = list_journals(folder)[: limit + MAX_REHEARSALS]
     runs: list[PastRun] = []

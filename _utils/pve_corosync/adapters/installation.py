@@ -21,7 +21,7 @@ def get_served_folder(opts: Mapping[str, Any]) -> Path:
 
 
 def describe(opts: Mapping[str, Any]) -> Report:
-    """Return the version and the folders on this master; a folder that it does not have is None."""
+    """Return this project's version and the paths of its files on this master; None for a missing folder."""
     manual = _find_served_manual(opts) or _find_package_folder("docs")
     return {
         "version": __version__,
@@ -61,7 +61,10 @@ def _read_version(event: dict[str, Any] | None) -> dict[str, str | None]:
 
 
 def _find_served_manual(opts: Mapping[str, Any]) -> str | None:
-    """Return the manual of the checkout, or of setup's copy, whose states the master serves."""
+    """Return the folder of the manual that belongs to the states in ``file_roots``, or None.
+
+    The master serves the states either from a checkout or from the copy that setup has made.
+    """
     for root in (opts.get("file_roots") or {}).get("base") or ():
         if Path(root).parent == get_served_folder(opts):
             return str(get_served_folder(opts) / "docs")

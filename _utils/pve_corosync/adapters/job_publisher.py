@@ -1,7 +1,8 @@
 """Publishing a Salt job to minions and collecting their answers.
 
-Salt's own timeout is no deadline, and its client neither tells a slow minion from one that is gone nor
-survives a restart of the master. This module does not import Salt: client and event bus are passed in.
+Salt's own timeout is not a hard deadline. Salt's client also cannot distinguish a slow minion from one that
+is gone, and does not survive a restart of the master. This module does not import Salt: the client and the
+event bus are passed in.
 """
 
 from __future__ import annotations
@@ -16,29 +17,30 @@ from typing import Any
 from pve_corosync.adapters.job_returns import MOST_S, Answer, AnswerReader, JobCache, PublishedJob
 from pve_corosync.node import files
 
-#: seconds in which answers are read that came in time, from the moment at which the time is seen to be over:
-#: a process that got no processor until then has not read them.
+#: extra seconds, after the deadline is found to be over, for reading answers that have already arrived. A
+#: process that got no CPU time before the deadline has not read them yet.
 DRAIN_S = 0.3
-#: seconds in which minions connect to a master that was started again: each of them waits for 1 to 22 s by
-#: chance (Salt's ``recon_default`` and ``recon_max``, and what ZeroMQ adds). Until then a call may not reach
-#: them, and is repeated.
+#: seconds that minions need to reconnect to a restarted master. Each minion waits for a random 1 to 22 s
+#: (Salt's ``recon_default`` and ``recon_max``, plus ZeroMQ's own delay). A call may not reach the minions
+#: during this time, so it is repeated.
 CONNECT_S = 25.0
 REPEAT_S = 1.0
-#: functions that only read, and may be called once more
+#: read-only Salt functions, which are safe to run a second time.
 READS = ("corosync.exit_facts", "corosync.facts", "corosync.outcome", "corosync.watch_facts")
-#: seconds of silence after which minions are asked whether they still work on a call, and between two such
-#: questions; seconds after which one that said no is asked again, as its answer may be on its way.
+#: ALIVE_S: seconds without an answer after which minions are asked whether they still work on a call, and
+#: between two such questions. AGAIN_S: seconds after which a minion that said no is asked again, because its
+#: answer to the call may still be in transit.
 ALIVE_S = 10.0
 AGAIN_S = 3.0
-#: seconds from a call until a minion that is still at work on it is given up; Salt's own ``timeout``, if that
-#: is longer. HA's watchdog ends a node 60 s after it has lost quorum.
+#: seconds after a call at which the wait for a slow minion ends; Salt's own ``timeout`` applies if it is
+#: longer. HA's watchdog resets a node 60 s after it has lost quorum.
 SLOW_S = 30.0
-#: functions whose caller asks again by itself.
+#: Salt functions whose caller polls for the result, so the wait is not extended for a slow minion.
 POLLED = ("corosync.outcome", "corosync.step")
-#: functions whose caller can do with the answers of some minions, and so waits for no slow one.
+#: Salt functions whose caller does not need every answer, so the wait is not extended for a slow minion.
 SAMPLED = ("config.option", "corosync.read_journals", "grains.items")
-#: an answer is not waited for any more after two times in a row in which the minion said no, or four in which
-#: it said nothing: what each of them counts, and how much is too much.
+#: points for the question whether a minion still works on a call: DENIAL if it says no, SILENCE if it does
+#: not reply. A yes resets the sum. At GONE points, the minion is no longer waited for.
 DENIAL = 2
 SILENCE = 1
 GONE = 4
@@ -50,21 +52,23 @@ class JobPublisher:
 
     opts: dict  #: the master's configuration
     client: Any  #: publishes jobs, as ``run_job`` of Salt's LocalClient does
-    bus: Callable  #: gives a context manager of the event bus, subscribed
+    bus: Callable  #: returns a context manager that yields the subscribed event bus
     _: KW_ONLY
-    new_jid: Callable[[], str | None] = lambda: None  #: the id of a new job
-    #: is called with the awaited minions while a call waits; it may publish, and end the wait by an exception
+    new_jid: Callable[[], str | None] = lambda: None  #: returns the id for a new job
+    #: called with the pending minions during a wait. It may publish jobs, or raise to end the wait.
     on_wait: Callable[[Collection[str]], None] = lambda awaited: None
-    #: ``([minion]) -> {those whose machines are up and reachable}``, by an address of their own
+    #: returns those of the given minions whose machines are up and reachable. Only an address that belongs to
+    #: a single minion counts as evidence.
     reached: Callable[[list[str]], set[str]] = lambda minions: set()
-    stuck: set[str] = field(default_factory=set)  #: minions that were given up though their machines are up
+    #: minions whose machines are up, but which were too slow for an earlier call
+    stuck: set[str] = field(default_factory=set)
     called: set[str] = field(default_factory=set)  #: all minions that were called so far
-    jobs: dict[str, PublishedJob] = field(default_factory=dict)  #: all so far, by their ids
-    job_cache: JobCache | None = None  #: proves who has sent an answer
+    jobs: dict[str, PublishedJob] = field(default_factory=dict)  #: all jobs published so far, by job id
+    job_cache: JobCache | None = None  #: Salt's job cache, which proves that an answer is not forged
 
     @contextlib.contextmanager
     def subscribe(self) -> Iterator[AnswerReader]:
-        """Read the answers to the jobs that are published in this context."""
+        """Subscribe to the event bus, and yield a reader for the answers to jobs published in this block."""
         with self.bus() as bus:
             yield AnswerReader(bus, self.jobs, self.job_cache)
 
@@ -73,7 +77,7 @@ class JobPublisher:
         return files.changed(self.opts.get("pidfile") or "")
 
     def connecting(self) -> float:
-        """Return for how many seconds more the minions may be connecting to a master that has started."""
+        """Return the seconds that minions may still need to reconnect after a start of the master, or 0."""
         passed = time.time() - self.started()
         return CONNECT_S - passed if 0 <= passed < CONNECT_S else 0.0
 
@@ -90,18 +94,23 @@ class JobPublisher:
     ) -> dict[str, dict]:
         """Call a function on minions, once, and return ``{minion: return event}``.
 
-        Ends when all but the ``optional`` ones have answered, after ``wait`` seconds, or ``grace`` seconds
-        after the last of some answers; Salt's own timeout is no deadline. ``on_response(minion, event)``
-        is called at once for every answer.
+        The wait ends when all required minions have answered, or the time is over. Salt's own timeout would
+        not be a hard deadline.
 
-        A wait that takes long asks the minions whether they still work on the call. One that does, or whose
-        machine is up, is slow, and is waited for up to :data:`SLOW_S`. One that was restarted, or is gone, is
-        not waited for: an event of its own, with ``gone``, says so among the answers.
-        ``on_silence(minions, slow)`` is called whenever they are asked, and once when the time is over and
-        some are slow.
+        During a long wait, the minions are asked whether they still work on the call. A minion that does, or
+        whose machine is up, counts as slow and is waited for up to :data:`SLOW_S`. A minion that was
+        restarted or is gone is no longer waited for. In place of its answer, the result has an event with the
+        key ``gone``.
 
-        If the master is started again meanwhile, it gets the same call until the minions have had the time to
-        connect to it: their silence proves nothing before.
+        If the master restarts meanwhile, the call is repeated until the minions have had time to reconnect.
+        Before then, a missing answer proves nothing.
+
+        :param wait: Seconds to wait for the answers.
+        :param optional: Minions that are called, but not waited for.
+        :param on_response: Called with ``(minion, event)`` as soon as an answer arrives.
+        :param grace: If set, each answer limits the remaining wait to this many seconds.
+        :param on_silence: Called with ``(minions, False)`` when minions are asked whether they still work on
+            the call, and once with ``(minions, True)`` when the time is over and these minions are slow.
         """
         self.called.update(ids)
         with self.subscribe() as answers:
@@ -122,7 +131,8 @@ class JobPublisher:
                 if connecting and time.monotonic() >= call.repeat_at:
                     call.publish(missing)
                 left = deadline.seconds_left()
-                # what a call to do something has done is asked for otherwise
+                # Only calls that read wait longer for minions to reconnect. The effect of a call that changes
+                # something is queried separately.
                 if fun in READS or (fun in SAMPLED and not events):
                     left = max(left, connecting)
                 if left <= 0:
@@ -159,10 +169,11 @@ class JobPublisher:
         kwarg: dict | None = None,
         jid: str | None = None,
     ) -> str | None:
-        """Publish a call to minions; return its job id, None if Salt takes none of them.
+        """Publish a call without waiting for answers; return its job id, or None if Salt accepts no target.
 
-        The id is our own. A call is sent again that the master does not take in time, and Salt would give it
-        a new id each time; a minion carries out what has one id once (``Minion._handle_decoded_payload``).
+        The job id is chosen here. A call is sent again if the master does not accept it in time, and Salt
+        would give each attempt a new id. With one id, a minion runs the job only once
+        (``Minion._handle_decoded_payload``).
         """
         more = {"tgt_type": "list", "kwarg": kwarg, "listen": False}
         minions = list(ids)
@@ -173,13 +184,20 @@ class JobPublisher:
 
 
 def _make_lost_events(reasons: dict[str, str], code: str = "") -> dict[str, dict]:
-    """Return events in place of the answers of minions, with the reasons."""
+    """Return a substitute return event for each minion that is no longer waited for.
+
+    :param reasons: ``{minion: why it has not answered}``.
+    """
     event = {"success": False, "retcode": 1, "gone": True, "code": code}
     return {minion: event | {"id": minion, "return": text} for minion, text in reasons.items()}
 
 
 class Deadline:
-    """Until when answers are waited for; ``wait`` and ``patience`` for slow minions count from now."""
+    """The end of the wait for answers.
+
+    :param wait: Seconds from now until the normal end.
+    :param patience: Seconds from now up to which the wait can be extended for slow minions.
+    """
 
     def __init__(self, wait: float, patience: float):
         now = time.monotonic()
@@ -201,17 +219,17 @@ class Deadline:
         self.draining = False
 
     def begin_drain(self) -> float:
-        """Give the time to read what has come, and return it in seconds."""
+        """Start the short extra time for reading answers that have already arrived; return it in seconds."""
         self.draining = True
         self.end = time.monotonic() + DRAIN_S
         return DRAIN_S
 
 
 class Call:
-    """A call to minions, which a master that is started again gets again.
+    """A call to minions that can be published again after a restart of the master.
 
-    It keeps its job id, so a minion carries it out once. A function of :data:`READS` gets a new one: its
-    answer may be lost with the old master.
+    A repeated call keeps its job id, so a minion runs it only once. A function of :data:`READS` gets a new id
+    after the restart, because its answer may have been lost with the old master process.
     """
 
     def __init__(self, publisher: JobPublisher, fun: str, kwarg: dict):
@@ -219,11 +237,11 @@ class Call:
         self.fun = fun
         self.kwarg = kwarg
         self.jids: list[str] = []
-        self.started = 0.0  #: when the master was started that has the call
+        self.started = 0.0  #: the start time of the master process that the call was last sent to
         self.repeat_at = 0.0  #: when the call may be repeated, on the monotonic clock
 
     def publish(self, minions: Collection[str]) -> bool:
-        """Give the master the call; tell whether it takes it."""
+        """Send the call to the master, and return whether the master has accepted it."""
         before = self.started
         self.started = self.publisher.started()
         anew = not self.jids or (before != self.started and self.fun in READS)
@@ -235,11 +253,12 @@ class Call:
 
 
 class LivenessCheck:
-    """Whether minions still work on a call, asked when it has been silent for a while.
+    """Asks minions that have not answered a call for a while whether they still work on it.
 
-    ``saltutil.find_job`` returns the call as long as it runs, and ``{}`` when it does not.
+    The question is ``saltutil.find_job``, which returns the job while it runs, and otherwise ``{}``.
 
-    :param first: seconds until the first question. :param on_silence: see :meth:`JobPublisher.publish`.
+    :param first: Seconds until the first question.
+    :param on_silence: See :meth:`JobPublisher.publish`.
     """
 
     def __init__(self, call: Call, first: float, on_silence: Callable[[list[str], bool], None] | None):
@@ -247,8 +266,8 @@ class LivenessCheck:
         self.on_silence = on_silence
         self.due = time.monotonic() + first
         self.question: str | None = None
-        self.unanswered: set[str] = set()  #: who was asked last, and has not answered that
-        self.responsive: set[str] = set()  #: who has answered the last question, or the one before
+        self.unanswered: set[str] = set()  #: minions that have not replied to the last question
+        self.responsive: set[str] = set()  #: minions that replied to the last question, or the one before
         self.reported_slow = False  #: whether slow minions were reported
         self.doubts: collections.Counter[str] = collections.Counter()
 
@@ -257,7 +276,7 @@ class LivenessCheck:
         return max(0.0, self.due - time.monotonic())
 
     def handle_answer(self, answer: Answer) -> None:
-        """Take an answer to the last question."""
+        """Record a minion's reply to the last question whether it still works on the call."""
         minion = answer.minion
         self.unanswered.discard(minion)
         self.responsive.add(minion)
@@ -270,8 +289,11 @@ class LivenessCheck:
             self.due = min(self.due, time.monotonic() + AGAIN_S)
 
     def find_slow(self, minions: Collection[str]) -> set[str]:
-        """Return those of some minions without an answer that are up: one that is overloaded needs as long to
-        say that it works on the call, but its machine takes what it is sent."""
+        """Return which of these pending minions are only slow, and not gone.
+
+        A minion is slow if it has replied to a recent question, or if its machine is up. An overloaded minion
+        is late with that reply too, but its machine still acknowledges the master's packets.
+        """
         left = set(minions) - self.call.publisher.stuck
         late = self.responsive & left
         if unanswered := left - late:
@@ -282,14 +304,19 @@ class LivenessCheck:
         return late
 
     def give_up(self, minions: Collection[str]) -> dict[str, str]:
-        """Return why the slow ones have no answer; the next call does not wait longer for them."""
+        """Stop waiting for the slow minions among these, and return ``{minion: reason}``.
+
+        Later calls do not extend their wait for these minions.
+        """
         late = self.find_slow(minions)
         self.call.publisher.stuck |= late
         return dict.fromkeys(late, f"its machine is up, and too slow to answer {self.call.fun}")
 
     def ask(self, minions: Collection[str]) -> dict[str, str]:
-        """Ask those that have not answered the call, if it is time; return why some are not waited for any
-        more: ``{minion: text}``."""
+        """Ask the pending minions whether they still work on the call, if that question is due.
+
+        :returns: ``{minion: reason}`` for the minions that now count as gone.
+        """
         due = not self.seconds_left()
         if due:
             self.doubts.update(dict.fromkeys(self.unanswered, SILENCE))

@@ -13,11 +13,12 @@ from typing import Any, NamedTuple, Protocol
 
 log = logging.getLogger(__name__)
 
-#: the shortest wait for an event, in seconds, as to Salt 0 is without end; and the longest.
+#: the shortest and the longest wait for an event, in seconds. Salt takes a wait of 0 as unlimited.
 LEAST_S = 0.01
 MOST_S = 1.0
 BACKOFF = 1.2
-#: functions whose answers grant access. Even on a full disk, they count only if the job cache has them.
+#: Salt functions whose answers grant access. Even on a full disk, such an answer counts only if it is in the
+#: job cache.
 GRANTING = ("corosync.device_request", "corosync.rebuild_wanted", "pvecm.identity")
 
 
@@ -48,19 +49,23 @@ class Answer(NamedTuple):
 
 
 class AnswerReader:
-    """The answers on one subscription, which serves all jobs: the bus drops what it is not asked for.
+    """Reads the answers to all published jobs from one subscription to the event bus.
 
-    :param jobs: ``{jid: job}`` of the jobs that were published, and will be.
-    :param cache: None if there is none; then an event is taken for the answer.
+    One reader serves all jobs, because the bus drops the events that a reader does not ask for.
+
+    :param jobs: ``{jid: job}``; the publisher adds later jobs to this mapping.
+    :param cache: The job cache. With None, an event is trusted as the answer.
     """
 
     def __init__(self, bus: Any, jobs: Mapping[str, PublishedJob], cache: JobCache | None):
         self.bus = bus
         self.jobs = jobs
         self.cache = cache
-        #: ``{(jid, minion): the latest event}`` of the answers that the cache does not have yet
+        #: ``{(jid, minion): the latest event}`` for answers that were seen on the bus, but are not in the job
+        #: cache yet
         self.announced: dict[tuple[str, str], dict] = {}
-        self.poll_s = LEAST_S  #: until the cache is read again; a false announcement is never stored
+        #: seconds until the job cache is read again. It grows, because a forged answer is never stored.
+        self.poll_s = LEAST_S
 
     def read_next(self, wait: float) -> Answer | None:
         """Return the next answer; None after any other event, and after ``wait`` seconds at the latest."""
@@ -83,9 +88,10 @@ class AnswerReader:
         return None
 
     def _prove(self, jid: str, minion: str, event: dict) -> dict | None:
-        """Return the answer that an event announces, or None if it must still be proven.
+        """Return the answer that an event announces, or None while the job cache does not confirm it.
 
-        A cache that does not work proves nothing, and must not stop a failover.
+        If the cache does not work, the event itself is trusted, because a broken cache must not stop a
+        failover. The exception is an answer to a function of :data:`GRANTING` that an enabled cache lacks.
         """
         if not self.cache or not self.cache.is_enabled(jid):
             return event

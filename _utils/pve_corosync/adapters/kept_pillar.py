@@ -1,6 +1,8 @@
-"""The master's copy of a cluster's last good pillar ``corosync``, for a rescue that cannot get a new one.
+"""The master's copy of a cluster's last good pillar ``corosync``.
 
-A minion gets an edit only with a refresh, so its copy may be much older. A valid key holds no secret.
+A failover uses the copy if the current pillar is unusable. The minions have copies too, but these may be much
+older, because a minion gets an edit only with a refresh. A valid pillar ``corosync`` contains no secret, so
+it can be stored.
 """
 
 from __future__ import annotations
@@ -16,11 +18,12 @@ from pve_corosync.pillar.digest import compute_digest
 
 log = logging.getLogger(__name__)
 
-#: ``(minion, time) -> digest`` of the pillar that Salt has last sent it, if that was after this time.
+#: ``(minion, time) -> digest`` of the last pillar that Salt sent to the minion; None unless Salt sent it
+#: after that time.
 ReadSentDigest = Callable[[str, float], str | None]
 
 FILE = "pillar.json"
-#: ``digests`` has, by minion, the pillar that it had then.
+#: ``since`` is when the copy was stored. ``digests`` is ``{minion: digest of its pillar at that time}``.
 _SCHEMA = {
     "since!": number,
     "digests!": {text: text},
@@ -29,7 +32,7 @@ _SCHEMA = {
 
 
 def load(folder: str) -> dict:
-    """Return the record in a cluster's folder; empty if there is no readable one."""
+    """Return the stored pillar with its time and digests; ``{}`` if the file is missing or unreadable."""
     try:
         return stored_records.read(os.path.join(folder, FILE), _SCHEMA) or {}
     except OSError as exc:
@@ -38,13 +41,17 @@ def load(folder: str) -> dict:
 
 
 def save(folder: str, pillar: dict, digests: dict[str, str], read_sent: ReadSentDigest) -> None:
-    """Store a pillar unless nothing is new; a failure is only logged."""
+    """Store a pillar in a cluster's folder, unless the stored record is current. A failure is only logged.
+
+    :param digests: ``{minion: digest of the pillar that it has now}``.
+    """
     kept = load(folder)
     digests = kept.get("digests", {}) | digests
     own = compute_digest(pillar)
     if own == compute_digest(kept.get("pillar")) and digests == kept["digests"]:
         behind = [minion for minion in digests if digests[minion] != own]
-        # an edit that was taken back, and is made again, needs a new date
+        # If a minion was sent its old pillar after the copy was stored, the edit was reverted and has now
+        # been made again. The copy then needs a new date.
         was_taken_back = any(read_sent(minion, kept["since"]) == digests[minion] for minion in behind)
         if not was_taken_back:
             return
@@ -56,10 +63,14 @@ def save(folder: str, pillar: dict, digests: dict[str, str], read_sent: ReadSent
 
 
 def is_outdated(kept: dict, minion: str, answer: dict, read_sent: ReadSentDigest) -> bool:
-    """Return whether a minion has received the pillar in its answer after the master kept its own, if any.
+    """Return whether a minion's pillar is newer than the master's copy, or the master has no copy.
 
-    The time alone says too little: clocks differ, and a node dates a pillar only when it first stores it.
-    A refresh after an edit was taken back changes nothing on the node, so only Salt's master knows of it.
+    Timestamps alone are not enough: clocks differ, and a node dates a pillar only when it first stores it. If
+    an edit is reverted, the next refresh changes nothing on the node, so only Salt's master knows of that
+    refresh.
+
+    :param kept: The master's copy, as :func:`load` returns it.
+    :param answer: The minion's pillar, as ``cached_pillar.describe_pillar`` returns it.
     """
     if not kept:
         return True

@@ -36,10 +36,10 @@ from pve_corosync.run.pillar_refresh import can_wait
 class ManagedCluster(MasterRunBackend):
     """One cluster with its pillar and its nodes; the backend of its runs (see ``run.backend``).
 
-    :param cluster: the cluster's name; None if the master has only one.
-    :param skip: nodes that are not waited for.
-    :param for_state: its state can be shown without a good pillar, too.
-    :raises RunError: no such cluster, unknown nodes, bad settings.
+    :param cluster: The cluster's name; None if the master has only one cluster.
+    :param skip: The nodes that are not waited for.
+    :param for_state: Accept a cluster that has no good pillar, so that status can still show its nodes.
+    :raises RunError: The cluster or a skipped node is unknown, or the master's settings are invalid.
     """
 
     def __init__(
@@ -53,13 +53,14 @@ class ManagedCluster(MasterRunBackend):
         self.skip = list(skip or ())
         known = lookup.cluster(master, self.settings["minions"], cluster, for_state)
         name, self.pillar, self.findings = known
-        #: of the current pillar, if it is invalid and :attr:`pillar` is the last good one
+        #: the errors of the current pillar, if it is invalid and :attr:`pillar` is the last good copy
         self.pillar_errors = last_good.list_validation_errors(self.findings)
         self.minions = reader.map_minions(self.pillar)
         self.reported: dict[str, Collection[str]] = {}  #: ``{node: keys of its facts}``
-        #: ``{node: return event}`` of the facts that came with the answers to the latest call
+        #: ``{node: return event}`` with the facts that the latest call returned, if that was
+        #: ``corosync.finish``
         self._returned_facts: dict[str, dict] = {}
-        self.is_admitted = False  #: whether the nodes' answers have passed their checks once
+        self.is_admitted = False  #: whether the nodes' facts have been received once without an error
         unknown = []
         for node in self.skip:
             if node not in self.minions:
@@ -68,11 +69,14 @@ class ManagedCluster(MasterRunBackend):
         if unknown:
             raise RunError(unknown)
         self.accepted = master.accepted(list(self.minions.values()), "list")
-        self.boot = files.boot_id()  #: of this machine
-        super().__init__(master, name)  # the run begins now
-        self._digests: dict[str, str] = {}  #: of the minions' pillars that are no newer than ours
+        self.boot = files.boot_id()  #: the boot ID of the master's machine
+        super().__init__(master, name)  # starts the run's clock
+        #: ``{minion: digest of its pillar}``, for minions whose pillar is not newer than :attr:`pillar`
+        self._digests: dict[str, str] = {}
         if reader.map_minions(kept_pillar.load(self.folder).get("pillar")) == self.minions:
-            self._keep_pillar(Cluster())  # it has fitted before, and not every command asks the nodes
+            # Not every command asks the nodes, so update the stored pillar now. It has the same nodes and
+            # minions, and has matched the cluster before.
+            self._keep_pillar(Cluster())
 
     @property
     def machine_ids(self) -> list[str]:
@@ -90,23 +94,24 @@ class ManagedCluster(MasterRunBackend):
         return self.parsed_pillar.require_config()
 
     def require_valid_pillar(self) -> None:
-        """Raise ``reader.LayoutError`` if the last good pillar stands in for an invalid one."""
+        """Raise ``reader.LayoutError`` if the current pillar is invalid and the last good copy is in use."""
         if self.pillar_errors:
             raise reader.LayoutError(self.pillar_errors)
 
     def gather(self, quick: bool = True) -> tuple[Cluster, list[Finding]]:
-        """Return what all nodes report, and the findings on how they answered and on the cluster's pillars;
-        skipped nodes are not waited for.
+        """Return the facts of all nodes, and the findings about their answers and the cluster's pillars.
 
-        :param quick: no node waits for ``ifquery``; what it would say may be "not known" then.
+        Skipped nodes are not waited for.
+
+        :param quick: The nodes do not wait for ``ifquery``, so the facts that come from it may be unknown.
         """
         offline = set[str]()
         return base.gather_until_settled(lambda: self._gather_once(quick, offline))
 
     def _gather_once(self, quick: bool, offline: set[str]) -> tuple[Cluster, list[Finding]]:
-        """Ask all nodes but the ``offline`` ones, and add to these each that was waited for in vain.
+        """Ask all nodes except the ``offline`` ones for their facts; add nodes that time out to ``offline``.
 
-        Nobody is asked if all of them have just returned their facts with another answer.
+        With ``quick``, no call is made if all these nodes have just sent their facts with another answer.
         """
         wait = self.settings["gather_timeout"]
         call = build_facts_call(self.settings, quick)
@@ -131,9 +136,12 @@ class ManagedCluster(MasterRunBackend):
         return cluster, findings
 
     def observe(self, answers: dict[str, dict]) -> tuple[Cluster, list[Finding]]:
-        """Return what :meth:`gather` does, from ``{node: return event}`` of ``corosync.facts``.
+        """Return the cluster and the findings, as :meth:`gather` does, from facts that were already received.
 
-        From now on a node with an earlier release gets only the arguments that it takes.
+        This also records which facts each node reports. Later calls use that to send a node with an earlier
+        release only the arguments that it accepts.
+
+        :param answers: ``{node: return event}`` of ``corosync.facts``.
         """
         cluster, findings = decode_cluster(
             self.minions, answers, self.accepted, self.master.code, self.skip, self.is_admitted
@@ -141,14 +149,16 @@ class ManagedCluster(MasterRunBackend):
         nodes = cluster.answered
         self.is_admitted |= bool(nodes) and not errors(findings)
         self.reported = {name: node.facts.keys() for name, node in nodes.items()}
-        if not has_pillar_error(self.findings):  # a refresh would take the nodes' good copy from their memory
+        # With a broken pillar, do not compare the nodes' pillars: a refresh would replace the good copy in
+        # their memory.
+        if not has_pillar_error(self.findings):
             findings += sync_state.check_pillar(self.minions, nodes, self.pillar, self.skip)
         if nodes:
             self._keep_pillar(cluster)
         return cluster, findings + self.findings
 
     def _keep_pillar(self, observed: Cluster) -> None:
-        """Keep the pillar for a rescue, if it has just compiled, is valid and describes these nodes."""
+        """Store the pillar as the last good one, if it compiled, is valid and matches the observed nodes."""
         config = self.parsed_pillar.config
         if not config or has_pillar_error(self.findings):
             return
@@ -156,7 +166,9 @@ class ManagedCluster(MasterRunBackend):
         is_first = not self._digests
         news = {}
         for name, node in observed.answered.items():
-            if is_first or node.pillar == own:  # any other change during a run is a later edit
+            # After the first check, a node's change to any other pillar means that the pillar was edited
+            # later.
+            if is_first or node.pillar == own:
                 news[self.minions[name]] = own if node.pillar is None else node.pillar
         is_due = is_first or news.items() - self._digests.items()
         if is_due and describes_members(config.get_layout(), observed):
@@ -176,7 +188,8 @@ class ManagedCluster(MasterRunBackend):
 
         Salt addresses and keys by minion id; the callers see only node names.
 
-        :param on_response, grace: as for :meth:`JobPublisher.publish`, but with the name of the node.
+        :param on_response: As for :meth:`JobPublisher.publish`, but called with the name of the node.
+        :param grace: As for :meth:`JobPublisher.publish`.
         """
         node_of = {self.minions[name]: name for name in names}
 
@@ -218,7 +231,7 @@ class ManagedCluster(MasterRunBackend):
             return self.master.publish(minions, function, *args, **options)
 
     def has_outage(self) -> bool:
-        """Return whether a network keeps nodes from writing now."""
+        """Ask the nodes, and return whether a failed network blocks writes to /etc/pve now."""
         request = build_request(self.config, skip=self.skip)
         return find_outage(request, observe_networks(request, self)) is not None
 
@@ -243,7 +256,10 @@ def _extract_facts(events: dict[str, dict]) -> dict[str, dict]:
 
 
 def load_for_status(master: Master, name: str | None, skip: list[str] | None) -> ManagedCluster:
-    """Return a cluster for ``status``, even if its pillar has errors; a valid pillar adds its ``skip``."""
+    """Return a cluster for status, even if its pillar has errors.
+
+    If the pillar is valid, the nodes in its key ``skip`` are skipped too.
+    """
     managed = ManagedCluster(master, name, skip, for_state=True)
     if config := managed.parsed_pillar.config:
         managed.skip = list(dict.fromkeys([*managed.skip, *config.skip]))
@@ -262,8 +278,8 @@ def load_with_request(
 ) -> tuple[ManagedCluster, Request]:
     """Return the cluster and the validated request.
 
-    No node has been called yet, unless the pillar alone does not explain the name of a derived layout, or is
-    invalid: only in an outage does the last good one stand in for it.
+    The nodes are asked for facts in only two cases. The name of a derived layout may make sense only with the
+    running configuration. And if the pillar is invalid, the last good copy may replace it only in an outage.
     """
     managed = ManagedCluster(master, cluster, skip)
     try:
@@ -280,7 +296,10 @@ def load_with_request(
 
 
 def load_for_failover(master: Master, *wanted: Any) -> tuple[ManagedCluster, Request]:
-    """Like :func:`load_with_request`; in an outage, the last good pillar also stands in for a slow one."""
+    """Like :func:`load_with_request`, but in an outage do not wait for a pillar that compiles slowly.
+
+    The last good pillar is used instead.
+    """
     pillars = PillarCompiler(master, terminal.write_line)
     load = functools.partial(load_with_request, master, *wanted)
 
@@ -288,7 +307,7 @@ def load_for_failover(master: Master, *wanted: Any) -> tuple[ManagedCluster, Req
         return None if pillars.is_late and _can_wait(*loaded) else loaded
 
     managed, request = pillars.run(load, accept)
-    if pillars.has_arrived:  # while the nodes were checked for an outage
+    if pillars.has_arrived:  # the pillar finished compiling during the check for an outage
         managed, request = pillars.run(load, accept)
     if pillars.is_late:
         refresh = commands.salt(sorted(managed.minions.values()), "saltutil.refresh_pillar")

@@ -38,7 +38,7 @@ class MasterRunBackend(base.BaseBackend):
         self.master = master
         self.name = name
         self.jid = master.jid
-        #: of lock and journals
+        #: the cluster's folder, which contains the lock and the journals
         self.folder = os.path.join(master.state_dir(), lookup.folder_name(name))
         self.bus_gone = False
         self._give_way: Callable[[], bool] = lambda: False
@@ -55,14 +55,14 @@ class MasterRunBackend(base.BaseBackend):
     ) -> Iterator[MasterRunBackend]:
         """Hold the cluster's lock on this master for a run, which begins now.
 
-        An outage outranks any run: unless it deals with outages itself, it loses the lock to one that does.
+        During an outage, a run that does not deal with outages loses the lock to a run that does.
 
-        :param progress: whether it writes what happens to standard error.
-        :param gives_way: whether it also loses the lock to an operator's command without an outage. Such a
-            run displaces no other. Every preview is one.
-        :param has_outage: only for a run that ends an outage, or stops for one by itself. It tells whether
-            there is one, and is called if that decides who gets the lock.
-        :raises RunError: another run holds it, or has taken it.
+        :param progress: Whether the run writes its progress to standard error.
+        :param gives_way: Whether the run loses the lock to an operator's command even without an outage. Such
+            a run displaces no other run. All previews set this.
+        :param has_outage: Returns whether there is an outage; called if the answer decides who gets the lock.
+            Pass it only for a run that ends an outage, or that stops by itself when one begins.
+        :raises RunError: Another run holds the lock, or has taken it from this run.
         """
 
         def displaces(holder: dict) -> bool:
@@ -83,7 +83,10 @@ class MasterRunBackend(base.BaseBackend):
                 self._give_way = lambda: False
 
     def stop_if_displaced(self) -> None:
-        """Raise :class:`Displaced` from the moment when another command waits for this run's lock."""
+        """Give up the lock and raise :class:`Displaced` if a command that may displace this run waits.
+
+        Every later call raises too.
+        """
         if not self._is_displaced and self._give_way():
             self._is_displaced = True
             if os.path.exists(self.journal):
@@ -93,9 +96,10 @@ class MasterRunBackend(base.BaseBackend):
 
     @contextlib.contextmanager
     def displaceable(self, function: str) -> Iterator[None]:
-        """Wrap a call to minions: a displaced run neither begins it nor waits for its answers.
+        """Wrap a call to minions, so that it raises :class:`Displaced` once this run has lost its lock.
 
-        It may still gather facts for its report. A test of ports is finished, as a failover needs them.
+        There are two exceptions. A displaced run may still gather facts for its report. And a port test that
+        has begun is finished, because a failover needs those ports.
         """
         if self._is_displaced and function == "corosync.facts":
             yield
@@ -134,9 +138,9 @@ class MasterRunBackend(base.BaseBackend):
 
     @property
     def finished_runs(self) -> frozenset[str]:
-        """The IDs that the nodes know for the earlier runs with a journal on this master.
+        """The run IDs by which the nodes may know the earlier runs that have a journal on this master.
 
-        They are finished only if the caller holds the lock, or nobody does.
+        These runs are certain to be finished only if the caller holds the lock, or the lock is free.
         """
         suffixes = ["".join(row) for row in itertools.product(("", *NEXT), ("", LAST), ("", AGAIN, BACK))]
         names = set()
@@ -145,7 +149,7 @@ class MasterRunBackend(base.BaseBackend):
             names |= {f"{jid}{suffix}" for suffix in suffixes}
         return frozenset(names)
 
-    # -- its journal and its progress
+    # -- the run's journal and progress
 
     @property
     def journal(self) -> str:
@@ -171,14 +175,14 @@ class MasterRunBackend(base.BaseBackend):
         return self.master.accepted(address, "ipcidr")
 
     def list_active_runs(self) -> list[str]:
-        """Return the run that holds the lock of this cluster, if it is another one."""
+        """Return a list with the job ID of the other run that holds this cluster's lock; empty if none."""
         jid = cluster_store.find_lock_holder(self.folder)
         if jid is None or jid == self.jid:
             return []
         return [jid]
 
     def read_unfinished_attempts(self, operation: str, node: str) -> list[dict]:
-        """Return the recent journal lines of an operation on a node since it last succeeded."""
+        """Return the journal lines of recent attempts at an operation on a node since its last success."""
         since = time.time() - RESUME_WINDOW_S
         lines: list[dict] = []
         for rows in map(cluster_store.read_journal, self._earlier_journals()):
@@ -192,8 +196,10 @@ class MasterRunBackend(base.BaseBackend):
         return lines
 
     def write_journal(self, event: str, tag: str | int = "run", **data: Any) -> None:
-        """Write one line to the journal of the run, on disk before anything goes on, and fire it as an
-        event."""
+        """Append a line to the run's journal, and fire it as a Salt event.
+
+        The line is on the disk before this method returns.
+        """
         header = {"jid": self.jid, "cluster": self.name}
         if event == "begun":
             header |= {"by": self.master.user, "command": self.master.command}

@@ -1,4 +1,4 @@
-"""The warnings of status on the master's own machine: its disk, and its place."""
+"""Status warnings about the master: a nearly full disk, or running inside the cluster that it manages."""
 
 from __future__ import annotations
 
@@ -16,13 +16,14 @@ from pve_corosync.node import free_space, stored_records
 from pve_corosync.plan import phases
 
 PLACE = "master-place.json"
-#: a master hardly moves without a reboot, and listing the guests takes a node a second.
+#: seconds for which the result of check_place is cached. A master rarely moves without a reboot, and a node
+#: needs a second to list its guests.
 PLACE_KEPT_S = 86400
 _PLACE_SCHEMA = {"boot!": text, "nodes!": [text], "time!": number, "place!": {text: text}}
 
 
 def check_disk(managed: ManagedCluster) -> list[Finding]:
-    """Return a warning if ``cachedir`` is almost full. With a full one, Salt runs no job and no runner."""
+    """Return a warning if the disk of ``cachedir`` is almost full. A full disk stops all jobs and runners."""
     rows = free_space.list_low_disks([managed.master.opts["cachedir"]])
     return [found("master-disk-low", row["lacks"], **row) for row in rows]
 

@@ -1,7 +1,8 @@
 """Waiting for a minion that the state ``corosync.minion`` restarts after a highstate.
 
-The state announces the restart in Salt's mine, which the master can read while the minion is away, and which
-needs no reactor. A file on the node lasts until the old minion has ended.
+The state announces the restart in Salt's mine, because the master can read the mine while the minion is down,
+and needs no reactor for it. The file :data:`MARK` exists on the node until the restart is done, and so
+distinguishes the old minion process from the new one.
 """
 
 from __future__ import annotations
@@ -16,12 +17,13 @@ from pve_corosync.messages import format_message
 
 log = logging.getLogger(__name__)
 
-#: in the mine: the node's time at the end of the highstate.
+#: the mine key that announces a restart. Its value is the node's time at the end of the highstate.
 MINE_KEY = "pve_corosync_restart"
 MARK = "/run/pve-corosync-restart"
-#: seconds from the announcement. The node may have died instead, and HA leaves a failover only a minute.
+#: seconds after the announcement for which a restarting minion is waited for. The wait is short because the
+#: node may have died instead, and HA leaves only a minute for a failover.
 RESTART_S = 20.0
-#: the same for the rehearsal, which follows the first highstate and is never urgent.
+#: the longer wait of ``corosync.probe``, which follows the first highstate and is never urgent.
 REHEARSAL_S = 180.0
 ASK_S = 2.0
 
@@ -29,7 +31,7 @@ ASK_S = 2.0
 def await_restarts(publisher: JobPublisher, mines: Mapping[str, Mapping[str, Any]]) -> None:
     """Wait until each minion that has just announced a restart is back, or its time is over.
 
-    :param mines: ``{minion: its mine}``.
+    :param mines: ``{minion: its data in Salt's mine}``.
     """
     patience = REHEARSAL_S if publisher.opts.get("fun") == "corosync.probe" else RESTART_S
     now = time.time()
@@ -43,7 +45,7 @@ def await_restarts(publisher: JobPublisher, mines: Mapping[str, Mapping[str, Any
     log.warning(format_message("minion-restarting", minions=sorted(deadlines)))
     with publisher.subscribe() as answers:
         asked: set[str | None] = set()
-        jid = None  # a minion runs a job of one id once, so a slow one is not flooded
+        jid = None  # reused for repeats: a minion runs each job id once, so a slow minion is not flooded
         ask_at = now
         while pending := sorted(minion for minion, end in deadlines.items() if time.time() < end):
             if time.time() >= ask_at:
@@ -53,7 +55,7 @@ def await_restarts(publisher: JobPublisher, mines: Mapping[str, Mapping[str, Any
             answer = answers.read_next(ASK_S / 4)
             if not answer or answer.jid not in asked or answer.minion not in pending:
                 continue
-            if answer.event.get("return") is True:  # the old minion
+            if answer.event.get("return") is True:  # the mark exists, so the restart is still pending
                 jid = None
             else:
                 del deadlines[answer.minion]

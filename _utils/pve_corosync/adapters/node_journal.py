@@ -1,4 +1,7 @@
-"""The journals of highstate and consoles. They stay on the node that ran, in the format of a master's."""
+"""The journals of runs that highstate or a console starts on a node.
+
+They are stored on that node, in the same format as the master's journals.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ from pve_corosync.node import etc_pve_lock, files
 log = logging.getLogger(__name__)
 
 _LINE_FORM = {"event! jid! cluster!": response_schemas.text, "time! at!": response_schemas.number}
-#: of the result of :func:`read_journals`.
+#: the schema of the result of :func:`read_journals`.
 FORM = [{"lines!": [_LINE_FORM], "has_ended!": response_schemas.flag}]
 
 
@@ -35,7 +38,11 @@ class NodeJournal:
         self._has_changes = False
 
     def write(self, event: str, at: float, data: dict[str, Any]) -> None:
-        """Add a line. The phases after the links run inside the first, so their limits are left out."""
+        """Add a line to the journal. Lines are buffered until the run changes something.
+
+        The phases after the links run nested in the first phase, so their ``begun`` and ``ended`` lines are
+        dropped.
+        """
         self._open_phases += (event == "begun") - (event == "ended")
         if (event == "begun" and self._open_phases > 1) or (event == "ended" and self._open_phases):
             return
@@ -52,7 +59,7 @@ class NodeJournal:
             os.makedirs(folder := locate_folder(), mode=0o700, exist_ok=True)
             files.append_line(os.path.join(folder, f"{self._header['jid']}.jsonl"), text)
             self._pending = []
-        except OSError as exc:  # the run matters more
+        except OSError as exc:  # a journal that cannot be written must not stop the run
             log.warning("%s", files.why(exc))
         if event == "ended":
             cluster_store.prune_journals(locate_folder())
@@ -63,7 +70,7 @@ def locate_folder() -> str:
 
 
 def read_journals(jid: str | None, last: int) -> list[StoredJournal]:
-    """Return the whole journal of one run, or else the first and last line of the latest ones."""
+    """Return the whole journal of run ``jid``, or else the first and last line of the ``last`` newest."""
     paths = cluster_store.list_journals(locate_folder())
     paths = [path for path in paths if os.path.basename(path) == f"{jid}.jsonl"] if jid else paths[:last]
     journals: list[StoredJournal] = []

@@ -1,6 +1,7 @@
 """Notifications for people: a run has begun, the cluster has quorum, a run has ended.
 
-Every event goes to the bus. ``states/reactor/webhook.sls`` forwards those that are chosen here.
+Every event goes to Salt's event bus. This module chooses and words the events that
+``states/reactor/webhook.sls`` forwards.
 """
 
 from __future__ import annotations
@@ -10,18 +11,19 @@ from pve_corosync.plan.phases import BACKUP_LINK
 from pve_corosync.report import PastRun
 from pve_corosync.results import is_failure
 
-#: decisions of the watch that need no operator, or that the next check replaces within seconds.
+#: codes of watch decisions that cause no notification: they need no operator, or the next check replaces them
+#: within seconds.
 QUIET_CODES = frozenset(
     f"watch-{name}"
     for name in (
         "back-off busy disagree healing healthy paused planned run-under-way second-look timers-wait"
     ).split()
 )
-#: phases whose success is no news if they run on their own.
+#: phases whose success causes no notification if they are run as a command of their own.
 QUIET_PHASES = ("probe", "primary network", "certificates", "services", "replication")
-#: the starter of automatic runs, which announces their beginning and their end itself.
+#: the value of ``by`` in runs that the watch starts. The watch announces their beginning and end itself.
 WATCH = "watch"
-#: ``{PastRun["does"]: name}``
+#: the name of a run in a notification, by its operation (``PastRun["does"]``).
 RUN_NAMES = {
     "apply": "the change to layout {layout}",
     "restart": "the restart of Corosync",
@@ -34,7 +36,10 @@ RUN_NAMES = {
 
 
 class Notices:
-    """The events of one process, in their order; an event is read with the earlier ones of its run."""
+    """Turns the events of one process into notifications.
+
+    Pass the events in order, because the text for an event depends on the earlier events of its run.
+    """
 
     def __init__(self) -> None:
         #: the lines "begun" and "ended" of the current run.
@@ -60,7 +65,7 @@ class Notices:
         return f"a change to layout {run['layout']} has begun{started_by}"
 
     def _describe_end(self, run: PastRun) -> str:
-        """Describe the end of the run's latest phase."""
+        """Return the notification for the end of the run's latest phase; "" if none is needed."""
         phase = run["phases"][-1]
         is_failover = bool(self.lines[0].get("has_later_phases"))
         if is_failover and phase["phase"] == journal.LINKS_PHASE and phase["result"] == "reached":

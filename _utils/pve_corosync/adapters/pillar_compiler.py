@@ -1,8 +1,8 @@
-"""The pillars for work that may be a rescue, which must not wait for them.
+"""Compiling pillars in the background, so that a failover in an outage does not have to wait for them.
 
 A pillar can need a secret store or a DNS server on the very network that has failed, and Salt compiles it
-without a time limit. So it is compiled in the background. While it is late, it counts as broken, and the
-last good copy stands in (``adapters.lookup``).
+without a time limit. A pillar that is not compiled in time is called *late*. It counts as broken, and the
+last good copy is used instead (``adapters.lookup``).
 """
 
 from __future__ import annotations
@@ -24,23 +24,23 @@ from pve_corosync.pillar.digest import compute_digest
 Loaded = TypeVar("Loaded")
 Result = TypeVar("Result")
 
-#: seconds of waiting for pillars before the nodes are asked, and between two later attempts.
+#: seconds that the first attempt, and each later attempt, waits for pillars before they count as late.
 FIRST_WAIT_S = 2.0
 LATER_WAIT_S = 10.0
-#: news ends a wait within this many seconds.
+#: seconds between two calls of ``has_news`` while a pillar is waited for.
 NEWS_S = 0.5
 
 
 class PillarCompiler:
-    """Takes over ``master.pillar`` for one command: each pillar is compiled once, and one at a time.
+    """Replaces ``master.pillar`` for one command: each pillar is compiled once, and one at a time.
 
-    :param say: shows the operator a line.
+    :param say: Shows a line of text to the operator.
     """
 
     def __init__(self, master: Master, say: Callable[[str], None] = lambda text: None):
         self.master = master
         self.say = say
-        self.is_late = False  #: whether the present attempt has had to do without a pillar
+        self.is_late = False  #: whether a pillar was not compiled in time for the current attempt
         self._has_news: Callable[[], bool] = lambda: False
         self._compile = master.pillar
         self._tasks: dict[str, BackgroundTask] = {}
@@ -51,16 +51,19 @@ class PillarCompiler:
 
     @property
     def has_arrived(self) -> bool:
-        """Whether the pillar that the present attempt lacks has been compiled meanwhile."""
+        """Whether the pillar that was late for the current attempt has finished compiling since."""
         return self.is_late and self._tasks[self._latest].wait(0)
 
     def is_outdated(self, copy: object) -> bool:
-        """Return whether the late pillar has arrived meanwhile, with another key ``corosync`` than a copy."""
+        """Return whether the late pillar has been compiled since, and its key ``corosync`` differs.
+
+        :param copy: The last good pillar ``corosync`` that is in use.
+        """
         if not self.has_arrived:
             return False
         try:
             pillar = self._tasks[self._latest].get_result() or {}
-        except Exception:  # whatever an external pillar raises, the rescue goes on with the copy
+        except Exception:  # whatever an external pillar raises, the failover continues with the copy
             return False
         is_lost = pillar.get("_errors") and "corosync" not in pillar
         return not is_lost and compute_digest(pillar.get("corosync")) != compute_digest(copy)
@@ -72,12 +75,14 @@ class PillarCompiler:
         limit_s: float = math.inf,
         has_news: Callable[[], bool] = lambda: False,
     ) -> Result:
-        """Load what depends on the pillars, and use it. Repeat both until there is a result.
+        """Return ``use(load())``. While a pillar is late, repeat both calls until there is a result.
 
-        :param use: while :attr:`is_late`, it returns None if its work can wait for the real pillar. A refusal
-            counts as that, too: the copy may lack what was asked for.
-        :param has_news: whether something has happened that calls for the next attempt at once.
-        :raises RunError: also if there is no result after ``limit_s``.
+        :param load: Loads the data that depends on the pillars.
+        :param use: Does the work. While :attr:`is_late` is true, it returns None if the work can wait for the
+            real pillar. A refusal (``RunError`` or ``LayoutError``) then causes another attempt too, because
+            the last good copy may lack what was requested.
+        :param has_news: Returns whether something has happened that calls for the next attempt at once.
+        :raises RunError: There is no result after ``limit_s`` seconds, or ``load`` or ``use`` raised it.
         """
         begun = time.monotonic()
         is_announced = False
@@ -101,7 +106,7 @@ class PillarCompiler:
         self._is_hurried = True
         try:
             loaded = load()
-            if self.has_arrived:  # while the nodes were asked for their copies
+            if self.has_arrived:  # the pillar was compiled while the nodes were asked for their copies
                 self.is_late = False
                 loaded = load()
         finally:
@@ -120,7 +125,7 @@ class PillarCompiler:
         return {"_errors": [last_good.LATE]}
 
     def _await_latest(self) -> bool:
-        """Wait for the latest compilation as long as this attempt may; return whether it came in time."""
+        """Wait for the latest compilation within this attempt's time limit; return whether it finished."""
         if self._is_hurried and self.is_late:
             return False
         task = self._tasks.get(self._latest)

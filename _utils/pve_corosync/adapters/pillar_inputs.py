@@ -1,12 +1,13 @@
 """What a minion sends with its request for the pillar: its grains, ``saltenv`` and ``pillarenv``.
 
 The master needs all three to compile the pillar that the minion gets (``_pillar`` in salt/master.py). It
-caches grains, unless ``minion_data_cache`` is off, and never the environments. So the minions are asked for
-what the master lacks, with Salt's own functions: a new node has no others. A master with one pillar
-environment and cached grains asks nothing.
+caches grains, unless ``minion_data_cache`` is off, but never the environments. So the minions are asked for
+whatever the master lacks. Only Salt's built-in functions are used, because a new node has no others. A master
+with one pillar environment and cached grains asks nothing.
 
-A minion reads its environments when it starts, and then requests its pillar. So its answer holds until it
-requests one again, or a peer does: the minion may be dead, and the others may have moved on.
+A minion reads its environments when it starts, and then requests its pillar. So a stored answer stays valid
+until that minion requests its pillar again. A request by a peer ends its validity too: the minion may be
+dead, and the other nodes may have changed their environments.
 """
 
 from __future__ import annotations
@@ -22,9 +23,9 @@ ENVIRONMENTS = ("saltenv", "pillarenv")
 _FORM = {"saltenv! pillarenv!": response_schemas.maybe(response_schemas.text)}
 _STORED_FORM = _FORM | {"asked!": response_schemas.number}
 _OPTIONS = {"value": "[ps]*env", "wildcard": True, "omit_grains": True, "omit_pillar": True}
-#: seconds for the first answer.
+#: seconds to wait for the first minion's answer.
 WAIT_S = 5.0
-#: seconds for the next answer if all minions are needed, and if one is enough.
+#: seconds to wait for a further answer: GRACE_S if all minions are needed, SHORT_GRACE_S if one is enough.
 GRACE_S = 1.0
 SHORT_GRACE_S = 0.2
 
@@ -37,10 +38,10 @@ def has_environments(opts: dict) -> bool:
 class PillarInputs:
     """The grains and environments of minions, for one command.
 
-    :param publish: as ``JobPublisher.publish``.
-    :param read_grains: returns a minion's grains from the master's cache.
-    :param read_request_time: returns the second of a minion's last request for its pillar, if that is known.
-    :param asks_environments: see :func:`has_environments`.
+    :param publish: Calls minions, as ``JobPublisher.publish`` does.
+    :param read_grains: Returns a minion's grains from the master's cache.
+    :param read_request_time: Returns the time of a minion's last request for its pillar, or None if unknown.
+    :param asks_environments: Whether the environments matter on this master; see :func:`has_environments`.
     """
 
     def __init__(
@@ -56,7 +57,8 @@ class PillarInputs:
         self.read_request_time = read_request_time
         self.state_dir = state_dir
         self.asks_environments = asks_environments
-        #: ``{minion: its environments, and when it was "asked"}``: the answers that hold, and earlier ones
+        #: ``{minion: {"saltenv", "pillarenv", "asked"}}``, where ``asked`` is the time of the question.
+        #: ``reported`` has the answers that are still valid, and ``stored`` those of earlier commands.
         self.reported: dict[str, dict] = {}
         stored = lookup.get(state_dir, lookup.ENVIRONMENTS) if asks_environments else {}
         self.stored = {
@@ -66,9 +68,11 @@ class PillarInputs:
         self.offline: set[str] = set()
 
     def collect(self, minions: Iterable[str], one_is_enough: bool = False) -> list[str]:
-        """Ask minions for what the master lacks; return them, those with complete inputs first.
+        """Ask minions for the grains and environments that the master lacks.
 
-        :param one_is_enough: they are of one cluster, so wait only for the one that is most likely to answer.
+        :param one_is_enough: The minions belong to one cluster, so wait only for the minion that is most
+            likely to answer.
+        :returns: The minions, sorted so that those whose inputs are known come first.
         """
         minions = sorted(minions, key=self._rank)
         if self.asks_environments:
@@ -88,7 +92,8 @@ class PillarInputs:
     def get_environments(self, minion: str) -> dict[str, str | None]:
         """Return ``saltenv`` and ``pillarenv`` of a minion.
 
-        An offline minion has those that it reported last, or else those that all others agree on.
+        For an offline minion, these are the values that it reported last, or else the values on which all
+        other minions agree.
         """
         known = self.stored | self.reported
         others = [_parse_environments(row) or {} for row in self.reported.values() or known.values()]
@@ -112,10 +117,10 @@ class PillarInputs:
             if row := _parse_environments(value):
                 self.reported[name] = row | {"asked": asked}
             else:
-                self.offline.add(name)  # it would give the same answer again
+                self.offline.add(name)  # its answer is invalid, and asking again would not change that
         stored = self.stored | self.reported
         if one_is_enough and answers and lacking[0] in self.offline:
-            stored.pop(lacking[0], None)  # the next command waits for another one
+            stored.pop(lacking[0], None)  # it did not answer, so the next command prefers another minion
         if stored != self.stored:
             lookup.put(self.state_dir, lookup.ENVIRONMENTS, stored)
 
@@ -129,7 +134,7 @@ class PillarInputs:
         return {name: row for name, row in rows.items() if max(times) + 1 < row["asked"] < time.time()}
 
     def _ask(self, minions: list[str], function: str, kwarg: dict, one_is_enough: bool) -> dict[str, dict]:
-        """Return the minions' answers; a minion that was waited for in vain is not asked again."""
+        """Call a function on minions, and return their answers; do not ask again a minion that timed out."""
         minions = [minion for minion in minions if minion not in self.offline]
         if not minions:
             return {}

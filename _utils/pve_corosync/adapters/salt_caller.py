@@ -13,16 +13,18 @@ import salt.utils.args
 import salt.utils.user
 from pve_corosync import commands
 
-#: the user who logged in; su, sudo and setuid leave it alone. It is no user's id where nobody did.
+#: the file with the ID of the user who logged in; su, sudo and setuid do not change it. In a process without
+#: a login, the ID matches no user.
 LOGIN_UID = "/proc/self/loginuid"
 
 
 def find_user(opts: Mapping, salt_user: str | None) -> str:
     """Return who started this job; "" if that is not known.
 
-    salt-run becomes the master's user before Salt asks who runs it (``salt/cli/run.py``).
+    salt-run switches to the master's user before Salt determines the caller (``salt/cli/run.py``). So for
+    salt-run, sudo's user and the login user take precedence over Salt's answer.
 
-    :param salt_user: Salt's ``__user__``; for salt-api it is the login.
+    :param salt_user: Salt's ``__user__``; for salt-api it is the login name.
     """
     if not opts.get("fun"):
         return salt_user or ""
@@ -35,11 +37,12 @@ def find_user(opts: Mapping, salt_user: str | None) -> str:
 
 
 def get_salt_user(runner: Mapping) -> str | None:
-    """Return ``__user__`` for a file of the runner.
+    """Return Salt's ``__user__``, the caller of the runner, from any of the runner's files.
 
-    Of the files that share a virtual name, Salt gives it to the first only (``salt/client/mixins.py``).
+    If several files share a virtual name, Salt sets ``__user__`` only in the first
+    (``salt/client/mixins.py``).
 
-    :param runner: ``globals()`` of the file.
+    :param runner: The ``globals()`` of the calling file.
     """
     with contextlib.suppress(KeyError, AttributeError):
         return runner.get("__user__") or runner["__salt__"]["corosync.status"].__globals__["__user__"]

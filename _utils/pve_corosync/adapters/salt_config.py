@@ -1,8 +1,8 @@
 """The master's configuration files, and the drop-in that adds this project to them.
 
-A key in a drop-in replaces that key of the main file, and a file of ``include`` replaces both. Only drop-ins
-merge with each other, in the order of their names, and so do the included files, which may be the drop-ins
-once more (``master_config`` in salt/config/__init__.py).
+A key in a drop-in replaces that key of the main file, and a key in a file named by ``include`` replaces both.
+Values are merged only among the drop-ins, in the order of their names, and among the included files.
+``include`` may name the drop-ins a second time (``master_config`` in salt/config/__init__.py).
 """
 
 from __future__ import annotations
@@ -27,13 +27,15 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.findings import Finding, found
 from pve_corosync.texts import escape_jinja
 
-#: it sorts last, so the administrator's roots stay in front.
+#: the file that setup writes. Its name sorts last, so the administrator's ``file_roots`` keep precedence.
 DROP_IN = "master.d/zz-pve-corosync.conf"
-#: of an installation by hand. If it has reactors, a missing one was deleted on purpose.
+#: the drop-in of an installation by hand. If it has any reactors, setup adds none: the administrator has
+#: deleted the missing ones on purpose.
 MANUAL_DROP_IN = "master.d/pve-corosync.conf"
-#: salt-formula writes it, and by default deletes all other files of its folder (its salt/master.sls).
+#: a drop-in that salt-formula writes. By default, the formula deletes all other files in that folder (its
+#: salt/master.sls).
 FORMULA_FILE = "f_defaults.conf"
-#: the key of ``file_roots`` and ``pillar_roots`` for every environment that has none of its own.
+#: Salt's key in ``file_roots`` and ``pillar_roots`` that matches every environment without a key of its own.
 ANY_ENV = "__env__"
 REACTORS = {
     "salt/beacon/*/corosync/*": "salt://reactor/watch.sls",
@@ -49,7 +51,7 @@ HEADER = """\
 
 
 class _SlsDumper(salt.utils.yaml.SafeOrderedDumper):
-    """A dumper that puts texts with Jinja between double quotes, the only style that has escapes."""
+    """A YAML dumper that double-quotes strings with Jinja markers, because no other style has escapes."""
 
     def represent_scalar(self, tag: str, value: str, style: str | None = None) -> Any:
         return super().represent_scalar(tag, value, style if escape_jinja(value) == value else '"')
@@ -61,7 +63,7 @@ def is_hidden(opts: Mapping[str, Any], path: str) -> bool:
 
 
 def format_yaml(data: Mapping[str, Any]) -> str:
-    """Return data as YAML in block style, in its own order. In an SLS file, Jinja leaves it as it is."""
+    """Return data as block-style YAML with unsorted keys, escaped so that Jinja leaves it unchanged."""
     options = {"default_flow_style": False, "sort_keys": False, "allow_unicode": True}
     return escape_jinja(salt.utils.yaml.dump(data, Dumper=_SlsDumper, **options))
 
@@ -106,14 +108,16 @@ class MasterFiles:
         self.path = self.main.parent / DROP_IN
         self.root = str(get_served_folder(opts) / "states")
         self.present = _read_file(self.path)  #: the settings of the drop-in
-        self.contents: dict[Path, dict[str, Any]] = {}  #: of the administrator's files, in Salt's order
+        #: the settings of each of the administrator's files, in the order in which Salt reads them
+        self.contents: dict[Path, dict[str, Any]] = {}
         self.settings = self._merge({})
 
     def build_drop_in(self, environments: Collection[str] = ()) -> dict[str, Any]:
-        """Return the settings that add this project's entries to the administrator's, and hide none.
+        """Return the drop-in's settings: they add this project's entries, and keep the administrator's.
 
-        :param environments: serve the states in these too, besides ``base`` and those that have them.
-        :raises RunError: there are no such settings; the finding has those to add by hand.
+        :param environments: Further environments in which to serve the states, besides ``base`` and the
+            environments in which the drop-in serves them already.
+        :raises RunError: No drop-in can achieve that. The finding lists the entries to add by hand.
         """
         missing = {
             "file_roots": self._find_missing_roots(environments),
@@ -128,7 +132,7 @@ class MasterFiles:
         return settings
 
     def list_own_roots(self, drop_in: Mapping[str, Any], environment: str) -> list[Path]:
-        """Return the administrator's folders in an environment, as they are served beside a drop-in."""
+        """Return the administrator's ``file_roots`` folders that an environment has with this drop-in."""
         roots = self._merge(drop_in)["file_roots"]
         patterns = [root.replace(ANY_ENV, environment) for root in roots[_find_key(roots, environment)]]
         return [Path(root) for pattern in patterns for root in glob.glob(pattern) if root != self.root]
@@ -143,7 +147,7 @@ class MasterFiles:
         return self.path.with_name(FORMULA_FILE).is_file()
 
     def list_leftovers(self) -> list[str]:
-        """Return the keys in which the administrator's own files name this project's files."""
+        """Return the keys (``file_roots``, ``reactor``) in which the administrator refers to this project."""
         roots = self.settings["file_roots"]
         has_entries = {
             "file_roots": bool(self._list_serving(roots)),
@@ -159,7 +163,10 @@ class MasterFiles:
         return settings
 
     def _include(self, patterns: Any, origin: Path, drop_in: Mapping[str, Any]) -> dict[str, Any]:
-        """Do as ``salt.config.include_config``, which would read the drop-in from the disk."""
+        """Merge included files as ``salt.config.include_config`` does, but with this content of the drop-in.
+
+        Salt's own function would read the drop-in from the disk.
+        """
         merged: dict[str, Any] = {}
         for pattern in [patterns] if isinstance(patterns, str) else patterns or ():
             for path in self._expand(origin.parent / os.path.expanduser(pattern)):
@@ -204,7 +211,10 @@ class MasterFiles:
         return [{tag: [sls]} for tag, sls in REACTORS.items() if not self._has_reactor(tag, sls)]
 
     def _has_reactor(self, tag: str, sls: str) -> bool:
-        """Return whether these events start a file already (``list_reactors`` in salt/utils/reactor.py)."""
+        """Return whether the administrator's reactors already run ``sls`` for events with this tag.
+
+        The matching follows ``list_reactors`` in salt/utils/reactor.py.
+        """
         entries = self.settings["reactor"]
         if isinstance(entries, str):
             with _reading(Path(entries)):
@@ -218,9 +228,10 @@ class MasterFiles:
         )
 
     def _place_entries(self, key: str, entries: Any) -> Any:
-        """Return the drop-in's value with which a key gains these entries and loses none; None if none does.
+        """Return the value that the drop-in needs for a key, so that Salt adds these entries and loses none.
 
-        The value has only these entries if Salt merges it with the administrator's, and else theirs too.
+        If Salt merges the value with the administrator's, it has only the new entries. Otherwise it repeats
+        the administrator's entries too. The result is None if neither form works.
         """
         own = self.settings[key] or type(entries)()
         if not isinstance(own, type(entries)):
@@ -236,7 +247,7 @@ class MasterFiles:
         return next((value for value, wanted in choices if self._merge({key: value})[key] == wanted), None)
 
     def _list_obstacles(self, settings: Mapping[str, Any]) -> Iterator[tuple[str, str, Path]]:
-        """Yield the reason, the key and the file of all that prevents a safe merge."""
+        """Yield ``(reason, key, file)`` for each setting that prevents a safe merge of the drop-in."""
         roots = self.settings["file_roots"]
         if "roots" not in self.opts["fileserver_backend"]:
             yield "backend", "fileserver_backend", self.main
@@ -255,7 +266,7 @@ class MasterFiles:
 
 
 def _find_key(roots: Mapping[Any, Any], environment: str) -> Any:
-    """Return the key of ``file_roots`` by which Salt serves an environment, or else would."""
+    """Return the key of ``file_roots`` that serves an environment; without one, the environment's name."""
     keys = {str(key): key for key in roots}
     return keys.get(environment, keys.get(ANY_ENV, environment))
 
@@ -265,15 +276,15 @@ def _is_list_of_folders(value: Any) -> bool:
 
 
 def _is_package_root(root: str) -> bool:
-    """Return whether a root is the package's own folder, which an installation by hand serves."""
+    """Return whether a root is the installed package's ``sls`` folder, as in an installation by hand."""
     return Path(root).match("saltext/pve_corosync/sls")
 
 
 def _read_file(path: Path) -> dict[str, Any]:
-    """Return the settings of one file; none if it does not exist."""
+    """Return the settings of one configuration file; ``{}`` if it does not exist."""
     if not path.exists():
         return {}
-    path.open().close()  # Salt takes a file that it may not read for an empty one
+    path.open().close()  # raise if the file is unreadable; Salt would treat it as empty
     with _reading(path.parent):
         settings = salt.config.load_config(str(path), "", str(path))
     return {key: value for key, value in settings.items() if key != "conf_file"}
@@ -281,7 +292,7 @@ def _read_file(path: Path) -> dict[str, Any]:
 
 @contextlib.contextmanager
 def _reading(path: Path) -> Iterator[None]:
-    """Turn a file that Salt cannot read into a finding. Salt logs a syntax error, and exits."""
+    """Raise ``RunError`` if Salt cannot parse a file in this block. Salt would log the error, and exit."""
     try:
         yield
     except UnicodeError as exc:

@@ -1,7 +1,8 @@
-"""The minion's cache of job results, which the state ``corosync.minion`` of 0.10.0 and older turned on.
+"""Deleting the minion's job cache, which the state ``corosync.minion`` of 0.10.0 and older turned on.
 
-Salt never prunes it (``cache_jobs`` in salt/utils/minion.py), and an idle watch adds millions of files a
-year. ``saltutil.clear_job_cache`` would keep the highstate waiting, so a unit of its own deletes them.
+Salt never prunes this cache (``cache_jobs`` in salt/utils/minion.py), and an idle watch adds millions of
+files a year. ``saltutil.clear_job_cache`` would keep the highstate waiting, so a transient systemd unit
+deletes the files.
 """
 
 from __future__ import annotations
@@ -18,7 +19,8 @@ from pve_corosync.node import files, subprocesses
 UNIT = "pve-corosync-job-cache"
 #: the file of the state ``corosync.minion``, relative to the folder of the minion's configuration.
 OWN_SETTINGS = "minion.d/reconnect.conf"
-#: A minion adds to the cache until it has restarted, which the state puts off for at most ten minutes.
+#: waits for the minion's restart ($1 exists until then), and deletes the cache ($2). The minion adds to the
+#: cache until that restart, which the state postpones for at most ten minutes.
 _SCRIPT = 'for _ in $(seq 330); do [ -e "$1" ] || break; sleep 2; done; exec rm -rf --one-file-system "$2"'
 
 
@@ -26,8 +28,8 @@ class Outcome(enum.Enum):
     """What became of the cache."""
 
     ABSENT = "absent"
-    KEPT = "kept"  #: the administrator's configuration asks for it, or cannot be read
-    RUNNING = "running"  #: an earlier call is deleting it
+    KEPT = "kept"  #: the administrator's configuration enables the cache, or cannot be read
+    RUNNING = "running"  #: a deletion that an earlier call started is still running
     STARTED = "started"
 
 
@@ -43,7 +45,8 @@ def clear_cache(opts: Mapping[str, Any], test: bool) -> Outcome:
     if not os.path.isdir(locate_cache(opts)):
         return Outcome.ABSENT
     own_settings = files.read_text(os.path.join(os.path.dirname(opts["conf_file"]), OWN_SETTINGS))
-    is_own_setting = test and "cache_jobs" in own_settings  # a preview has not replaced that file
+    # With test=True, the state has not replaced its old settings file, which may still enable the cache.
+    is_own_setting = test and "cache_jobs" in own_settings
     if not is_own_setting and _is_configured(opts["conf_file"]):
         return Outcome.KEPT
     if subprocesses.run(["systemctl", "is-active", "--quiet", UNIT]).rc == 0:

@@ -9,7 +9,8 @@ import salt.utils.network
 from pve_corosync import addresses as ip
 from pve_corosync.node import primary_network
 
-#: the master names its port at each sign-in, so a minion's options rarely have it.
+#: the default port for published jobs. The master announces its port at each sign-in, so a minion's options
+#: rarely contain it.
 DEFAULT_PUBLISH_PORT = 4505
 
 
@@ -28,7 +29,10 @@ def resolve_masters(opts: dict[str, Any]) -> tuple[list[str], list[int]]:
 
 
 def list_masters(opts: dict[str, Any]) -> list[str]:
-    """With several masters, the options of a job name only one of them (salt/minion.py)."""
+    """Return all masters that a minion is configured for.
+
+    With several masters, a job's options name only one (salt/minion.py), so the configuration is read again.
+    """
     masters = opts.get("master_list") or opts["master"]
     if opts.get("multimaster") and not opts.get("master_list"):
         configured = salt.config.minion_config(opts["conf_file"], minion_id=opts["id"])["master"]

@@ -1,9 +1,9 @@
-"""The returns in the master's local job cache, as the proof that an answer is no event of another minion.
+"""Reading returns from the master's local job cache, to prove that no other minion has forged an answer.
 
-Salt passes on any tag and ``id`` in a minion's list of events (``_minion_event`` in
-salt/daemons/masterapi.py). It stores only returns, each just after its event (``store_job`` in
-salt/utils/job.py). Salt's ``get_jid`` would read the returns of all minions for each one, so this module
-reads the single file (salt/returners/local_cache.py).
+A minion can send events with any tag and ``id``, and Salt passes them on (``_minion_event`` in
+salt/daemons/masterapi.py). Salt stores only real returns, each just after its event (``store_job`` in
+salt/utils/job.py). Salt's ``get_jid`` would read the returns of all minions for every answer, so this module
+reads the one minion's file (salt/returners/local_cache.py).
 """
 
 from __future__ import annotations
@@ -61,9 +61,12 @@ class LocalJobCache:
         return stored
 
     def may_lose_returns(self, minions: Collection[str]) -> bool:
-        """Return whether the disk is full, or the running master has not enabled the cache yet.
+        """Return whether Salt may fail to store returns although the configuration enables the job cache.
 
-        :param minions: those whose stored returns show that the cache works.
+        That happens if the disk is full, or if the running master predates the configuration.
+
+        :param minions: A return of one of these minions, stored since the master started, proves that the
+            running master has the cache enabled.
         """
         if self._is_restart_pending is None:
             started = files.changed(self.opts.get("pidfile") or "")
@@ -77,7 +80,10 @@ class LocalJobCache:
         return Path(salt.utils.jid.jid_dir(jid, str(self.folder), self.opts["hash_type"]))
 
     def _find_last_edit(self) -> float:
-        """Return when the master's configuration was last changed; the folder shows a deleted drop-in."""
+        """Return when the master's configuration was last changed.
+
+        The time of the folder ``master.d`` counts too, because only that shows the deletion of a drop-in.
+        """
         main = Path(self.opts["conf_file"])
         drop_ins = main.with_name("master.d")
         return max(files.changed(str(path)) for path in (main, drop_ins, *drop_ins.glob("*.conf")))

@@ -38,7 +38,8 @@ IDLE = "interrupted; no node is changing anything"
 def handle_interrupt(function: Callable[[], Report], command: str) -> Callable[[], Report]:
     """Wrap a function so that it returns a report even if the operator interrupts it.
 
-    :param command: the typed command line, or "" if there is none: the caller then handles interrupts.
+    :param command: The typed command line. With "", the function is returned unwrapped, and the caller
+        handles interrupts.
     """
 
     def interruptible() -> Report:
@@ -79,7 +80,7 @@ def get_startup_seconds(opts: Mapping) -> float:
 
 
 def open_screen(opts: Mapping, is_shown: bool = True) -> ProgressScreen:
-    """Return the screen for the progress of a command; its seconds count from Enter."""
+    """Return the progress display of a command. Its clock counts from the start of ``salt-run``."""
     entered = time.monotonic() - get_startup_seconds(opts)
     output = write if is_shown else lambda text: None
     return ProgressScreen(output, lambda: time.monotonic() - entered, is_terminal=os.isatty(2))
@@ -131,8 +132,7 @@ def _raise_interrupted(*_: object) -> None:
 
 
 def _install_handlers() -> dict[signal.Signals, Handler]:
-    """Make the signals in :data:`STOP_SIGNALS` raise :class:`Interrupted`, and return their previous
-    handlers.
+    """Make the :data:`STOP_SIGNALS` raise :class:`Interrupted`, and return their previous handlers.
 
     Signals that ``nohup`` or a shell has disabled stay ignored.
     """
