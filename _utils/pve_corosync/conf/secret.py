@@ -17,11 +17,13 @@ from collections.abc import Callable, Iterable
 
 from pve_corosync.conf.grammar import MAX_LINE
 
-#: a line up to the key's value, even if it is commented out, follows other words or lacks its colon.
+#: matches a line up to the start of the key's value, even if the key is commented out, follows other words or
+#: lacks its colon.
 _KEY = re.compile(
     r"(?:[ \t]*#+[ \t]*|[^#]*?(?<![\w-]))key(?:[ \t]*[:=]|[ \t](?![ \t]*\{))", re.ASCII | re.IGNORECASE
 )
-#: characters that matter to a parser and so stay in the placeholder: space, comment sign, brace.
+#: characters that affect how a line is parsed: space, comment sign, brace. If a key contains one, its
+#: placeholder contains it too.
 _SYNTAX_MARKS = " #{"
 _PLACEHOLDER = re.compile(rf"secret[{_SYNTAX_MARKS}]*-[0-9a-f]{{16}}\.*")
 
@@ -29,7 +31,7 @@ _PLACEHOLDER = re.compile(rf"secret[{_SYNTAX_MARKS}]*-[0-9a-f]{{16}}\.*")
 def hide(text: str) -> str:
     """Return a corosync.conf, damaged or not, with each key replaced by a placeholder.
 
-    :param text: one character per byte.
+    :param text: The file's content, decoded as Latin-1 (one character per byte).
     """
     return _map_keys(text, lambda value: value if _PLACEHOLDER.fullmatch(value) else _make_placeholder(value))
 
@@ -37,7 +39,8 @@ def hide(text: str) -> str:
 def restore(text: str, files: Iterable[str]) -> str:
     """Return a text with each placeholder replaced by its key, if one of the files has that key.
 
-    :param files: read one by one, until no key is missing.
+    :param files: The contents of corosync.conf files with real keys. They are read one by one, until every
+        placeholder is replaced.
     """
     missing = set(_PLACEHOLDER.findall(text))
     if not missing:

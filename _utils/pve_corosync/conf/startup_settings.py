@@ -24,7 +24,7 @@ INCOMPATIBLE_WITH_DEVICE = ("two_node", "last_man_standing", "auto_tie_breaker",
 
 
 class Obstacle(NamedTuple):
-    """One obstacle to starting: the key to change, the code of the reason, and its values."""
+    """A setting that keeps Corosync from starting: its key, a code for the reason, and its values."""
 
     path: str
     reason: str
