@@ -1,4 +1,4 @@
-"""The measurements that the fleet's one call to all nodes leaves open."""
+"""Further network measurements for the fleet overview, where the facts from its first call are not enough."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from pve_corosync.run.checks import add_exit_facts
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.survey import Purpose, complete_facts
 
-#: the seconds for all clusters together, which are measured one after another.
+#: the time budget in seconds for measuring all clusters, which are measured one after another.
 BUDGET_S = 10.0
 
 
 class FleetSurvey:
-    """Has clusters measured as status does, while there is time."""
+    """Measures the networks of clusters as status does, until :data:`BUDGET_S` is used up."""
 
     settings = dict.fromkeys(SETTINGS, BUDGET_S)
 
@@ -31,12 +31,13 @@ class FleetSurvey:
         self.jid = master.jid
         self.spent = 0.0
         self.minions: dict[str, str] = {}
-        self.is_cut_short = False  #: of the latest cluster
+        self.is_cut_short = False  #: whether the latest cluster missed a measurement for lack of time
 
     def measure(self, config: ClusterConfig, observed: Cluster, is_unfinished: bool) -> tuple[Cluster, bool]:
-        """Return the cluster with its measurements, and whether there was no time for some.
+        """Return the cluster with its measurements, and whether any were omitted for lack of time.
 
-        :param is_unfinished: its last run has stopped, and only the exit checklist shows what is left to do.
+        :param is_unfinished: The cluster's last run stopped early. The facts for the exit checklist are then
+            gathered too, because only that checklist shows what is left to do.
         """
         request = select_active_layout(build_request(config), observed)
         self.minions, self.is_cut_short = request.minions, False

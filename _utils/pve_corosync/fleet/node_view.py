@@ -1,4 +1,4 @@
-"""The networks without a link, as one node sees them when no master directs its pings. Pure."""
+"""The state of networks that have no Corosync link, from one node's own pings, without a master. Pure."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from pve_corosync.pillar.layout import Layout
 
 
 def add_pings(facts: dict, layout: Layout, ping: Callable[[list], dict], with_spares: bool = False) -> dict:
-    """Return a node's facts with the pings on the networks that are in use and have no link.
+    """Return a node's facts, plus pings on the networks that are in use but have no Corosync link.
 
-    :param ping: ``corosync.ping`` of that node.
-    :param with_spares: if anything is in doubt, add the other networks, to which a failover may lead.
+    :param ping: The node's function ``corosync.ping``.
+    :param with_spares: Also ping the unused networks without a link, to which a failover may lead. This
+        happens only if a link is down, or if a network without a link is in use or was abandoned.
     """
     view = _view_networks(facts, layout)
     unlinked = [name for name, usage in view.usage.items() if not usage.links]
@@ -26,7 +27,10 @@ def add_pings(facts: dict, layout: Layout, ping: Callable[[list], dict], with_sp
 
 
 def list_paths(facts: dict, layout: Layout) -> list[tuple[str, str, bool]]:
-    """Return network, peer and whether it is up, for what is known of the networks in use without a link."""
+    """Return ``(network, peer, is_up)`` for the networks that are in use but have no Corosync link.
+
+    A path whose state is unknown is omitted.
+    """
     view = _view_networks(facts, layout)
     paths = []
     for name, usage in view.usage.items():
@@ -38,7 +42,10 @@ def list_paths(facts: dict, layout: Layout) -> list[tuple[str, str, bool]]:
 
 
 def _view_networks(facts: dict, layout: Layout) -> reach.NetworkView:
-    """Return the view between a node and the other members of its partition, which report nothing."""
+    """Return the state of the networks between a node and the other members of its partition.
+
+    Only this node's facts are known.
+    """
     node = Node(facts["node"], facts)
     peers = [name for name, row in layout.nodes.items() if row.nodeid in node.members]
     cluster = Cluster({name: Node(name, {}) for name in peers} | {node.name: node})
