@@ -1,4 +1,4 @@
-"""The pillar's ``failback: auto``: whether this highstate ends a failover."""
+"""Deciding whether this highstate fails back, if the pillar has ``failback: auto``."""
 
 from __future__ import annotations
 
@@ -29,8 +29,8 @@ class FailbackDecision(TypedDict):
     """Whether highstate fails back now."""
 
     due: bool
-    waits_for: str  #: see ``FailbackWait.reason``; or ``tasks``
-    text: str  #: why it waits
+    waits_for: str  #: the code of the obstacle: a ``FailbackWait.reason``, or ``tasks`` for running tasks
+    text: str  #: why the failback waits, as a message
 
 
 NO_FAILBACK: FailbackDecision = {"due": False, "waits_for": "", "text": ""}
@@ -39,15 +39,19 @@ NO_FAILBACK: FailbackDecision = {"due": False, "waits_for": "", "text": ""}
 def decide_failback(
     minion: LocalMinion, skip: Collection[str], failures: tuple[type[Exception], ...], keeps_note: bool
 ) -> FailbackDecision:
-    """Test the networks of the pillar's layout if a failover is pinned and the pillar asks for its end.
+    """Return whether highstate fails back now, after testing the networks of the pillar's layout.
 
-    :param failures: what the minion's functions raise on purpose.
-    :param keeps_note: store what was seen, so that a later check can tell for how long it has lasted.
+    No failback is due unless the pillar has ``failback: auto``, the cluster has failed over and this node has
+    quorum.
+
+    :param failures: The exception types with which the minion's Salt functions report an expected failure.
+    :param keeps_note: Store the state of the networks, so that a later check knows for how long they have
+        been stable.
     """
     try:
         host = minion.functions["corosync.node_name"]()
         request = minion.build_request(minion.load_pillar()[0], host, skip=skip)
-    except (RunError, reader.LayoutError):  # ``corosync.apply`` reports it
+    except (RunError, reader.LayoutError):  # ``corosync.apply`` reports the error
         return NO_FAILBACK
     if request.config.failback != "auto":
         return NO_FAILBACK
@@ -64,13 +68,14 @@ def decide_failback(
 
     wait, view = judge(observed)
     if wait.period:
-        # facts that came over ssh have no bursts, so an exchange must measure the paths between the peers
+        # Facts that came over ssh lack the key ``bursts`` (results of test packets), and a path is measured
+        # only if one of its nodes has that key. Add it, so that the paths between peers are measured.
         peers = [node.with_facts(bursts=node.bursts) for node in observed.answered.values()]
         wait, view = judge(complete_facts(request, backend, observed.with_nodes(*peers), is_patient=True))
     if wait.period and keeps_note:
         try:
             files.write_json(files.path(runs.STABLE), wait.period)
-        except OSError as exc:  # the other nodes take notes too
+        except OSError as exc:  # not fatal: the other nodes store the stable period too
             log.warning("%s", files.why(exc))
     if not wait.reason and (work := find_work(request, backend, observed)):
         text = format_message("auto-failback/tasks", what=describe_tasks(work))

@@ -1,4 +1,8 @@
-"""The layout that highstate enforces: the one that a failover has pinned, or else the configured one."""
+"""The layout that highstate enforces: the failover's layout while a failover lasts, else the pillar's.
+
+The nodes keep a *record* of the layout that the last run reached. The record of a failover *pins* its layout
+until the failback.
+"""
 
 from __future__ import annotations
 
@@ -14,21 +18,25 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.run.request_commands import format_master_command
 
-#: the pauses before each attempt to read the members' records. A member refuses ssh while its own highstate
-#: restarts pve-cluster, since root's keys are in /etc/pve. The pauses grow, to keep refused logins few.
+#: seconds to pause before each attempt to read the other members' layout records. A member refuses ssh while
+#: its own highstate restarts pve-cluster, since root's keys are in /etc/pve. The pauses grow, so that there
+#: are few refused logins.
 ASK_AFTER_S = (0, 3, 6, 12)
 
 
 def select_enforced_layout(
     request: NodeRequest, observed: Cluster, home: bool = False, takes_edits: bool = False
 ) -> tuple[NodeRequest, dict | None]:
-    """Return the request for the layout that highstate enforces: the pinned or the configured one.
+    """Return the request for the layout to enforce: that of a lasting failover, or the configured layout.
 
-    :param home: the state fails back automatically, as does a state that names a layout. Every highstate
-        repeats this without a new decision, so a planned failover still lasts until it expires.
-    :param takes_edits: a derived failover takes over the pillar's edits, while all nodes have quorum.
-    :returns: the request, and the layout record with the failback command (None for the configured layout).
-        If there is an edit, the record's ``edit`` says why it waits, or is "".
+    :param home: Fail back, instead of keeping the failover's layout. A state that names a layout does so too.
+        A planned failover is still kept until it expires, because every highstate repeats these arguments
+        without a new decision by the operator.
+    :param takes_edits: Apply later edits of the pillar to the derived layout of a failover, provided that all
+        nodes have quorum.
+    :returns: The request, and the failover's layout record with the failback command (None for the configured
+        layout). If the pillar was edited, the record's ``edit`` is why the edit must wait, or "" if the
+        request includes the edit.
     """
     config = rebase_config(request.config, observed, anew=True)
     request = replace(request, config=config)
@@ -49,7 +57,7 @@ def select_enforced_layout(
 
 
 def check_record(request: NodeRequest, observed: Cluster, home: bool = False) -> list[Finding]:
-    """Return an error if the enforced layout depends on a record that cannot be read.
+    """Return an error if the layout to enforce depends on a layout record that cannot be read.
 
     Taking the pillar's layout instead could undo a failover.
     """
@@ -70,9 +78,10 @@ def check_record(request: NodeRequest, observed: Cluster, home: bool = False) ->
 
 
 def check_members_answered(request: NodeRequest, observed: Cluster) -> list[Finding]:
-    """Return an error if a member's record is missing from the observation: it may be the newest.
+    """Return an error if a member of this node's partition has not answered.
 
-    A failover ends with quorum, so among the members of a quorum at least one has its record.
+    That member may have the newest layout record. A failover ends with quorum, so at least one member of any
+    quorum has the failover's record.
     """
     members = request.get_local_node(observed).members
     unread = [

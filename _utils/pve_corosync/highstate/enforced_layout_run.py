@@ -23,8 +23,8 @@ from pve_corosync.run.survey import complete_facts
 class HighstateRun(NodeRun):
     """A run on one node to the layout that highstate enforces.
 
-    :param home: see :func:`.enforced_layout.select_enforced_layout`.
-    :param options: those of :class:`NodeRun`.
+    :param home: Fail back; see :func:`.enforced_layout.select_enforced_layout`.
+    :param options: The arguments of :class:`NodeRun`.
     """
 
     def __init__(self, request: NodeRequest, backend: NodeBackend, home: bool = False, **options: Any):
@@ -32,7 +32,8 @@ class HighstateRun(NodeRun):
         self.by = HIGHSTATE
         self.home = home
         self.rejoin_only = False
-        #: the failover that ``failback: auto`` ends with this run, and the version at the first check.
+        #: ``pin`` is the record of the failover that this run ends because of ``failback: auto``.
+        #: ``first_version`` is this node's ``config_version`` at the run's first check.
         self.pin: LayoutRecord | None = None
         self.first_version = 0
 
@@ -49,7 +50,8 @@ class HighstateRun(NodeRun):
                 self.pin = find_pin(self.request.config, self.observed)
                 self.first_version = self.first_version or self.local_node.version
                 if self.pin and self.local_node.version != self.first_version:
-                    self.home, self.pin = False, None  # another node has tried meanwhile, and rolled back
+                    # another node has tried the failback meanwhile, and rolled it back
+                    self.home, self.pin = False, None
             self.request, away = select_enforced_layout(
                 self.request, self.observed, self.home, takes_edits=not self.degraded
             )
@@ -59,12 +61,16 @@ class HighstateRun(NodeRun):
             self.report["layout"] = self.request.layout.name
 
     def stage_plan(self, plan: Plan, nodes: Sequence[str], rollback: dict | None = None) -> list[Finding]:
-        """Count an automatic failback as a relapse until it has succeeded: the run may not live to fail."""
+        """Stage a plan. Before an automatic failback, first record that failback as failed.
+
+        The count ``relapses`` lengthens the wait before the next failback. It is raised in advance, because
+        the run may be killed before it can record a failure.
+        """
         if self.pin:
             attempted = self.pin.to_dict() | {"relapses": (self.pin.relapses or 0) + 1}
             self.give_back([self.node_name], reached=attempted)
         failed = super().stage_plan(plan, nodes, rollback)
-        if self.pin and failed:  # the network was not tried
+        if self.pin and failed:  # staging failed, so the network was not tried: restore the count
             self.give_back([self.node_name], reached=self.pin.to_dict())
         return failed
 
@@ -73,7 +79,7 @@ class HighstateRun(NodeRun):
         return super().build_record(version, wanted)
 
     def _report_missing_members(self) -> None:
-        """Warn of the pillar's nodes that the effective layout has left out, as after ``pvecm delnode``."""
+        """Warn of nodes that are in the pillar but not in the cluster, as after ``pvecm delnode``."""
         configured = self.request.config.get_layout(self.request.layout.name)
         missing = configured.nodes.keys() - self.request.layout.nodes.keys() - {*self.request.skip}
         for item in members(self.observed.toward(configured, self.request.skip)):
@@ -81,12 +87,15 @@ class HighstateRun(NodeRun):
                 self.add_findings(item | {"severity": "warning"})
 
     def _report_warnings(self) -> None:
-        """Add the rules' warnings on the cluster as a change has left it; those of its plan are outdated."""
+        """Check the rules again after a change, and add their warnings: the plan's warnings are outdated."""
         findings = all_rules.check(self.request.view(self.observed))
         self.add_findings(*(item for item in findings if item["severity"] == "warning"))
 
     def final_report(self) -> Report:
-        """If a change has failed, name the master's command: the state's result is read there."""
+        """Return the report. If a change failed midway, add the fault and the command to type on the master.
+
+        The command is for the master because the operator reads the state's result there.
+        """
         self._report_missing_members()
         if self.result == "reached" and not self.joined:
             self._report_warnings()

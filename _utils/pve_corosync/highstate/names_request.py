@@ -1,4 +1,4 @@
-"""The request by which highstate moves the names, once it has asked the other nodes."""
+"""Checking with the other nodes to which layout highstate should move the node names."""
 
 from __future__ import annotations
 
@@ -18,11 +18,12 @@ from pve_corosync.rules.pillar_match import check_name_addresses
 def confirm_request(
     request: NodeRequest, functions: Mapping[str, Callable]
 ) -> tuple[NodeRequest, list[Finding]]:
-    """Return the request by the records and addresses of all nodes, and the findings on its move.
+    """Ask all nodes; return the request with the layout to enforce, and the findings on moving the names.
 
-    This node's own record is old if it has missed a run. A state that names a layout needs no record.
+    This node's own layout record is outdated if it has missed a run, so the records of the other members are
+    read too. A state that names a layout needs no record.
 
-    :param functions: ``__salt__``.
+    :param functions: Salt's ``__salt__``.
     """
     for pause in enforced_layout.ASK_AFTER_S:
         time.sleep(pause)

@@ -1,4 +1,8 @@
-"""Highstate's fast path: try :mod:`.noop_proof` on this node's facts, and store the note that it needs."""
+"""Highstate's fast path: proving from this node's facts alone that there is nothing to do.
+
+:mod:`.noop_proof` has the proof. This module gathers its input, and stores the note from the last full check,
+which the proof relies on.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,7 @@ from pve_corosync.pillar import last_good, reader
 
 log = logging.getLogger(__name__)
 
-#: the note of the last full check that found nothing to do.
+#: the file with this node's state at the last check of all nodes that found nothing to do.
 NOTE_FILE = f"{files.STATE_DIR}/proof.json"
 
 
@@ -53,8 +57,8 @@ def check_noop(minion: LocalMinion, layout: str | None, hold: bool, home: bool) 
 
 
 def save_note(note: dict) -> None:
-    """Store the note of a full check that found nothing to do."""
+    """Store this node's state after a check of all nodes found nothing to do, for :func:`check_noop`."""
     try:
         files.write_json(files.path(NOTE_FILE), note)
-    except OSError as exc:  # the next highstate makes a full check again
+    except OSError as exc:  # harmless: the next highstate checks all nodes again
         log.warning("%s: %s", NOTE_FILE, exc)

@@ -17,13 +17,13 @@ RESEND_S = 15.0
 #: seconds for the master's first response: its reactor starts a runner, which looks up the pillar.
 RESPONSE_TIMEOUT_S = 60
 CHECK_REACTOR = "is its reactor configured (master.md in the manual)?"
-#: the master's responses that end a rebuild well.
+#: the results in the master's response that mean a successful rebuild.
 SUCCESSES = ("rebuilt", "already")
 
 
 @dataclass(frozen=True)
 class RebuildOutcome:
-    """What became of a request, for the state's result."""
+    """The outcome of a request for a rebuild, from which the state builds its result."""
 
     comment: str = ""
     changes: dict = field(default_factory=dict)  #: empty unless the node has joined, or would join
@@ -33,13 +33,14 @@ class RebuildOutcome:
 def request_rebuild(
     functions: Mapping[str, Callable], report: Report, timeout: float, test: bool
 ) -> RebuildOutcome:
-    """Ask the master to join this node if it is freshly installed, and wait for the end of its work.
+    """Ask the master to join this node if it is freshly installed, and wait until the master has finished.
 
-    The comment has the master's report, with its warnings: the operator may see no other screen.
+    The outcome's comment includes the master's report and warnings, because the state's output may be all
+    that the operator sees.
 
-    :param functions: ``__salt__``.
-    :param report: of ``corosync.apply`` on this node.
-    :param timeout: seconds to wait for the join; with 0, no request is sent.
+    :param functions: Salt's ``__salt__``.
+    :param report: The report of ``corosync.apply`` on this node.
+    :param timeout: Seconds to wait for the join; with 0, no request is sent.
     """
     not_member = next((item for item in report["findings"] if item["code"] == "alone-not-member"), None)
     if not_member is None or not timeout:
@@ -53,7 +54,7 @@ def request_rebuild(
         return RebuildOutcome(wrap_comment(text), changes)
     sent_at = time.time()
     earlier = functions["corosync.rebuild_heard"](max(0.0, sent_at - timeout))
-    if earlier and earlier["result"] == "begun":  # for a highstate that was interrupted
+    if earlier and earlier["result"] == "begun":  # an interrupted highstate has already started the rebuild
         sent_at = earlier["time"]
 
     def send_request() -> bool:
@@ -65,7 +66,8 @@ def request_rebuild(
         return RebuildOutcome(wrap_comment(text))
     has_joined, response = _wait_for_master(functions, node, sent_at, timeout, send_request)
     result = response["result"] if response else ""
-    is_complete = has_joined and result in ("", *SUCCESSES)  # without a response, an operator has rebuilt it
+    # If the node has joined although the master never responded, an operator has rebuilt it.
+    is_complete = has_joined and result in ("", *SUCCESSES)
     if is_complete:
         outcome = f"{node} has joined"
     elif result not in ("", "begun"):

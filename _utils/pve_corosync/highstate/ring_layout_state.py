@@ -13,7 +13,8 @@ from pve_corosync.pillar import last_good
 from pve_corosync.render import state_comments
 from pve_corosync.report import Report
 
-#: codes of the warnings that the state's comment has, and of those that the state of the names mends.
+#: codes of warnings that are omitted from the state's ``warnings``. Those of IN_COMMENT are in its comment
+#: instead. Those of OF_NAMES are resolved by the later state that moves the node names.
 IN_COMMENT = (last_good.INVALID, "node-not-in-cluster")
 OF_NAMES = (
     "name-astray",
@@ -33,11 +34,11 @@ def enforce_layout(
 ) -> dict[str, Any]:
     """Bring the cluster to a layout unless this node can prove that it is active; return the state's result.
 
-    Its extra key ``has_backup`` is true if a backup link is left.
+    The result has the extra key ``has_backup``, which is true if a backup link remains.
 
-    :param functions: ``__salt__``.
-    :param options: the state's arguments for ``corosync.apply``.
-    :param rebuild_timeout: seconds that a reinstalled node waits to be joined to its cluster.
+    :param functions: Salt's ``__salt__``.
+    :param options: The state's arguments for ``corosync.apply``.
+    :param rebuild_timeout: Seconds that a reinstalled node waits to be joined to its cluster.
     """
     proof = None
     if not options["degraded"] and not options["skip"]:
@@ -53,7 +54,7 @@ def enforce_layout(
         if failback:
             result = _build_result(failback, test)
             return result | {"comment": _join(waiting, result["comment"])}
-        # another node may have begun the failback since the proof
+        # another node may have begun the failback since the layout was proved to be active
         is_proved = is_proved and decision["waits_for"] != "run"
     if proof and is_proved:
         text = f"already active (config_version {proof['version']})"
@@ -68,7 +69,8 @@ def enforce_layout(
         refused: Report = {"result": "refused", "findings": pillar_errors, "summary": refusal([])}
         return _build_result(refused, test)
     if is_edit_refused:
-        # the failover works without the edit, and the states of the names must still run
+        # Do not fail the state: the failover's layout works without the pillar's edit, and the states that
+        # move the node names must still run.
         reason = state_comments.wrap_comment(_describe_refusal("edit/refused", report))
         return {"comment": _join(*state_comments.format_pinned_layout(report["away"]), reason, waiting)}
     rebuild = request_rebuild(functions, report, rebuild_timeout, test)
@@ -100,14 +102,21 @@ def remove_backup_link(
 
 
 def _complete_options(layout: str | None, options: dict[str, Any]) -> dict[str, Any]:
-    """A failover that is written as a state pins its layout, like any other failover."""
+    """Return the state's options plus the arguments ``hold`` and ``names`` of ``corosync.apply``.
+
+    ``hold`` is off only for a state that names a layout with ``degraded``. Such a state is a failover, so its
+    layout must be recorded as lasting, like that of any other failover.
+    """
     return options | {"hold": not (layout and options["degraded"]), "names": False}
 
 
 def _is_only_edit_refused(
     functions: Mapping[str, Callable], layout: str | None, options: dict[str, Any], report: Report
 ) -> bool:
-    """Return whether a refused run would pass without the pillar's edit, which a degraded run leaves out."""
+    """Return whether a run was refused only because of an edit of the pillar during a failover.
+
+    The test is a preview with ``degraded=True``, which ignores the edit.
+    """
     if report["result"] != "refused" or (report.get("away") or {}).get("edit") != "":
         return False
     unedited: Report = functions["corosync.apply"](layout, test=True, **options | {"degraded": True})
@@ -115,9 +124,11 @@ def _is_only_edit_refused(
 
 
 def _has_later_work(functions: Mapping[str, Callable], layout: str | None, report: Report) -> bool:
-    """Return whether the states that require the links have a part of a failover to finish on this node.
+    """Return whether later states must still finish a failover on this node.
 
-    Only for their sake does the state succeed by the last good pillar although it has nothing to do.
+    Their work is the node names, the certificate and host key, and the removal of a backup link. They require
+    this state. So if the pillar is invalid and the links need no change, this state succeeds with the last
+    good pillar only if they have work left.
     """
     later = [name for name in ("pve_node.hold_primary", "pve_node.hold_trust") if name in functions]
     return bool(report.get("backup_links")) or any(
@@ -128,7 +139,7 @@ def _has_later_work(functions: Mapping[str, Callable], layout: str | None, repor
 def _try_failback(
     functions: Mapping[str, Callable], options: dict[str, Any], test: bool
 ) -> tuple[Report | None, str]:
-    """Fail back; return the report unless that is refused, and the sentence on what has happened."""
+    """Try the failback; return its report (None if it was refused) and a sentence for the state's comment."""
     report: Report = functions["corosync.apply"](None, test=test, **options | {"home": True})
     if report["result"] != "refused":
         key = {"reached": "done", "already": "done", "test": "test"}.get(report["result"], "failed")
