@@ -13,40 +13,45 @@ from pve_corosync.plan import phases
 from pve_corosync.report import PastRun
 from pve_corosync.results import BROKEN_OFF, UNDER_WAY, Result
 
-#: result, in older journals, of links that the watch staged but did not need; other phases take precedence
+#: a result in older journals: the watch staged a link change, but did not need it. Such a phase is ignored if
+#: the run has other phases.
 WITHDRAWN = "withdrawn"
-#: the last and the first phase of an orchestration to a layout, and the phase of a quorum device.
+#: names of phases in a journal: the last and the first of a layout change, and that of a QDevice change.
 LAST_PHASE = phases.PHASES["verify"]
 LINKS_PHASE = phases.PHASES["apply"]
 DEVICE_PHASE = "quorum device"
-#: the only phase of a run by which the watch changes the timers of ``leave_lossy_links``.
+#: the only phase of a run in which the watch changes the strict ping settings of ``leave_lossy_links``.
 TIMERS_PHASE = "link timers"
-#: the same of one by which it brings back a node that it has skipped.
+#: the only phase of a run in which the watch rejoins a node that it had skipped.
 REJOIN_PHASE = "rejoin"
-#: single-phase operations on members; the journal's first line has the node names, or the VMID.
+#: operations on members, each with a single phase. The journal's first line has the operation as a key, with
+#: the node names or the VMID as its value.
 MEMBER_OPERATIONS = ("rebuild", "remove", "reboot", "recover")
-#: ``{(phase, result): passed}`` of the phases that test whether a layout's links connect.
+#: ``{(phase, result): whether the test passed}`` for the phases that show whether a layout's links connect.
 LINK_TESTS = {("probe", "done"): True, ("probe", "failed"): False, (LINKS_PHASE, "reached"): True}
-#: the event that marks a test of the active layout, which proves nothing about a later change to it.
+#: the journal event of a rehearsal whose layout is already active. Such a rehearsal does not prove that a
+#: later change to that layout would work.
 ACTIVE = "the layout is active"
-#: the event by which a node's run corrects the layout of its first line, once it has the facts.
+#: the journal event with the layout that a node's run has selected from the facts. It corrects the layout in
+#: the journal's first line.
 SELECTED = "selected"
-#: the event by which a run stops waiting for the nodes, because a network has failed.
+#: the journal event of a run that stops waiting for the nodes, because a network has failed.
 OUTAGE = "outage"
-#: the event by which a run leaves the cluster's lock to another.
+#: the journal event of a run that gives up the cluster's lock to another run.
 DISPLACED = "displaced"
-#: seconds within which a run can continue the previous one: the watch retries after 10 minutes at most.
+#: the longest gap in seconds after which a run still counts as a retry of the previous run. The watch retries
+#: after 10 minutes at most.
 MAX_RETRY_GAP_S = 660
-#: seconds after which the same command starts anew instead of resuming.
+#: seconds after which repeating a command starts anew, instead of resuming the unfinished run.
 RESUME_WINDOW_S = 4 * 3600
 
 
 def summarize_run(lines: list[dict], has_ended: bool) -> PastRun:
     """Return the summary of one run.
 
-    :param lines: the journal of the run, in order; not empty.
-    :param has_ended: whether the run is no longer running; a journal without an end then means an
-    interruption.
+    :param lines: The journal of the run, in order; not empty.
+    :param has_ended: Whether the run is no longer running. A journal without an ``ended`` line then means
+        that the run was interrupted.
     """
     first = lines[0]
     rows = _list_phases(lines)
@@ -81,7 +86,10 @@ def summarize_run(lines: list[dict], has_ended: bool) -> PastRun:
 
 
 def _find_layout(rows: list[dict]) -> str:
-    """Return the layout of the last link change but a rollback: a failover may go on to a second one."""
+    """Return the layout of the run's last link change, ignoring rollbacks; "" if there is none.
+
+    A run can have several link changes, because a failover may switch to a second layout.
+    """
     changes = [row for row in rows if row["phase"] == LINKS_PHASE and not row["rollback"]]
     return changes[-1]["layout"] if changes else ""
 
@@ -99,18 +107,22 @@ def is_preview(run: PastRun) -> bool:
 
 
 def find_unfinished_run(past: Iterable[PastRun], now: float) -> PastRun | None:
-    """Return the last run that changed something, if it did not succeed, or else the run that it displaced.
+    """Return the run that was left unfinished and still needs to be completed, or None.
 
-    :param past: runs as :func:`summarize_run` returns them, the newest first. :param now: seconds of the
-    epoch.
+    This is the last run that changed something, if it did not succeed. After a successful layout change, it
+    can be a recent earlier run that had to give up the cluster's lock, such as a reboot that a failover
+    displaced.
+
+    :param past: The runs as :func:`summarize_run` returns them, the newest first.
+    :param now: The current time in seconds since the epoch.
     """
     is_last = True
     for run in past:
         phases_of_run = {row["phase"] for row in run.get("phases") or ()}
         if run["result"] == "refused" or is_preview(run) or phases_of_run in ({"probe"}, {LAST_PHASE}):
-            continue  # it changed nothing
+            continue  # this run changed nothing
         if phases_of_run in ({TIMERS_PHASE}, {REJOIN_PHASE}):
-            continue  # it completes no other run, and the watch repeats it
+            continue  # such a run of the watch finishes no earlier run, and the watch retries it itself
         is_open = results.is_unfinished(run["result"])
         is_old = now - run["begun_at"] > RESUME_WINDOW_S
         if is_open and is_last:
@@ -123,12 +135,12 @@ def find_unfinished_run(past: Iterable[PastRun], now: float) -> PastRun | None:
 
 
 def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | None:
-    """Return ``{"at", "ok", "summary", "codes"}`` of the last test of a layout; None without one.
+    """Return ``{"at", "ok", "summary", "codes"}`` of the last test of a layout's links, or None.
 
-    A test that passed proves nothing if the layout has other addresses or ports now. One that failed counts
-    until it is repeated.
+    A rehearsal is a test, and so is a successful change to the layout. A passed test no longer counts if the
+    layout has other addresses or ports now. A failed test counts until the layout is tested again.
 
-    :param past: runs as :func:`summarize_run` returns them, the newest first.
+    :param past: The runs as :func:`summarize_run` returns them, the newest first.
     """
     for run in past:
         for phase in reversed(run.get("phases") or ()):
@@ -145,8 +157,8 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
 def is_continuation(lines: list[dict], previous: list[dict]) -> bool:
     """Return whether a run continues the previous run of its cluster, during the same outage.
 
-    A failover that stopped is retried. The watch of earlier releases moved the links in one run, and did the
-    rest in another.
+    That happens when a failover that stopped is retried. Also, the watch of earlier releases moved the links
+    in one run, and did the rest in another.
     """
     first = lines[0]
     last = previous[-1]
@@ -188,7 +200,12 @@ def _list_phases(lines: list[dict]) -> list[dict]:
 
 
 def _supersede(rows: list[dict], result: Result) -> None:
-    """Let the result of a link change to another layout stand for the phases of the layout before it."""
+    """Update the results of the phases for a layout that the run gave up in favor of another layout.
+
+    :param rows: The link change to the first layout, and the phases after it. They are changed in place.
+    :param result: The result of the link change to the other layout. If that succeeded, the failures of the
+        later phases count as done.
+    """
     links, *later = rows
     links["result"] = results.combine_attempts(links["result"], result)
     for row in later:

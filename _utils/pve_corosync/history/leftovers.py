@@ -1,4 +1,4 @@
-"""What recent runs may have left at work on the nodes, according to their journals. Pure."""
+"""Jobs and reboots of recent runs that may still be in progress on the nodes, by the journals. Pure."""
 
 from __future__ import annotations
 
@@ -7,18 +7,19 @@ from dataclasses import dataclass, field
 
 from pve_corosync.history.journal import DISPLACED, OUTAGE
 
-#: seconds for which such work may go on: a join waits for quorum, and a server takes minutes to reboot.
+#: seconds for which a stopped run's job or reboot may continue: a join waits for quorum, and a server takes
+#: minutes to reboot.
 LEFTOVER_S = 600
-#: the events before the call that reboots a node, and after it has answered with a new boot ID.
+#: the journal events before a node is told to reboot, and after that node has answered with a new boot ID.
 REBOOT_BEGINS = "reboot begins"
 REBOOTED = "rebooted"
 
 
 @dataclass(frozen=True)
 class Leftovers:
-    """The reasons to ask the nodes what they are doing."""
+    """The work of earlier runs that may still be in progress on the nodes; false if there is none."""
 
-    has_jobs: bool = False  #: a run has stopped without waiting for its last call
+    has_jobs: bool = False  #: a run stopped without waiting for its last Salt job, which may still be running
     reboots: dict[str, str] = field(default_factory=dict)  #: ``{node: its boot ID before the reboot}``
 
     def __bool__(self) -> bool:
@@ -26,10 +27,10 @@ class Leftovers:
 
 
 def find_leftovers(journals: Iterable[list[dict]], own_jid: str, now: float) -> Leftovers:
-    """Return what the runs of the last :data:`LEFTOVER_S` may have left.
+    """Return the jobs and reboots that runs of the last :data:`LEFTOVER_S` seconds may have left running.
 
-    :param journals: the lines of each run, the newest run first.
-    :param own_jid: the run that asks, whose journal has no end yet.
+    :param journals: The lines of each run, the newest run first.
+    :param own_jid: The job ID of the calling run. Its journal has no end yet, which is not an interruption.
     """
     has_jobs = False
     last_lines: dict[str, dict] = {}
