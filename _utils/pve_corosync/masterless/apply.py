@@ -34,7 +34,8 @@ from pve_corosync.run.write_guards import check_guards, find_guard, release_guar
 def apply_on_node(run: NodeRun) -> Report:
     """Bring this node's cluster to a layout as far as one node can, and return the report.
 
-    The run may replace the verdict on the cluster, which would only repeat the command that was just typed.
+    The report normally has status's verdict on the cluster. The run may replace or drop that verdict, which
+    would only recommend the command that was just typed.
     """
     with run.recorded(by=run.by if run.by == HIGHSTATE else "console"):
         findings = run.refresh_and_select_layout()
@@ -83,7 +84,10 @@ def apply_on_node(run: NodeRun) -> Report:
 
 
 def _stay_out(run: NodeRun) -> Result:
-    """End the run of a skipped node. On a fresh one it fails, because the later states need a cluster."""
+    """End the run without a change, because the pillar skips this node.
+
+    On a freshly installed node the run is refused, because the later states need a cluster.
+    """
     run.joined = True
     run.verdict = {}
     if not run.local_node.fresh:
@@ -93,39 +97,47 @@ def _stay_out(run: NodeRun) -> Result:
 
 
 def _begins_name_move(run: NodeRun) -> bool:
-    """Return whether the names follow this run's links: in the run itself, or in later states."""
+    """Return whether the node names will be moved after this run's links, by this run or by later states."""
     if run.test or run.rejoin or run.follows_peer or run.local_node.rolls_back:
         return False
     return run.keep_backup or run.names is not NameScope.NONE
 
 
 def _find_manual_work(run: NodeRun) -> Finding | None:
-    """Return why a highstate must not act. Whoever types a command has decided that already."""
+    """Return a finding if highstate would undo an operator's manual work, such as ``pvecm expected``.
+
+    A typed command is not checked, because its operator has decided to act.
+    """
     if run.by != HIGHSTATE:
         return None
     return find_manual_work(run.observed, run.local_node, run.request.console.command(commands.REJOIN))
 
 
 def _ends_change(run: NodeRun, result: Result) -> bool:
-    """Return whether a run completes a change, or repeats one that was interrupted after its last step."""
+    """Return whether this run has completed a change, so that the write guards can be released.
+
+    That includes repeating a change that was interrupted after its last step.
+    """
     if run.follows_peer or run.joined or run.test:
         return False
-    if result == "already" and run.by != HIGHSTATE:  # a highstate may come between the phases of a live run
+    # not in a highstate, which may run between two phases of a run that still needs the guards
+    if result == "already" and run.by != HIGHSTATE:
         return bool(find_guard(run.request, run.observed))
     return result == "reached"
 
 
 def _finish(run: NodeRun, result: Result) -> Result:
-    """Record the layout and have the names follow it, if they are asked for; return the run's result."""
+    """Record the layout and, if requested, move the node names to it; return the run's result."""
     if run.test:
         return result if run.names is NameScope.NONE else node_names.preview_names(run, result)
     run.save_layout_record()
     if run.names is NameScope.NONE:
         return result
-    # a node that has executed only its local step leaves the others to the node that finished the links
+    # If this node only did its local step, the node that finished the links asks the peers to move names.
     is_finished_elsewhere = bool(run.acts) and not (run.last_plan and run.last_plan.steps)
     result = node_names.move_names(run, result, run.names is NameScope.ALL and not is_finished_elsewhere)
-    if run.request.config.failback == "auto":  # it waits for this
+    # An automatic failback waits until the layout record says that the failover has finished.
+    if run.request.config.failback == "auto":
         run.save_layout_record(has_moved_names=True)
         if is_success(result) and not run.follows_peer:
             seen = complete_facts(run.request, run.backend, run.backend.gather()[0])
@@ -134,7 +146,7 @@ def _finish(run: NodeRun, result: Result) -> Result:
 
 
 def _remove_backup_link(run: NodeRun, result: Result) -> Result:
-    """Remove the backup link if all names have moved; over salt-ssh, the last node does that."""
+    """Remove the backup link if all node names have moved. Over salt-ssh, the last node to move does so."""
     if not find_backup_links(run.observed, run.request.layout):
         return result
     if phases.movers(run.request.view(run.observed)):

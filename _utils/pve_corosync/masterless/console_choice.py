@@ -1,7 +1,7 @@
-"""What a console makes of a command that leaves the layout, or the names, open. Pure.
+"""Choosing the layout, and whether node names move, if a command on a node's console does not say. Pure.
 
-Each console sees the networks from its own node, so two may prefer different substitutes. The first one
-decides, and the others join its failover.
+Each node sees the networks differently, so two consoles may prefer different spare networks. The first
+console decides, and the others join its failover.
 """
 
 from __future__ import annotations
@@ -23,7 +23,11 @@ from pve_corosync.run.layout_choice import LayoutChoice, choose_layout
 
 
 def choose_on_console(request: NodeRequest, observed: Cluster) -> LayoutChoice:
-    """Return the layout of ``corosync.apply degraded=True``; see ``run.layout_choice.choose_layout``."""
+    """Choose the failover's layout for ``corosync.apply degraded=True``.
+
+    A failover that this node or a peer has begun takes precedence. Otherwise
+    ``run.layout_choice.choose_layout`` decides.
+    """
     if begun := find_begun_failover(request, observed):
         return LayoutChoice(begun.layout.name)
     if layout := _find_peers_failover(request, observed):
@@ -34,9 +38,11 @@ def choose_on_console(request: NodeRequest, observed: Cluster) -> LayoutChoice:
 def join_other_console(
     request: NodeRequest, observed: Cluster, known: LayoutRecord | None
 ) -> LayoutChoice | None:
-    """Return the failover that another run has completed since this one chose its layout, if that one works.
+    """Return the layout of a failover that another run has completed since this run chose its own.
 
-    :param known: the newest record at the time of the choice.
+    The result is None if there is no such failover, or if its layout still relies on a network that is down.
+
+    :param known: The newest layout record at the time of this run's choice.
     """
     pin = pinned_layout.find_pin(request.config, observed)
     if not pin or pin.layout == request.layout.name or (known and known.run == pin.run):
@@ -47,21 +53,22 @@ def join_other_console(
 
 
 def is_return(request: NodeRequest, observed: Cluster) -> bool:
-    """Return whether a request ends a failover in which a console has moved the names.
+    """Return whether a request is the failback of a failover in which a console moved the node names.
 
-    Another node may have begun the return, so the records of this node and of those that lag count too.
+    Another node may have begun the failback and written a newer record. So the records of this node and of
+    the nodes whose names have not moved back count too.
     """
     nodes = request.node_name, *phases.movers(request.view(observed))
     newest = observed.find_newest_note(request.config.cluster_name)
     records = newest, *(observed.answered[name].reached for name in nodes)
     target = request.layout.name
     failovers = {record.layout for record in records if record and _has_moved_names(record)} - {target}
-    # the pillar names the target, or was set to the failover's layout
+    # the pillar's ``layout`` must be either the target, or the failover's layout
     return bool(failovers) and request.config.default_layout in {target, *failovers}
 
 
 def _has_moved_names(record: LayoutRecord) -> bool:
-    if record.console is None and record.derived is not None:  # of 0.5.0
+    if record.console is None and record.derived is not None:  # a record that release 0.5.0 wrote
         return record.layout != record.wanted and compat.is_signed_on_node(record.by)
     return bool(record.console)
 

@@ -1,8 +1,9 @@
 """A layout change from one node whose Corosync is running.
 
-With quorum, the node makes the change for all nodes through the cluster file, with the same parts as a
-master's run (``run.layout_run``). Without quorum, with nodes cut off, or on an unstable network, a degraded
-run first executes this node's local step (:mod:`.local_step`) and waits for the others to do theirs.
+With quorum, the node makes the change for all nodes through the cluster file (/etc/pve/corosync.conf), with
+the same code as a master's run (``run.layout_run``). Without quorum, with nodes cut off, or on an unstable
+network, a run with ``degraded=True`` first executes this node's local step (:mod:`.local_step`), and waits
+for the other nodes to do theirs.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ from pve_corosync.run.steady_links import await_steady_links
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
 
-#: seconds for the peers to block a link, and again for the writes to resume.
+#: seconds to wait for the peers to block a failed link, and then again for writes to resume.
 ABANDON_S = 10.0
 
 
@@ -101,7 +102,7 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
         return run.ends("already", format_message("alone-already", version=plan.from_version), *plan.findings)
     try:
         with run.hold_locks():
-            # no other run can change anything now
+            # the locks are held, so no other run can change anything after this check
             run.observed, findings = run.backend.gather_when_idle()
             run.select_layout()
             findings = await_steady_links(run, findings)
@@ -109,7 +110,9 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
             if not local_step:
                 result = _plan_and_execute(run, findings)
                 _roll_back_if_stalled(run)
-                if is_success(result):  # under the lock, so that a console that waits for it can join
+                # Record the layout under the lock, so that a console that waits for the lock can join this
+                # failover.
+                if is_success(result):
                     run.save_layout_record()
                 return result
             if run.is_step_refused(local_step.findings):
@@ -154,9 +157,10 @@ def _plan_and_execute(run: NodeRun, findings: list[Finding]) -> Result:
 
 
 def _roll_back_if_stalled(run: NodeRun) -> None:
-    """Return to the previous links if the new one has failed. The cluster's lock is still held.
+    """Roll back to the previous links if the new link has failed. The caller holds the cluster's lock.
 
-    After the test writes, each node may have to change its own file or name, so the guards roll back.
+    This applies only until the new link has passed its test writes. After that, each node may have to restore
+    its own file or name, so the write guards start the rollback.
     """
     rollback = Rollback(run)
     if not run.last_plan or not run.rounds or not run.rounds[-1].failed:
@@ -175,7 +179,10 @@ def _roll_back_if_stalled(run: NodeRun) -> None:
 
 
 def _attempt_rollback(way: NodeRun) -> Result:
-    """Roll back through the cluster file."""
+    """Execute a rollback through the cluster file, and release the write guards if it succeeds.
+
+    :param way: The run to the previous links.
+    """
     result = _plan_and_execute(way, way.refresh_facts())
     if is_success(result):
         write_guards.release_guards(way.backend, way.observed)
@@ -183,14 +190,17 @@ def _attempt_rollback(way: NodeRun) -> Result:
 
 
 def _have_peers_abandon(run: NodeRun, ends: LinkEnds | None) -> None:
-    """Have the other nodes block links, too: nothing gets through Totem while two of them still use one."""
+    """Have the other nodes block these links too.
+
+    Corosync's Totem protocol delivers nothing while any two nodes still use a failed link.
+    """
     peers = [name for name in run.request.nodes if name != run.node_name]
     run.ask(peers, "corosync.abandon_links", {"ends": ends}, ABANDON_S)
 
 
 def _end_incomplete(run: NodeRun) -> Result:
     """End a run that has changed this node, but cannot continue to the layout."""
-    if run.degraded:  # its local step has raised the version
+    if run.degraded:  # the local step has raised ``config_version``, so unreachable nodes have older files
         unreachable = [name for name in run.request.peers if name not in run.observed.answered]
         nodes = run.request.layout.nodes
         outside = [name for name in unreachable if nodes[name].nodeid not in run.local_node.members]
@@ -223,10 +233,11 @@ def _stage_and_execute(run: NodeRun, plan: Plan, nodes: Sequence[str], merge: Me
 
 
 def _limit_deadlines(run: NodeRun, plan: Plan) -> Plan:
-    """Return a plan whose steps leave time for a failover while HA is armed.
+    """Return a plan with shorter step deadlines if it is a planned change and HA is armed.
 
-    No master ends a step here for a fault that this node cannot see. A planned change keeps quorum, so its
-    steps can do without the time for pmxcfs to rejoin.
+    A step that hangs must leave time for a failover, and there is no master to end the step for a fault that
+    this node cannot see. A planned change keeps quorum, so its steps do not need the time that pmxcfs takes
+    to rejoin.
     """
     if plan.path != "planned" or not any(node.armed for node in run.observed.answered.values()):
         return plan
@@ -253,7 +264,7 @@ def _preview_plan(run: NodeRun, plan: Plan) -> Result:
 
 
 def _verify(run: NodeRun, already: bool = False) -> Result:
-    """Run the exit checklist, as far as this node can see."""
+    """Run the exit checklist on the facts that this node can gather, and return the run's result."""
     result = run.verify(already)
     report_checklist(run, run.report.get("checklist", []))
     if result == "failed":
@@ -306,18 +317,19 @@ def _execute_local_step(run: NodeRun, local_step: LocalStep) -> list[Finding]:
     run.touched = True
     run.before = run.observed if run.before is NOT_GATHERED else run.before
     run.report["steps"] = describe_steps([local_step.step])
-    if local_step.step.block and local_step.has_spare_link:  # its own block would not isolate this node
+    # if only this node blocked the failed link, the spare link would keep it connected to the others
+    if local_step.step.block and local_step.has_spare_link:
         _have_peers_abandon(run, local_step.step.block)
     plan = build_single_step_plan(run, local_step.step)
     return _stage_and_execute(run, plan, local_step.step.nodes, Merge(run, local_step.findings))
 
 
 def _wait_for_others(run: NodeRun, local_step: LocalStep) -> tuple[list[str], float]:
-    """Send the operator to the next nodes, and wait for quorum and for their steps.
+    """Show on which nodes to type the command next, then wait for quorum and for their local steps.
 
     Only this node's daemon is polled: gathering facts over ssh would slow the nodes that are still at work.
 
-    :returns: what is missing for a writable /etc/pve, and the seconds of patience that are left.
+    :returns: The unmet conditions for a writable /etc/pve, and the seconds that are left of ``run.patience``.
     """
     step = local_step.step
     advised = add_advised_skips(run.request, run.observed)
@@ -349,7 +361,12 @@ def _record_hanging_writes(run: NodeRun) -> Cluster:
 
 
 def _continue_after_local_step(run: NodeRun, local_step: LocalStep, failed: list[Finding]) -> Result:
-    """Continue to the layout if the cut-off nodes do their steps in time, or else report them."""
+    """Wait for the cut-off nodes to do their local steps, then finish the change to the layout.
+
+    If they are too late, end the run as ``waiting``, with the command that they need.
+
+    :param failed: The errors of this node's own local step. If there are any, the run fails at once.
+    """
     if failed:
         run.refresh_and_select_layout()
         return run.ends("failed", format_message("part-failed", summary=local_step.summary), *failed)

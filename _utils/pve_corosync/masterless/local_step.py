@@ -1,6 +1,7 @@
-"""One node's local step of a degraded change, when the nodes cannot reach each other.
+"""The *local step*: one node's part of a masterless failover, when the nodes cannot reach each other.
 
-Each node without quorum carries out its step in its own run; all arrive at an identical file.
+Each node without quorum changes its own corosync.conf in a run of its own (``degraded=True``). All nodes
+arrive at an identical file.
 """
 
 from __future__ import annotations
@@ -34,17 +35,17 @@ from pve_corosync.plan.plan import Plan, Step, Wait
 from pve_corosync.report import Verdict
 from pve_corosync.rules.forced_quorum import find_forced_quorum
 
-#: findings that an operator expects when a node is told to proceed without its peers.
+#: codes of findings that are not reported for a local step, because they only say that the peers are missing.
 EXPECTED_CODES = ("node-skipped", "skip-no-quorum", "ends-quorum", "quorum-not-expected")
-#: findings that come only from planning as if the unstable networks were cut.
+#: codes of findings that arise only because the step is planned as if the unstable networks were down.
 PRETENDED_CODES = ("no-quorum", "absent-member")
 
 
 @dataclass(frozen=True)
 class LocalStep:
-    """One node's step of a degraded change."""
+    """One node's part of a masterless failover: the step, and the data to report it."""
 
-    step: Step | None  #: None without an error: the step is already done
+    step: Step | None  #: None if the step is already done, or if ``findings`` has an error
     findings: list[Finding]
     summary: str
     diffs: dict[str, str]
@@ -53,15 +54,17 @@ class LocalStep:
 
 
 def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
-    """Return this node's local step of a degraded change; it adds links, or lifts a pong count.
+    """Return this node's local step of a masterless failover.
+
+    The step adds links, or removes the high pong count (``leave_lossy_links``) that keeps a link down.
 
     Disconnected nodes must arrive at identical files independently. So the step is planned only from this
     node's files and daemon, which were the same on all nodes before the outage, and raises their version by
     one. A reachable node with a higher version has done its step: its file is adopted unchanged if it keeps
     every link that runs here. Otherwise the new version exceeds all versions seen.
 
-    Only a measurement can make the files differ, as in ``knet_mtu``. The links still connect, and the rest
-    of the run gives all nodes one file.
+    The files can differ only in a measured value, such as ``knet_mtu``. The links still connect, and the rest
+    of the run gives all nodes the same file.
     """
     nodes = dict(observed.answered)
     name = request.node_name
@@ -69,7 +72,8 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
     others = [other for other in request.layout.nodes if other != name]
     escape = find_local_escape(request, observed)
     alone = _cut_unstable_links(local_node, escape) if escape.disturbed else _cut_strangers(local_node)
-    alone = alone.with_facts(sent=None)  # the others may not know of them
+    # Ignore cluster files that were sent and may still arrive, because the peers may not know of them.
+    alone = alone.with_facts(sent=None)
     plan = planner.plan(
         Cluster({name: alone}, tuple(others)).toward(request.layout, others),
         force=[*request.force, "skip-no-quorum", "pve-not-mounted", "pve-hung"],
@@ -84,7 +88,8 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
         return _build_local_step("own-part", None, findings, list(request.peers), local_view)
     step = plan.steps[0] if plan.steps else None
     block = step.block if step else None
-    if step and escape.disturbed and not (step.add or step.change):  # it prefers the substitute already
+    # This node already prefers the link on the spare network, so it needs no local step.
+    if step and escape.disturbed and not (step.add or step.change):
         step = None
     files = list_local_files(nodes)
     highest_version = max((file.version for file in files), default=0)
@@ -113,14 +118,18 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
 def find_local_escape(request: NodeRequest, observed: Cluster) -> Escape:
     """Return the unstable networks that keep a change from passing through the cluster file, if any.
 
-    Each node must then do a local step, as without quorum. It cannot count on another node's block.
+    Each node must then do a local step, as without quorum. This node is named as the one that blocks the
+    unstable links first, because it cannot rely on another node to block them.
     """
     escape = find_escape(Topology(planner.aimed(request.view(observed))))
     return replace(escape, suspects=[request.node_name]) if escape.disturbed else Escape()
 
 
 def _cut_unstable_links(node: Node, escape: Escape) -> Node:
-    """Return a node as it is after a clean cut of the unstable networks: its step must be the same."""
+    """Return a node's facts as if the unstable networks were down and the node were alone.
+
+    The local step must be the same as after a complete failure of these networks.
+    """
     unstable = escape.addresses
     own = node.nodelist[node.name]
     sound = [number for number in own["addresses"] if node.address(own, number) not in unstable]
@@ -129,7 +138,10 @@ def _cut_unstable_links(node: Node, escape: Escape) -> Node:
 
 
 def _cut_strangers(node: Node) -> Node:
-    """Return a node without its links to nodes of another membership, as after one cable of a mesh is cut."""
+    """Return a node's facts without its links to nodes outside its Corosync membership.
+
+    Such links can still be up after one cable of a mesh is cut.
+    """
     members = {name for name, row in node.nodelist.items() if row["nodeid"] in node.members}
     if not node.tells_quorum or not any(
         any(up.values()) for peer, up in node.links.items() if peer not in members
@@ -140,9 +152,9 @@ def _cut_strangers(node: Node) -> Node:
 
 
 def _check_substitutes(request: NodeRequest, observed: Cluster, plan: Plan) -> list[Finding]:
-    """Return an error if this node reaches no other on the networks of its new links.
+    """Return an error if this node reaches no other node on any network of its new links.
 
-    The plan of a local step cannot see that, as it knows only this node.
+    The plan of a local step cannot detect this, because it has only this node's facts.
     """
     networks = sorted({step.links[number] for step in plan.steps[:1] for number in step.add})
     view = reach.view_networks(request.view(observed))
@@ -168,13 +180,13 @@ def _build_local_step(
 
 
 def plan_quorate_step(request: NodeRequest, observed: Cluster, plan: Plan) -> LocalStep | None:
-    """Return the step of a degraded change for a quorate partition that other nodes are cut off from.
+    """Return the failover step of the nodes that have quorum, while other nodes are cut off from them.
 
     The first step of the cluster-wide plan only adds links. The quorate nodes apply it through the cluster
     file, and the cut-off nodes adopt the same file in their local step.
 
-    :param plan: the plan for all nodes.
-    :returns: as for :func:`plan_local_step`; None if the plan has no such step.
+    :param plan: The plan for all nodes.
+    :returns: As for :func:`plan_local_step`; None if the plan has no such step.
     """
     step = plan.first
     if not step:
@@ -262,7 +274,7 @@ def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> Verdict |
 
 
 def _is_one_step_behind(diagnosis: Diagnosis, name: str) -> bool:
-    """Return whether the nodes with quorum have added links to this node's, and no run has ended there."""
+    """Return whether the quorate nodes run this node's links plus new ones, from an unfinished run."""
     leader = diagnosis.nodes[diagnosis.with_quorum[0]]
     record = diagnosis.observed.find_newest_note(diagnosis.name)
     if record and record.version >= leader.version:
@@ -272,9 +284,10 @@ def _is_one_step_behind(diagnosis: Diagnosis, name: str) -> bool:
 
 
 def find_begun_failover(request: NodeRequest, observed: Cluster) -> NodeRequest | None:
-    """Return the request of the failover whose local step this node has done, if it has no quorum yet.
+    """Return the request of the failover for which this node has done its local step, or None.
 
-    A failover whose new network has failed since does not count: the other nodes would refuse it.
+    The result is None once the node has quorum. A failover whose new network has failed since does not count,
+    because the other nodes would refuse it.
     """
     local_node = request.get_local_node(observed)
     added = list_added_networks(request, local_node)

@@ -22,9 +22,9 @@ class LocalMinion:
     pillar: dict
 
     def load_pillar(self, override: Any = None) -> tuple[Any, list[Finding]]:
-        """Return the pillar ``corosync``, with warnings if it is the last good one instead of the current.
+        """Return the pillar ``corosync``, and warnings if the last good copy replaces the current pillar.
 
-        :param override: the caller's data, which wins unless it is invalid.
+        :param override: Pillar data from the caller. Unless it is invalid, it replaces the minion's pillar.
         """
         own = self.pillar if override is None else {}
         return salt_pillar.of_node(self.opts, self.grains, own, shell.pillar(own, override))
@@ -38,5 +38,5 @@ class LocalMinion:
         return node_request.build_node_request(pillar, minion, host, layout, **options)
 
     def explain_refusal(self, findings: list[Finding]) -> list[Finding]:
-        """Return the findings of a refused request, after one for each pillar file that did not compile."""
+        """Return the findings of a refused request, preceded by an error for each broken pillar file."""
         return salt_pillar.broken(self.opts, self.grains, self.pillar, findings)

@@ -1,4 +1,4 @@
-"""The exit checklist of a run on one node: besides the links, its names, primary address and certificate."""
+"""The exit checklist of a run on one node: links, node names, primary address and certificate."""
 
 from __future__ import annotations
 
@@ -34,10 +34,10 @@ def report_checklist(run: NodeRun, items: list[ChecklistItem]) -> None:
 def _check_local_node(
     request: NodeRequest, node: Node, certificate_problems: list[str], read_error: str = ""
 ) -> tuple[list[ChecklistItem], list[Finding]]:
-    """Return this node's own checks, and a finding if any of them fails.
+    """Return the checks of this node's names, primary address and certificate, and a finding if any fails.
 
-    :param certificate_problems: the problems with its certificate and host keys.
-    :param read_error: why these could not be read, if so.
+    :param certificate_problems: The problems with the node's certificate and host keys.
+    :param read_error: Why the certificate and host keys could not be read, or "".
     """
     wanted = wanted_primary(request.layout)
     node_name = node.name
@@ -72,7 +72,7 @@ def _check_local_node(
             {"ok": False, "unknown": True, "seen": format_message("certificate-unread", error=read_error)}
         )
     if request.console.over_ssh and node.published.get(node_name) == wanted[node_name] and not rows[1]["ok"]:
-        # salt-ssh runs on all nodes at once, and one of them has to finish first
+        # Not a failure: salt-ssh runs on all nodes at once, and the others may still be moving their names.
         pending = [name for name, address in sorted(wanted.items()) if node.published.get(name) != address]
         rows[1].update({"unknown": True, "seen": format_message("names-pending", nodes=pending)})
         failed_items.remove(rows[1]["item"])

@@ -1,8 +1,10 @@
 """The phases after the links in a masterless failover: node names, certificate and services.
 
-Each node runs the master's phases (``run.phase``) for itself; the cluster's lock lets only one
-restart pve-cluster at a time. The node that has moved the links asks the others to do so, over ssh: their
-own commands may have ended long ago. As with a master, all nodes finish a phase before the next begins.
+Each node runs the master's phases (``run.phase``) for itself. The cluster's lock lets only one node at a time
+restart pve-cluster. The node that has changed the links asks the other nodes over ssh to run their phases,
+because the commands typed on their consoles may have ended long ago. As with a master, all nodes finish a
+phase before the next begins.
+
 Replication is left to the scheduler of Proxmox VE.
 """
 
@@ -19,18 +21,19 @@ from pve_corosync.run import certificate_phase, name_phase, service_phase
 from pve_corosync.run.request_commands import format_call
 from pve_corosync.verification.acceptance import check_layout
 
-#: seconds for another node's phases, with its wait for the lock while the others have their turn.
+#: seconds that a peer may take for a phase, including its wait while other nodes hold the cluster's lock.
 PEER_TIMEOUT_S = 600.0
 NAMES, CERTIFICATES, SERVICES = PHASES = ("move_primary", "update_certs", "reload_services")
-#: findings of the link change that are outdated once names have moved; the checklist has their state now.
+#: codes of the link change's findings that are dropped once the node names have moved. The checklist then
+#: shows the current state of the names.
 MOVED_CODES = ("name-astray", "name-not-primary", "names-differ", "datacenter-network-elsewhere")
 
 
 def move_names(run: NodeRun, links_result: Result, asks_peers: bool) -> Result:
     """Run the phases after the links, and return the result of the whole run.
 
-    :param links_result: ``reached`` or ``already``.
-    :param asks_peers: have the other nodes run their phases, too.
+    :param links_result: The result of the link change: ``reached`` or ``already``.
+    :param asks_peers: Have the other nodes run their phases too.
     """
     links_summary = run.report.get("summary", "")
     peers = _Peers(run)
@@ -39,7 +42,8 @@ def move_names(run: NodeRun, links_result: Result, asks_peers: bool) -> Result:
     for phase in PHASES:
         if run.only_phase not in ("", phase):
             continue
-        # the reload follows a failure too, or pveproxy would keep a certificate that was replaced
+        # Services are reloaded even after a failed phase, or pveproxy would keep using a replaced
+        # certificate.
         if not failed or (changed and phase == SERVICES):
             has_changed, problems = _run_own_phase(run, phase)
             changed |= has_changed
@@ -90,7 +94,7 @@ def _run_own_phase(run: NodeRun, phase: str) -> tuple[bool, list[Finding]]:
     request, backend = run.request, run.backend
     if phase == NAMES:
         try:
-            with run.hold_locks():  # the renewal of a certificate takes that lock itself
+            with run.hold_locks():  # only this phase: the renewal of a certificate takes the lock itself
                 report = name_phase.move_primary(request, backend, services=False)
         except LockHeld as exc:
             return False, exc.findings
@@ -127,7 +131,7 @@ def _can_check_certificate(run: NodeRun) -> bool:
 
 
 class _Peers:
-    """The other nodes, as far as this one has them run their phases."""
+    """Has the other nodes run the phases after the links, and collects their results."""
 
     def __init__(self, run: NodeRun) -> None:
         self.run = run
@@ -135,22 +139,27 @@ class _Peers:
         self.asked: list[str] = []
         self.changed: set[str] = set()
         self.problems: dict[str, str] = {}
-        #: ``{node: why}`` of those that are left to a later salt-ssh: a script may call it for one node after
-        #: another, and they need no Salt of their own.
+        #: ``{node: error}`` for peers that could not be asked in a run over salt-ssh. That is no failure: a
+        #: script may call salt-ssh for one node after another, and the nodes need not have Salt installed.
         self.pending: dict[str, str] = {}
 
     def select(self) -> None:
         """Choose the nodes to ask."""
         run, request = self.run, self.run.request
         self.asked = [name for name, minion in request.peers.items() if minion not in request.targets]
-        if request.console.over_ssh:  # a peer's own Salt may lack the code, so none is asked without need
+        # Over salt-ssh, a peer's own Salt may lack this code, so ask only the peers whose names must move.
+        if request.console.over_ssh:
             self.asked = [name for name in phases.movers(request.view(run.observed)) if name in self.asked]
         if self.asked:
             run.backend.announce(format_message("alone-names/peers", nodes=self.asked))
         self.started = run.backend.elapsed()
 
     def run_phase(self, phase: str) -> None:
-        """Have them run a phase. One that has failed only reloads, if it has changed something."""
+        """Have the selected peers run a phase.
+
+        A peer that failed in an earlier phase only reloads its services, and only if it has changed
+        something.
+        """
         request = self.run.request
         failed = {*self.problems, *self.pending} - (self.changed if phase == SERVICES else set())
         nodes = [name for name in self.asked if name not in failed]
@@ -167,7 +176,7 @@ class _Peers:
                 self.changed.add(name)
 
     def report(self) -> list[Finding]:
-        """Add their row to the report, and return their errors."""
+        """Add a row for the peers' work to the report, and return the peers' errors."""
         run = self.run
         if nodes := sorted({*self.changed, *self.problems}):
             run.add_row(format_message("alone-names/row"), nodes, self.problems, self.started)

@@ -1,4 +1,4 @@
-"""Planning on one node: the layout to enforce, the steps that it can take alone, and whom it waits for."""
+"""Planning on one node: the steps that it can take alone, and the other nodes that it must wait for."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ from pve_corosync.run.request_commands import format_call, format_master_command
 def plan_on_node(request: NodeRequest, observed: Cluster, findings: Iterable[Finding] = ()) -> Plan:
     """Return the plan with this node as the writer of each step.
 
-    A plan that this node cannot execute alone has no steps; its first step is kept in ``first``.
+    If this node cannot execute the plan alone, the plan has an error and no steps. Its first step is then
+    kept in ``Plan.first``.
     """
     plan = plan_request(request, observed, findings, Escape() if request.has_blocked_links else None)
     plan.steps = [replace(step, writers=[request.node_name]) for step in plan.steps]
@@ -45,11 +46,11 @@ def plan_on_node(request: NodeRequest, observed: Cluster, findings: Iterable[Fin
 def list_pending_nodes(
     request: NodeRequest, observed: Cluster, cut_off: list[str], step: Step | None = None
 ) -> list[str]:
-    """Return the nodes of ``cut_off`` whose step is pending: they do not run this node's file yet.
+    """Return the nodes of ``cut_off`` that still have to do their local step: their file differs.
 
-    One that has quorum with a later file has gone on without this node.
+    A node that has quorum with a newer version is not listed, because it has continued without this node.
 
-    :param step: the step that this node has executed since the cluster was observed.
+    :param step: The step that this node has executed since the cluster was observed, if any.
     """
 
     def get_file_and_version(name: str) -> tuple:
@@ -62,7 +63,7 @@ def list_pending_nodes(
 
 
 def add_advised_skips(request: NodeRequest, observed: Cluster) -> NodeRequest:
-    """Return the request without the unreachable nodes that status skips on every console."""
+    """Return the request, also skipping the unreachable nodes that status advises to skip."""
     failover = advise_failover(diagnose_request(request, observed)).failover
     return request.with_skipped([name for name in failover.skip_reasons if name not in observed.answered])
 
@@ -73,7 +74,10 @@ def format_failover_command(request: NodeRequest, nodes: list[str]) -> str:
 
 
 def diagnose_contradiction(request: NodeRequest, observed: Cluster) -> Verdict | None:
-    """Return the verdict on nodes whose links contradict the newest file, so that no local step helps."""
+    """Return a verdict if some nodes run links that conflict with the newest corosync.conf, or else None.
+
+    A local step cannot help these nodes, so the verdict has the command to rejoin them.
+    """
     nodes = rejoin.list_contradicting(Topology(request.view(observed)))
     if not nodes:
         return None

@@ -28,7 +28,7 @@ class NodeRequest(Request):
     findings: list[Finding]
     #: the minion ids to which salt-ssh has sent the same command.
     targets: tuple[str, ...] = ()
-    #: the run has blocked its unstable links, so that steps get through the cluster file.
+    #: the run has blocked its unstable links, so its steps can pass through the cluster file in /etc/pve.
     has_blocked_links: bool = False
 
     @property
@@ -64,12 +64,15 @@ def build_node_request(
 ) -> NodeRequest:
     """Validate the arguments of a run on one node, and return its request. The node never skips itself.
 
-    :param minion: this minion's id. :param host: this node's name in corosync, or its host name.
-    :param over_ssh: the report is read on a master that uses salt-ssh.
-    :param read_facts: returns this node's facts, if the pillar alone does not explain the layout's name.
-    :param observe_peers: returns the cluster, if those facts do not either: a node may miss a failover.
-    :raises reader.LayoutError: bad pillar, or unknown layout.
-    :raises RunError: no pillar, or one without this node.
+    :param minion: This minion's id.
+    :param host: This node's name in corosync.conf, or else its host name.
+    :param over_ssh: The command came by salt-ssh, so the report is read on a master.
+    :param read_facts: Returns this node's facts. Called only if ``layout`` names a derived layout that cannot
+        be derived from the pillar alone.
+    :param observe_peers: Returns the facts of all nodes. Called only if this node's facts are not enough
+        either, as when it has missed a failover.
+    :raises reader.LayoutError: The pillar is invalid, or the layout is unknown.
+    :raises RunError: There is no pillar, or the pillar lacks this node.
     """
     if pillar is None:
         details = {"host": host, "minion": minion}
@@ -100,7 +103,10 @@ def _identify_node(layout: Layout, minion: Any, host: str) -> str:
 
 
 def _adopt_minion_id(config: ClusterConfig, name: str, minion: str) -> tuple[ClusterConfig, list[Finding]]:
-    """Use a node's actual minion id, and warn if the pillar's differs: only a master needs that."""
+    """Return the configuration with this node's actual minion id, and a warning if the pillar has another.
+
+    The mismatch is not an error here, because only a master needs the right id.
+    """
     listed = config.nodes[name].minion
     if listed == minion:
         return config, []

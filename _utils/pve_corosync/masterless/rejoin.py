@@ -1,4 +1,4 @@
-"""Starting this node's Corosync so that it rejoins its cluster; :mod:`.start` plans the step."""
+"""Starting this node's Corosync so that it rejoins its cluster; :mod:`.safe_start` plans the step."""
 
 from __future__ import annotations
 
@@ -20,7 +20,8 @@ from pve_corosync.run.survey import complete_facts
 
 #: seconds until a started daemon must respond.
 START_TIMEOUT_S = 20.0
-#: how often the file is written, if the other nodes keep changing theirs before the start.
+#: how often corosync.conf is written at most, if the other nodes keep changing theirs before the daemon
+#: starts.
 START_ATTEMPTS = 3
 
 
@@ -35,7 +36,8 @@ def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
             *findings,
             safe_start.report_unreadable(run.local_node),
         )
-    if run.observed.with_quorum:  # this node could stall their writes
+    # Measure the networks first: joining over a bad network could stall the writes of the quorate nodes.
+    if run.observed.with_quorum:
         run.observed = complete_facts(run.request, run.backend, run.observed)
     step, reasons = safe_start.plan_safe_start(run.request, run.observed)
     if step and run.test:
@@ -63,7 +65,10 @@ def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
 
 
 def end_as_member(run: NodeRun, result: Result, summary: str) -> Result:
-    """End the run with this node among the quorate nodes, on whichever layout they run."""
+    """End the run of a node that has quorum, and report the active layout instead of changing it.
+
+    :param summary: The message key of the summary.
+    """
     position = locate(run.observed, run.request.config.layouts)
     run.joined = True
     run.report["layout"] = position.current if position.active else ""
@@ -71,10 +76,10 @@ def end_as_member(run: NodeRun, result: Result, summary: str) -> Result:
 
 
 def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], list[str]]:
-    """Write the file and start the daemon; return ``(step, findings, reasons why it was not started)``.
+    """Write corosync.conf and start the daemon; return ``(step, findings, reasons for not starting it)``.
 
-    If a peer gets a newer file meanwhile, that one is written. A daemon that runs without quorum is
-    restarted, because it has nothing to lose.
+    If a peer gets a newer file meanwhile, the newer file is written instead. A daemon that runs without
+    quorum is restarted, because the restart cannot cost it quorum.
     """
     nodes = [run.node_name]
     was_running = run.local_node.runs
@@ -99,7 +104,7 @@ def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], lis
             return step, [], []
         run.refresh_and_select_layout()
         if run.local_node.runs:
-            return step, [], []  # someone else has started it
+            return step, [], []  # someone else has started Corosync meanwhile
         current_step, reasons = safe_start.plan_safe_start(run.request, run.observed)
         if current_step is None:
             return step, [], reasons

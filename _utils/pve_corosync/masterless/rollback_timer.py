@@ -1,4 +1,20 @@
-"""What a node does when its rollback timer fires: wait while the run may be alive, then roll back."""
+"""The rollback without a master: what a node does when its rollback timer fires.
+
+A change can cut the nodes off from each other and from the master, or the master's process can die halfway.
+The master then cannot undo the change, so each node must be able to restore the previous layout by itself.
+
+Before the first step, the master works out the layout to restore (``run.rollback``). Each node stores that
+layout and its pillar, and arms a systemd timer (``corosync.arm_back``, ``node.systemd_timer``). The timer
+needs neither the minion nor a network. A run that ends normally cancels the timer, unless it awaits a
+confirmation. A write guard also arms the timer, to fire at once, if a rollback is due because the new network
+has failed (``node.write_guard``).
+
+The timer calls ``corosync.go_back``, which leads here. This module polls ``run.rollback.decide_rollback``
+until the rollback is either due or no longer needed. The rollback itself is an ordinary masterless failover
+to the previous layout (:mod:`.apply`). With quorum, the node changes the links through /etc/pve
+(:mod:`.layout_change`). Without quorum, it changes its own corosync.conf (:mod:`.local_step`), and waits for
+the other nodes to do the same. If the node names must return too, :mod:`.node_names` moves them.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +28,7 @@ from pve_corosync.run import rollback
 
 log = logging.getLogger(__name__)
 
-#: seconds between two checks of the run.
+#: seconds between two checks of whether the rollback is due.
 POLL_S = 1.0
 #: how often the rollback is tried, and the seconds in between.
 ATTEMPTS = 3
@@ -24,10 +40,12 @@ QUORUM_TIMEOUT_S = 60
 def roll_back_when_due(
     functions: Mapping[str, Callable], txn: str, retry_on: type[Exception]
 ) -> Report | None:
-    """Roll back a run that is lost or was not confirmed; return the report, or None if that is not needed.
+    """Wait until the rollback of a lost or unconfirmed run is due, and execute it.
 
-    :param functions: ``__salt__``.
-    :param retry_on: the error of those functions that is worth another attempt.
+    :param functions: Salt's ``__salt__``.
+    :param txn: The ID of the run to roll back.
+    :param retry_on: The exception of ``corosync.apply`` after which the rollback is tried again.
+    :returns: The report of ``corosync.apply``, or None if no rollback is needed any more.
     """
     while True:
         record = systemd_timer.ROLLBACK.read_record()
@@ -41,7 +59,8 @@ def roll_back_when_due(
     if action == "done":
         systemd_timer.ROLLBACK.delete_record()
         return None
-    with runs.locked(runs.GOING_BACK, POLL_S):  # the facts test this lock, which takes it for a moment
+    # Wait briefly for this lock, because gathering facts takes it for a moment in order to test it.
+    with runs.locked(runs.GOING_BACK, POLL_S):
         systemd_timer.ROLLBACK.delete_record()  # from here on, the rollback cannot be cancelled
         return _roll_back(functions, record, retry_on)
 
@@ -55,7 +74,8 @@ def _roll_back(functions: Mapping[str, Callable], record: dict, retry_on: type[E
         "progress": True,
         "takes_over": [record["txn"]],
     }
-    options["pillar"] = record.get("pillar")  # an earlier release started this with a pillar of its own
+    # The record of an earlier release has no pillar: its timer passes the pillar to Salt instead.
+    options["pillar"] = record.get("pillar")
     began = time.time()
     for retries_left in reversed(range(ATTEMPTS)):
         try:
@@ -76,7 +96,7 @@ def _roll_back(functions: Mapping[str, Callable], record: dict, retry_on: type[E
 
 
 def _is_superseded(record: dict, began: float) -> bool:
-    """Return whether another run holds this node, or has reached another layout since the rollback began."""
+    """Return whether another run has locked this node, or reached another layout since the rollback began."""
     lock, reached = runs.holder(), runs.read_reached()
     if lock and lock["txn"] != record["txn"]:
         return True

@@ -1,4 +1,4 @@
-"""Safe start of Corosync on the local node."""
+"""Planning a start of this node's Corosync: whether it is safe, and with which corosync.conf."""
 
 from __future__ import annotations
 
@@ -21,9 +21,12 @@ def report_unreadable(node: Node) -> Finding:
 
 
 def plan_safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | None, list[str]]:
-    """Return ``(the step that starts this node's Corosync, [])``, or ``(None, why it is not safe)``: see
-    :func:`.diagnosis.rejoin.choose_start_file`."""
-    layout = locate(observed, request.config.layouts).layout  # the node starts with the others' file
+    """Return ``(the step that starts this node's Corosync, [])``, or ``(None, why a start is not safe)``.
+
+    :func:`.diagnosis.rejoin.choose_start_file` decides.
+    """
+    # Use the cluster's layout, not the requested one, because the node starts with the other nodes' file.
+    layout = locate(observed, request.config.layouts).layout
     file, reasons = rejoin.choose_start_file(observed, request.node_name, layout, request.peers)
     if file is None:
         return None, reasons

@@ -53,7 +53,8 @@ def build_status(minion: LocalMinion, pillar: Any = None, skip: Collection[str] 
         report["traffic"] = find_traffic_links(observed.toward(request.layout, skip))
         report["networks"] = state_rows.list_network_states(observed.toward(request.layout, skip))
         findings += [_name_console_command(item, request.console) for item in differences]
-        if observed.node(facts["node"]).quorate:  # it may take seconds
+        # only with quorum: the search for hung transfers can take seconds
+        if observed.node(facts["node"]).quorate:
             observed = add_stalls(local, observed)
         conclusion = local_step.diagnose_pending_nodes(request, observed) or verdict.of_request(
             request, observed, findings, on_node=request.console
@@ -73,14 +74,14 @@ def build_status(minion: LocalMinion, pillar: Any = None, skip: Collection[str] 
 
 
 def _check_watch(node: Node) -> list[Finding]:
-    """Return a warning if the watch has not checked this node for long."""
+    """Return a warning if the watch has not checked this node for a long time."""
     if not node.unchecked_s or node.unchecked_s < watch_timer.LIMIT_S:
         return []
     return [found("watch-unchecked", "node", node=node.name, words={"ago": lasting(node.unchecked_s)})]
 
 
 def _name_console_command(item: Finding, console: Console) -> Finding:
-    """Return a finding; that of the last working link with a command that needs no master."""
+    """Return the finding; for ``link-no-fallback``, replace the master's command with the console's."""
     if item["code"] != "link-no-fallback" or "command" not in item:
         return item
     command = console.command(item["command"].removeprefix("salt-run "))
