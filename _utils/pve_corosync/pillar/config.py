@@ -21,10 +21,10 @@ class WatchPolicy:
     failover: str | None  #: the layout to fail over to, or ``auto``; None if the watch only reports
     home: Literal["ask", "auto"]  #: whether the failback is automatic
     hold: int  #: seconds that a link must be down before a failover
-    primary_hold: int  #: the same if there is quorum, and only the primary network is down
+    primary_hold: int  #: seconds before a failover if there is quorum, and only the primary network is down
     healthy_for: int  #: seconds that the network must be stable before the failback
-    at_most: int  #: failovers in 24 hours
-    boot_grace: int  #: seconds after a node's boot in which it waits for what is not up yet
+    at_most: int  #: the maximum number of failovers in 24 hours
+    boot_grace: int  #: seconds after a node's boot in which the watch waits for networks and nodes to come up
     mail: bool = True  #: whether root gets mails
 
 
@@ -41,7 +41,8 @@ class FirewallPolicy:
 class ClusterConfig:
     """A valid pillar, with its defaults applied and its layouts resolved.
 
-    All readers of a configuration get the same layouts: change one with ``dataclasses.replace`` only.
+    The layout objects are shared by all users of a configuration. Never modify one; make a copy with
+    ``dataclasses.replace``.
     """
 
     cluster_name: str
@@ -49,19 +50,20 @@ class ClusterConfig:
     networks: dict[str, dict[str, str]]  #: ``{network: {node: IP}}``
     layouts: Layouts
     default_layout: str  #: the pillar's ``layout``: the target of a failback
-    failback: Literal["ask", "auto"]  #: whether highstate ends a failover
-    failback_after: int | None  #: seconds for which it must have seen the networks stable
+    failback: Literal["ask", "auto"]  #: with ``auto``, highstate fails back by itself
+    failback_after: int | None  #: seconds that the networks must be stable before highstate fails back
     skip: tuple[str, ...]  #: nodes that every command skips
     fast_ping: FastPing
     firewall: FirewallPolicy
     watch: WatchPolicy | None  #: None if the cluster is not watched
     device: QuorumDevice | Literal[False] | None  #: None leaves the device unchanged, False means no device
-    #: the pillar with its durations in seconds, to send to a node; that parses it itself, in any release.
+    #: the unparsed pillar with its durations converted to seconds. It is sent to nodes, which parse it
+    #: themselves, whatever their release.
     raw_pillar: dict[str, Any] = field(compare=False, repr=False)
-    warnings: list[Finding] = field(compare=False, repr=False)  #: about the pillar's values
+    warnings: list[Finding] = field(compare=False, repr=False)  #: warnings about the pillar's values
 
     def get_layout(self, name: str | None = None) -> Layout:
-        """Return a defined or derived layout; by default the pillar's.
+        """Return a defined or derived layout by name; by default the pillar's layout.
 
         :raises reader.LayoutError: unknown layout.
         """
@@ -75,9 +77,10 @@ class ClusterConfig:
         raise reader.LayoutError([found("layout-unknown", value=name, allowed=allowed)])
 
     def add_warnings(self, findings: list[Finding]) -> list[Finding]:
-        """Return the findings with the pillar's warnings, for status and plan; a run keeps to its own work.
+        """Return the findings plus the pillar's warnings. Status and plan show these warnings; runs do not.
 
-        The rules check the link options of one layout, too; what they have reported is not repeated.
+        A warning is omitted if the findings have it already, because the rules also check the link options of
+        one layout.
         """
         reported = [_identify_problem(item) for item in findings]
         missing = [item for item in self.warnings if _identify_problem(item) not in reported]
@@ -92,7 +95,7 @@ class ClusterConfig:
 
 @dataclass(frozen=True)
 class ParsedPillar:
-    """A pillar that may be invalid, for commands that also work then."""
+    """The result of parsing a pillar that may be invalid, for commands that must work even then."""
 
     config: ClusterConfig | None  #: None if there are errors
     errors: list[Finding]
@@ -124,7 +127,10 @@ def load_config(pillar: Any) -> ClusterConfig:
 
 
 def _identify_problem(item: Finding) -> tuple[str, dict[str, Any]]:
-    """Return a finding's code and data without its place, which the rules and the pillar name differently."""
+    """Return a finding's code and data for comparison, without ``place``.
+
+    The rules and the pillar's validation name the same place differently.
+    """
     return item["code"], item["data"] | {"place": None}
 
 
@@ -134,7 +140,9 @@ def _build_config(
     """Build the configuration from the values that ``reader.check`` accepted."""
     default = values["layouts"][values["layout"]]
     networks = networks_of(values)
-    # the pillar's layout may be a failover away from any other, except the one that is meant for failovers
+    # The pillar's ``layout`` may itself have been set to fail over from another layout. So collect the
+    # networks that it abandons compared with each other layout, except ``degraded``, which is meant for
+    # failovers.
     origins = [row for name, row in values["layouts"].items() if name != FAILOVER]
     given_up = {name for row in origins for name in _list_abandoned_networks(default, row)}
     shared = Layout(
@@ -178,8 +186,9 @@ def _build_base_totem(values: dict[str, Any]) -> dict[str, str | None]:
 def _resolve_layout(shared: Layout, row: dict[str, Any], default: dict[str, Any]) -> Layout:
     """Return one layout with the addresses of all nodes.
 
-    :param shared: the fields that all layouts have in common.
-    :param row: the values of this layout. :param default: those of the pillar's layout.
+    :param shared: The fields that all layouts have in common.
+    :param row: The validated pillar values of this layout.
+    :param default: The validated values of the pillar's layout, which the key ``layout`` names.
     """
     networks = shared.networks
     links = {
@@ -200,11 +209,15 @@ def _resolve_layout(shared: Layout, row: dict[str, Any], default: dict[str, Any]
 
 
 def _list_abandoned_networks(row: dict[str, Any], default: dict[str, Any]) -> list[str]:
-    """Return the networks that the pillar's layout relies on, and another layout abandons.
+    """Return the networks that the layout ``default`` relies on, and the layout ``row`` abandons.
 
-    These are its primary network, that of its preferred link, and those without a link in the other layout.
-    If a priority raises a link above the lowest one, it stays where the other layout prefers it too. The
-    lowest link's network is then left if it gets a higher number, and is not preferred.
+    The primary network of ``row`` is never abandoned. Otherwise these networks of ``default`` are:
+
+    - Its primary network, and each network of its links on which ``row`` has no link.
+    - The network of its preferred link. The exception is a link that is preferred by priority over the
+      lowest-numbered link, if ``row`` prefers that network too.
+    - The network of its lowest-numbered link, if ``row`` gives that network a higher link number and does not
+      prefer it.
     """
     if row is default:
         return []

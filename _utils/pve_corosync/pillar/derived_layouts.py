@@ -1,10 +1,11 @@
-"""Derived layouts: a base without some networks. Pure.
+"""Derived layouts: layouts that a failover makes for itself, to avoid the failed networks. Pure.
 
-The name says what is avoided: ``avoid-bond1``, or ``avoid-eno3+eno4-via-vmbr0``. The base is the
-configuration that ran before the failover (``cluster.layouts.base_layout``).
+The name lists the avoided networks: ``avoid-bond1``, or ``avoid-eno3+eno4-via-vmbr0``. A layout is derived
+from the *base*, the configuration that ran before the failover (``cluster.layouts.base_layout``).
 
-Only what is on an avoided network moves. Its link keeps its number and becomes the last backup, so that the
-repair shows. The network behind ``via`` gets the node names if they must move, and a link if none is left.
+Only what is on an avoided network moves. A link on such a network keeps its number and gets the lowest
+preference, so that it shows when the network is repaired. The network after ``via`` is the *substitute*. It
+gets the node names if they must move, and a new link if all links are on avoided networks.
 """
 
 from __future__ import annotations
@@ -19,23 +20,25 @@ from pve_corosync.pillar.link_options import FAST_PING, MAX_LINK, OPTIONS, FastP
 
 PREFIX = "avoid-"
 VIA = "-via-"
-AND = "+"  # no name of a network has it
+AND = "+"  # separates the avoided networks; a network's name cannot contain it
 PRIORITY = OPTIONS["priority"].conf
 
 
 class Layouts(dict[str, Layout]):
     """The layouts that the pillar defines, by name. ``layouts[name]`` also returns a derived one.
 
-    :param layouts: if they are ``Layouts`` too, their base is kept.
+    :param layouts: The defined layouts. If this is a ``Layouts`` object, the base from which it derives
+        layouts is kept.
     """
 
     def __init__(self, layouts: Mapping[str, Layout], wanted: str, fast_ping: FastPing = FAST_PING) -> None:
         super().__init__(layouts)
         self.wanted = wanted  #: the name of the pillar's layout
         self.fast_ping: FastPing = layouts.fast_ping if isinstance(layouts, Layouts) else fast_ping
-        #: None until the cluster was observed; see ``cluster.layouts.active_layout.rebase_layouts``.
+        #: the configuration that ran before the failover, from which layouts are derived. None until the
+        #: cluster was observed; see ``cluster.layouts.active_layout.rebase_layouts``.
         self.observed_base: Layout | None = layouts.observed_base if isinstance(layouts, Layouts) else None
-        #: the operator insists on the pillar's addresses, although a node may lack them.
+        #: use the pillar's addresses uncorrected, even if a node lacks them (``force=address-absent``).
         self.is_verbatim: bool = isinstance(layouts, Layouts) and layouts.is_verbatim
 
     @property
@@ -50,7 +53,7 @@ class Layouts(dict[str, Layout]):
 
     @property
     def is_edited(self) -> bool:
-        """Whether the base is the pillar's layout, but the pillar has other links, names or settings now."""
+        """Whether the pillar's layout was edited, so that it differs from the observed base of that name."""
         return self.base.name == self.wanted and self.base is not self.home
 
     def with_base(self, base: Layout | None) -> Layouts:
@@ -73,14 +76,18 @@ class Layouts(dict[str, Layout]):
         return name in self or self._derive_named(name) is not None
 
     def may_derive_later(self, name: str | None) -> bool:
-        """Return whether a name is unknown so far, but the base that runs may give it a meaning."""
+        """Return whether a name looks like a derived layout's, but cannot be derived from the current base.
+
+        It may become valid once the running configuration is known and used as the base.
+        """
         return str(name).startswith(PREFIX) and not self.has(str(name))
 
     def derive(self, avoided: Collection[str], via: str) -> Layout | None:
-        """Return the layout that avoids some networks, with a substitute; None if there is none.
+        """Return the layout that avoids these networks with the substitute ``via``; None if there is none.
 
-        A failover that stopped halfway may have made its substitute a part of the base. A substitute that
-        makes sense only for the pillar's layout gives the layout that is derived from that.
+        A failover that stopped halfway may already have put its substitute into the base; ``via`` is accepted
+        then too. If ``via`` fits only the pillar's layout and not the base, the layout is derived from the
+        pillar's layout.
         """
         base = self.base
         layouts = derive_layouts(base, avoided)
@@ -107,7 +114,7 @@ def derive_layouts(base: Layout, avoided: Collection[str]) -> list[Layout]:
 
 
 def parse_name(name: str, networks: Collection[str]) -> tuple[list[str], str]:
-    """Return the avoided networks and the substitute; no networks if it is not a derived layout's name."""
+    """Split a derived layout's name into the avoided networks and the substitute; else return ``[], ""``."""
     for via in ("", *networks) if name.startswith(PREFIX) else ():
         avoided = name.removeprefix(PREFIX).removesuffix(via and VIA + via).split(AND)
         if all(network in networks for network in avoided):
@@ -116,7 +123,10 @@ def parse_name(name: str, networks: Collection[str]) -> tuple[list[str], str]:
 
 
 def list_names(base: Layout, like: str = "") -> list[str]:
-    """Return the names of the derived layouts that avoid the networks of a name, else any one network."""
+    """Return the names of the derived layouts that avoid the same networks as the name ``like``.
+
+    If ``like`` is not a derived layout's name, return the names of all layouts that avoid a single network.
+    """
     avoided = parse_name(like, base.networks)[0]
     failures = [avoided] if avoided else [[network] for network in sorted(base.networks)]
     names = []
@@ -157,9 +167,10 @@ def _list_usable_networks(base: Layout) -> Iterable[str]:
 
 
 def demote_links(links: dict[int, Link], avoided: Collection[str]) -> dict[int, Link]:
-    """Return links with priorities that put those on avoided networks last; unchanged if they are last.
+    """Return the links with priorities that rank the links on avoided networks last.
 
-    No priority is lower than the default of 1, so the other links are raised.
+    The links are unchanged if they are ranked so already. No priority is lower than the default of 1, so the
+    other links are raised.
     """
     order = rank_links({number: link.options for number, link in links.items()})
     preferred = [number for number in order if links[number].network not in avoided]

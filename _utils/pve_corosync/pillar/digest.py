@@ -6,15 +6,15 @@ import hashlib
 
 from pve_corosync.pillar import reader
 
-#: of the digest of a pillar.
+#: the length of a pillar's digest, in hexadecimal digits.
 DIGITS = 12
 
 
 def compute_digest(pillar: object) -> str:
-    """Return a digest of the pillar key `corosync`, "" where there is none.
+    """Return a digest of the value of the pillar key ``corosync``; "" for None.
 
-    :param pillar: its value; the order of keys, and what a transport makes of its types (JSON has no keys but
-        texts), do not count.
+    The order and the types of mapping keys do not affect the digest, because a transport may change them:
+    JSON has only strings as keys.
     """
     if pillar is None:
         return ""
@@ -23,9 +23,9 @@ def compute_digest(pillar: object) -> str:
 
 
 def list_differences(own: object, other: object, path: str = "corosync") -> list[tuple[str, str]]:
-    """Return ``(key, kind)`` for each difference of two pillars, and no values.
+    """Return ``(path of the key, kind)`` for each difference between two pillars, without the values.
 
-    The kind is ``own`` or ``other`` for a key that only that pillar has, else ``value``.
+    The kind is ``own`` or ``other`` for a key that only that pillar has, and ``value`` if the values differ.
     """
     if not (isinstance(own, dict) and isinstance(other, dict)):
         return [] if _sort_keys(own) == _sort_keys(other) else [(path, "value")]

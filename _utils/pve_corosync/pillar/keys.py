@@ -18,7 +18,7 @@ from pve_corosync.texts import parse_integer
 #: the value of ``watch:failover`` that lets the watch choose.
 ANY_LAYOUT = "auto"
 KNET_MTU = "knet_mtu"
-#: the settings of totem that the cluster or a layout can have.
+#: the keys of corosync.conf's ``totem`` section that the pillar can set, for the cluster or for one layout.
 TOTEM_KEYS = ("token", "token_coefficient", KNET_MTU)
 
 _TEXT = """
@@ -109,7 +109,10 @@ class Key:
         return self.range.endswith(" s")
 
     def parse_number(self, value: object) -> int | None:
-        """Return a value as a number in the key's range, or else None. A key in seconds takes a duration."""
+        """Return a value as a number in the key's range, or else None.
+
+        A key that is measured in seconds also accepts a duration with a unit.
+        """
         low, _, high, *_ = self.range.split()
         number = parse_integer(timespec.convert_duration(value) if self.is_in_seconds else value)
         return number if number is not None and int(low) <= number <= int(high) else None

@@ -13,12 +13,12 @@ from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.pillar.digest import compute_digest
 from pve_corosync.texts import lasting
 
-#: the code of the warning that the last good pillar stands in for an invalid one.
+#: the code of the warning that the current pillar is invalid, and the last good pillar is used instead.
 INVALID = "pillar-invalid"
-#: in ``_errors``, in place of a pillar that the master is still compiling.
+#: the entry in a pillar's ``_errors`` which means that the master is still compiling that pillar.
 LATE = "late"
 UNKNOWN_KEY = ("pillar-unknown-key", "option-unknown")
-#: what people write to turn the watch or its failover off, in lower case. Most of it is invalid.
+#: lower-case values that people write to turn off the watch or its failover. Most of them are invalid.
 OFF = frozenset({"false", "off", "no", "0", "never", "disabled", "manual", "ask"})
 
 
@@ -36,9 +36,9 @@ def should_replace(last: Any, compiled: Any) -> bool:
 
 
 def check_invalid(current: Any, last: Any, since: float | None = None) -> list[Finding]:
-    """Return a warning if the current pillar is invalid and the last good one can stand in for it.
+    """Return a warning if the current pillar is invalid and the last good pillar can be used instead.
 
-    :param since: as for :func:`describe_fallback`.
+    :param since: When the last good pillar was received, in seconds since the epoch; None if unknown.
     """
     problems = [] if current is None else parse_pillar(current).errors
     if not problems or not (config := parse_pillar(last).config):
@@ -54,11 +54,11 @@ def check_invalid(current: Any, last: Any, since: float | None = None) -> list[F
 
 
 def build_stand_in(current: Any, last: dict, is_complete: bool = True) -> dict:
-    """Return the last good pillar, without a watch or an automatic failover that the current one turns off.
+    """Return the last good pillar, with the watch or its failover off if the current pillar turns that off.
 
-    The watch acts by itself, so the wish to stop it counts even in a pillar with errors.
+    The watch acts by itself, so the operator's wish to stop it counts even in a pillar with errors.
 
-    :param is_complete: all files of the current pillar have compiled, so a key that it lacks was removed.
+    :param is_complete: All files of the current pillar have compiled, so a missing key was really removed.
     """
     if not isinstance(current, dict) or not isinstance(last.get("watch"), dict):
         return last
@@ -90,14 +90,19 @@ def list_validation_errors(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def restore_validation_errors(findings: list[Finding]) -> list[Finding]:
-    """Return the findings with these errors in place of that warning, for all that is not an outage."""
+    """Return the findings with the warning ``pillar-invalid`` replaced by the pillar's validation errors.
+
+    This is for all situations except an outage, in which the last good pillar may replace an invalid one.
+    """
     return [*list_validation_errors(findings), *(item for item in findings if item["code"] != INVALID)]
 
 
 def is_intact(compiled: Any, copies: Iterable[dict]) -> bool:
-    """Return whether a compile error has left the key untouched: it is valid, and equals all good copies.
+    """Return whether the key ``corosync`` is unaffected by a compile error elsewhere in the pillar.
 
-    :param copies: the nodes' answers, as ``cached_pillar.describe_pillar`` makes them. Up to 0.5.0 they lack
+    It is unaffected if it is valid, and equals all good copies on the nodes.
+
+    :param copies: The nodes' answers from ``cached_pillar.describe_pillar``. Up to 0.5.0 they lack
         ``is_good``, and only a pillar with a date is known to have compiled.
     """
     good = [row["pillar"] for row in copies if row["pillar"] and row.get("is_good", row["since"] is not None)]

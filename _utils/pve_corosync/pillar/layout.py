@@ -12,18 +12,20 @@ from typing import Literal
 class Member:
     nodeid: int
     minion: str
-    unknown: bool = False  #: in the nodelist, but not in the pillar
+    unknown: bool = False  #: the node is in corosync.conf's nodelist, but not in the pillar
 
 
 @dataclass(frozen=True)
 class Link:
     network: str
     addresses: dict[str, str]  #: ``{node: IP}``
-    options: dict[str, str] = field(default_factory=dict)  #: keys of corosync.conf
+    #: the link's options, with the keys of corosync.conf
+    options: dict[str, str] = field(default_factory=dict)
     optional: bool = False  #: the link may be down
-    #: it is down, and stays as it runs because a skipped node may need it; the pillar does not ask for it.
+    #: the link stays as it runs now, whatever the pillar says. An example is a link that is down, and that a
+    #: skipped node may need.
     kept: bool = field(default=False, compare=False)
-    #: it stays only until the end of a change; see ``cluster.layouts.backup_link``.
+    #: the link is temporary, and is removed at the end of a change; see ``cluster.layouts.backup_link``.
     is_backup: bool = field(default=False, compare=False)
 
 
@@ -38,7 +40,7 @@ class QuorumDevice:
 
 @dataclass(frozen=True)
 class WrongAddress:
-    """An address of the pillar in whose place its node has another one."""
+    """A node's address on a network that differs between the pillar (``value``) and the node (``actual``)."""
 
     node: str
     network: str
@@ -56,26 +58,30 @@ class Layout:
     links: dict[int, Link] = field(default_factory=dict)
     networks: dict[str, dict[str, str]] = field(default_factory=dict)  #: ``{network: {node: IP}}``
     primary: str = ""  #: the network that the node names resolve to
-    #: ``{key: text}``; None removes a key that only other layouts set.
+    #: settings of corosync.conf's ``totem`` section. None removes a key that only other layouts set.
     totem: dict[str, str | None] = field(default_factory=dict)
     #: the pillar's quorum device: None leaves it unchanged, False means no device.
     device: QuorumDevice | Literal[False] | None = None
-    #: extra settings, ``{path: text or None}``, while a quorum device is added or removed.
+    #: extra settings of corosync.conf, ``{path: text or None}``, while a quorum device is added or removed.
     settings: dict[str, str | None] = field(default_factory=dict)
-    #: the nodes' addresses on the networks that the pillar's layout relies on and this one leaves
+    #: the nodes' addresses on the networks that the pillar's layout relies on, and this layout abandons
     abandoned_addresses: list[str] = field(default_factory=list)
     keeps_certificates: bool = False  #: the pillar has ``certificates: keep``
     #: for a derived layout: the avoided networks, and their replacement if one is needed
     avoids: tuple[str, ...] = ()
     via: str = ""
-    base: Layout | None = field(default=None, compare=False, repr=False)  #: what it is derived from
-    #: the pillar's layout, and the addresses of the networks to which it returns migration and replication
+    #: the layout from which a derived layout was made
+    base: Layout | None = field(default=None, compare=False, repr=False)
+    #: the name of the pillar's layout, and the nodes' addresses on the networks to which a failback returns
+    #: migration and replication
     home: str = field(default="", compare=False)
     home_addresses: list[str] = field(default_factory=list, compare=False, repr=False)
     leaves_lossy_links: bool = False  #: see ``pillar.lossy_links``
-    #: the pillar's addresses that were replaced here; see ``cluster.layouts.corrected_layouts``.
+    #: the pillar's wrong addresses, which this layout replaces with the nodes' actual addresses; see
+    #: ``cluster.layouts.corrected_layouts``.
     wrong_addresses: tuple[WrongAddress, ...] = field(default=(), compare=False)
-    #: the pillar's nodes that were left out as no members; see ``cluster.layouts.effective_layout``.
+    #: the pillar's nodes that this layout omits because they are not members of the cluster; see
+    #: ``cluster.layouts.effective_layout``.
     unjoined: tuple[str, ...] = field(default=(), compare=False)
 
     @property
@@ -85,7 +91,7 @@ class Layout:
 
     @property
     def used_networks(self) -> set[str]:
-        """The networks of the links and of the names."""
+        """The networks of the links, plus the primary network."""
         return {self.primary, *(link.network for link in self.links.values())}
 
     @property
@@ -104,7 +110,7 @@ class Layout:
         return not set(self.abandoned_addresses).isdisjoint(link.addresses.values())
 
     def relies_on(self, link: Link) -> bool:
-        """Return whether a link can be a fallback: it is meant to be up."""
+        """Return whether a link is expected to be up: it is neither optional nor on an abandoned network."""
         return not link.optional and not self.abandons(link)
 
     def minion(self, node: str) -> str:

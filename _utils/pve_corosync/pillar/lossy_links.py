@@ -1,8 +1,9 @@
-"""The pillar's ``leave_lossy_links``: which links get the timers by which Corosync leaves them. Pure.
+"""The pillar's ``leave_lossy_links``: which links get the strict ping settings (:data:`TIMERS`). Pure.
 
-With these timers knet gives a link up after two lost pings, and takes it back only after 20 s without such a
-gap. So they suit only a link that has a *fallback*: a less preferred link that can carry the traffic
-meanwhile. They are no part of ``Link.options``, so no record, derived layout or rollback inherits them.
+With these settings, knet marks a link as down after two lost pings in a row, and as up again only after 20 s
+without such a gap. So they suit only a link that has a *fallback*: a less preferred link that can take the
+traffic meanwhile. The settings are not part of ``Link.options``, so no layout record, derived layout or
+rollback inherits them.
 """
 
 from __future__ import annotations
@@ -15,15 +16,16 @@ from pve_corosync.pillar.link_options import OPTIONS, rank_links, to_conf
 
 KEY = "leave_lossy_links"
 PONG_COUNT = OPTIONS["pong_count"].conf
-#: A timeout of 300 would give up a link for one lost ping, and 400 lies on the edge. knet is lenient for 9 s
-#: after each failure, so the count must take well longer than that (``libknet/threads_heartbeat.c``).
+#: The strict ping settings. With a timeout of 300 ms, one lost ping would take a link down, and 400 ms is
+#: borderline. knet is lenient for 9 s after each failure, so reaching the pong count must take much longer
+#: than that (``libknet/threads_heartbeat.c``).
 TIMERS = to_conf({"ping_interval": 200, "ping_timeout": 500, "pong_count": 100})
 #: the longest ping timeout in ms with which loss still takes a link down: five lost pings in a row.
 MAX_TIMEOUT = 1100
 
 
 def list_fallbacks(layout: Layout, number: int) -> list[int]:
-    """Return the less preferred links that the layout relies on, to which a link can yield."""
+    """Return the links that Corosync can switch to from this link: less preferred, and expected to be up."""
     links = {n: link for n, link in layout.links.items() if not link.is_backup}
     if number not in links:
         return []
@@ -32,15 +34,18 @@ def list_fallbacks(layout: Layout, number: int) -> list[int]:
 
 
 def list_yielding(layout: Layout, failed: Collection[int] = ()) -> list[int]:
-    """Return the links that get the timers.
+    """Return the numbers of the links that get the strict ping settings.
 
-    :param failed: links that do not work, and so are no fallback.
+    :param failed: The links that do not work, and so cannot serve as a fallback.
     """
     return [n for n in _list_with_fallback(layout, failed) if _can_take_timers(layout.links[n].options)]
 
 
 def list_unprotected(layout: Layout) -> list[int]:
-    """Return the links that have a fallback, and whose own timers keep Corosync from leaving them."""
+    """Return the links that have a fallback, but whose ping options in the pillar defeat the protection.
+
+    With such options, Corosync leaves a lossy link too late, or returns to it too soon.
+    """
     unprotected = []
     for number in _list_with_fallback(layout):
         own = layout.links[number].options
@@ -57,7 +62,10 @@ def _list_with_fallback(layout: Layout, failed: Collection[int] = ()) -> list[in
 
 
 def _can_take_timers(own: Mapping[str, str]) -> bool:
-    """Return whether a link's own pings suit the count. With slower ones, it would only delay the return."""
+    """Return whether the strict ping settings can be added to a link's options from the pillar.
+
+    If the pillar sets slower pings, the high pong count would only delay the link's return.
+    """
     if PONG_COUNT in own:
         return True
     merged = add_timers(own)
@@ -66,26 +74,26 @@ def _can_take_timers(own: Mapping[str, str]) -> bool:
 
 
 def select_timers(options: Mapping[str, str]) -> dict[str, str]:
-    """Return those of a link's options that the key sets, whatever their values."""
+    """Return the options of a link whose keys are among the strict ping settings, whatever their values."""
     return {key: value for key, value in options.items() if key in TIMERS}
 
 
 def add_timers(options: Mapping[str, str]) -> dict[str, str]:
-    """Return a link's options with the timers. Its own options win."""
+    """Return a link's options with the strict ping settings added. The link's own options take precedence."""
     return TIMERS | dict(options)
 
 
 def has_timers(options: Mapping[str, str], own: Collection[str] = ()) -> bool:
-    """Return whether the options of a running link have what :func:`add_timers` adds.
+    """Return whether a running link has the strict ping settings that :func:`add_timers` adds.
 
-    :param own: the keys that the pillar gives this link itself.
+    :param own: The option keys that the pillar sets for this link; these are not compared.
     """
     added = {key: value for key, value in TIMERS.items() if key not in own}
     return bool(added) and added.items() <= options.items()
 
 
 def has_count(options: Mapping[str, str], own: Collection[str] = ()) -> bool:
-    """Return whether a running link has its pong count from the key, so that a run may remove it."""
+    """Return whether a running link's pong count comes from ``leave_lossy_links``, so a run may remove it."""
     return has_timers(options, own) and PONG_COUNT not in own
 
 
@@ -96,6 +104,6 @@ def remove_timers(options: Mapping[str, str], own: Collection[str] = ()) -> dict
 
 
 def get_own_options(layout: Layout, addresses: Mapping[str, str]) -> dict[str, str]:
-    """Return the options of the layout's link with these addresses; none if it has no such link."""
+    """Return the options of the layout's link with these addresses; ``{}`` if it has no such link."""
     links = layout.links.values()
     return next((link.options for link in links if addresses.items() <= link.addresses.items()), {})

@@ -11,9 +11,10 @@ from pve_corosync.pillar.config import parse_pillar
 
 
 def find_misplaced_keys(pillar: Mapping[str, Any]) -> list[Finding]:
-    """Return a warning for each top-level key that ``corosync`` lacks, and that would be valid in it.
+    """Return a warning for each top-level pillar key that seems to belong under ``corosync``.
 
-    Other formulas have keys such as ``firewall`` and ``token`` too, but with other values.
+    Such a key is missing under ``corosync``, and its value would be valid there. The value is checked because
+    other formulas have keys such as ``firewall`` and ``token`` too.
     """
     own = reader.plain(pillar.get("corosync"))
     if not isinstance(own, dict):

@@ -1,4 +1,4 @@
-"""Which of the last good pillars that minions report may stand in for a broken one. Pure.
+"""Choosing which minion's copy of the last good pillar may replace a broken pillar. Pure.
 
 Any accepted minion can report any pillar, so a copy counts only if its sender is a member of that cluster.
 """
@@ -14,13 +14,16 @@ from pve_corosync.pillar.config import parse_pillar
 
 @dataclass(frozen=True)
 class ReportedCopies:
-    """The minions' answers, and what the master knew before it asked them."""
+    """The copies of the pillar that minions have sent, and the master's own records of cluster members."""
 
     answers: Mapping[str, dict]  #: ``{minion: its answer to corosync.fleet_facts}``
     members: Mapping[str, Collection[str]]  #: ``{cluster: its minions}``, by the master's records
 
     def find_newest(self, minion: str, among: Collection[str]) -> str | None:
-        """Return which of some senders has the newest valid copy that counts and has a minion as a node."""
+        """Return the sender of the newest valid and trusted pillar copy that lists ``minion`` as a node.
+
+        :param among: The senders to choose from. The result is None if none of them qualifies.
+        """
         senders = [sender for sender in self.answers if minion in self._list_minions(sender)]
         senders = [sender for sender in senders if self._is_member(sender)]
         clusters = self._find_recorded(minion) or ({self._get_cluster(minion)} if minion in senders else None)
@@ -29,12 +32,15 @@ class ReportedCopies:
         return max(senders, key=lambda sender: self.answers[sender]["since"] or 0, default=None)
 
     def is_confirmed(self, sender: str) -> bool:
-        """Return whether a record or another node confirms that a sender is in the cluster of its copy."""
+        """Return whether the master's records or a peer confirm that a sender is in its copy's cluster."""
         is_recorded = sender in self.members.get(self._get_cluster(sender), ())
         return is_recorded or any(sender in self._list_minions(peer) for peer in self._list_peers(sender))
 
     def may_belong(self, minion: str, cluster: str) -> bool:
-        """Return whether the records have a minion in a cluster, or know neither of the two."""
+        """Return whether the master's records allow that a minion belongs to a cluster.
+
+        They do if they list the minion in that cluster, or if they know neither the minion nor the cluster.
+        """
         if self.members.get(cluster):
             return minion in self.members[cluster]
         return not self._find_recorded(minion)
@@ -49,7 +55,7 @@ class ReportedCopies:
         return (is_last_online or self.is_confirmed(sender)) and self._is_valid(sender)
 
     def _list_peers(self, sender: str) -> list[str]:
-        """Return the other nodes of a sender's copy that have reported a copy for the same cluster."""
+        """Return the other minions in a sender's pillar copy that have sent a copy for the same cluster."""
         others = [other for other in self._list_minions(sender) - {sender} if other in self.answers]
         return [other for other in others if self._get_cluster(other) == self._get_cluster(sender)]
 
