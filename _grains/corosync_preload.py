@@ -26,7 +26,7 @@ if IS_NODE_DAEMON:
 
 log = logging.getLogger(__name__)
 
-#: what the jobs of a run, a status and the watch import; a package stands for all its modules.
+#: the modules that the jobs of a run, of status and of the watch import; a package includes all its modules.
 PRELOADED = (
     *("api", "cluster", "conf", "node", "pillar", "tools"),
     *("adapters.cached_pillar", "adapters.salt_module", "fleet.node_view", "plan.phases"),
@@ -38,12 +38,12 @@ def __virtual__() -> bool:
 
 
 def preload() -> dict:
-    """Import the modules, compute the digest that all facts have, and return no grains."""
+    """Import the modules, and cache the digest of the code that nodes report. Return no grains."""
     for name in PRELOADED:
         _import_tree(f"pve_corosync.{name}")
     try:
         importlib.import_module("pve_corosync.node.files").digest_core()
-    except Exception:  # a sync is under way
+    except Exception:  # a sync may be replacing the files
         log.debug("the digest is not preloaded", exc_info=True)
     return {}
 

@@ -11,27 +11,28 @@ CORE = "pve_corosync"
 
 
 class Core(MetaPathFinder):
-    """Finds the package ``pve_corosync`` of this extension where nothing else on the path has it.
+    """An import finder that supplies this extension's ``pve_corosync`` if ``sys.path`` has no such package.
 
-    Salt puts the folder of synced utils on ``sys.path`` while it loads a file, at the end of it
-    (salt/loader/lazy.py), and never that of an extension. A finder that is asked after ``sys.path`` lets
-    synced code win, also over a newer package; an entry of ``sys.path`` would not.
+    While Salt loads a file, it appends the folder of synced utils to ``sys.path`` (salt/loader/lazy.py), but
+    never the folder of an extension. This finder is asked after ``sys.path``, so synced code takes
+    precedence, even over a newer installed package. An entry in ``sys.path`` would hide the synced code.
 
-    :param folder: the folder in which the package lies.
+    :param folder: The folder that contains the package.
     """
 
     def __init__(self, folder: str):
         self.folder = folder
 
     def find_spec(self, fullname: str, path: object = None, target: object = None) -> ModuleSpec | None:
-        """Return where the package is, None for any other name (importlib.abc.MetaPathFinder)."""
+        """Return the spec of ``pve_corosync``, or None for any other name (importlib.abc.MetaPathFinder)."""
         return PathFinder.find_spec(fullname, [self.folder]) if fullname == CORE and path is None else None
 
 
 def loader_dirs() -> dict[str, list[str]]:
     """Return the folders Salt's loader searches, by loader type; works for wheels and editable installs."""
     here = Path(__file__).parent
-    # a wheel has the code in the folder for ``file_roots``, an editable install at the top of its checkout
+    # A wheel has the code in ``sls/``, the folder for ``file_roots``. An editable install has the code at the
+    # top of its checkout.
     base = here / "sls" if (here / "sls").is_dir() else here.parents[1]
     folders = {kind: str(base / f"_{kind}") for kind in KINDS}
     if not any(isinstance(finder, Core) for finder in sys.meta_path):

@@ -1,8 +1,9 @@
 """
 Set up a Salt master for pve-corosync, upgrade it, or remove the setup. Type these on the master, as root.
 
-They are no runners, because ``salt-run`` becomes the master's user, who may not restart the master. This file
-is not served with the others: a synced copy would hide that of a newer package.
+These functions are not runners, because ``salt-run`` switches to the master's user, who may not restart the
+master. This module is not synced with the others, because a synced copy would hide the module of a newer
+installed package.
 
 .. versionadded:: 0.10.0
 """
@@ -80,7 +81,8 @@ def remove(tgt: str | None = None, test: bool = False) -> "Report":
 def _run(name: str, **arguments: Any) -> "Report":
     from saltext.pve_corosync import CORE, loader_dirs
 
-    # a master that is also a minion has imported the code of its last sync
+    # A master that is also a minion has already imported the code of its last sync. Drop those modules, so
+    # that the installed package is imported.
     for module in [module for module in sys.modules if module.partition(".")[0] == CORE]:
         del sys.modules[module]
     sys.path[:0] = loader_dirs()["utils"]
