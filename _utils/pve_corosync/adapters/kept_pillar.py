@@ -50,8 +50,9 @@ def save(folder: str, pillar: dict, digests: dict[str, str], read_sent: ReadSent
     own = compute_digest(pillar)
     if own == compute_digest(kept.get("pillar")) and digests == kept["digests"]:
         behind = [minion for minion in digests if digests[minion] != own]
-        # If a minion was sent its old pillar after the copy was stored, the edit was reverted and has now
-        # been made again. The copy then needs a new date.
+        # These minions lack an edit that the stored copy has. If one of them was sent its old pillar after
+        # the copy was stored, the edit was reverted in between and has been made again. The copy then needs
+        # a new date, or is_outdated would prefer that minion's pillar.
         was_taken_back = any(read_sent(minion, kept["since"]) == digests[minion] for minion in behind)
         if not was_taken_back:
             return

@@ -59,7 +59,7 @@ class MasterRunBackend(base.BaseBackend):
 
         :param progress: Whether the run writes its progress to standard error.
         :param gives_way: Whether the run loses the lock to an operator's command even without an outage. Such
-            a run displaces no other run. All previews set this.
+            a run displaces no other run. Every preview that takes the lock sets this.
         :param has_outage: Returns whether there is an outage; called if the answer decides who gets the lock.
             Pass it only for a run that ends an outage, or that stops by itself when one begins.
         :raises RunError: Another run holds the lock, or has taken it from this run.

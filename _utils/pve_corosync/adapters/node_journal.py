@@ -70,7 +70,10 @@ def locate_folder() -> str:
 
 
 def read_journals(jid: str | None, last: int) -> list[StoredJournal]:
-    """Return the whole journal of run ``jid``, or else the first and last line of the ``last`` newest."""
+    """Return the whole journal of run ``jid``; without a ``jid``, the first and last line of each journal.
+
+    :param last: Without a ``jid``, how many of the newest journals are read.
+    """
     paths = cluster_store.list_journals(locate_folder())
     paths = [path for path in paths if os.path.basename(path) == f"{jid}.jsonl"] if jid else paths[:last]
     journals: list[StoredJournal] = []
