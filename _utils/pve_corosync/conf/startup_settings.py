@@ -24,7 +24,7 @@ INCOMPATIBLE_WITH_DEVICE = ("two_node", "last_man_standing", "auto_tie_breaker",
 
 
 class Obstacle(NamedTuple):
-    """A setting that keeps Corosync from starting: its key, a code for the reason, and its values."""
+    """A setting that keeps Corosync from starting: its key, a reason code, and the message's values."""
 
     path: str
     reason: str
