@@ -29,9 +29,9 @@ def select_enforced_layout(
 ) -> tuple[NodeRequest, dict | None]:
     """Return the request for the layout to enforce: that of a lasting failover, or the configured layout.
 
-    :param home: Fail back, instead of keeping the failover's layout. A state that names a layout does so too.
-        A planned failover is still kept until it expires, because every highstate repeats these arguments
-        without a new decision by the operator.
+    :param home: Fail back, instead of keeping the failover's layout. A layout that the state names overrides
+        a failover in the same way. A planned failover is still kept until it expires, because every highstate
+        repeats these arguments without a new decision by the operator.
     :param takes_edits: Apply later edits of the pillar to the derived layout of a failover, provided that all
         nodes have quorum.
     :returns: The request, and the failover's layout record with the failback command (None for the configured

@@ -92,9 +92,9 @@ class HighstateRun(NodeRun):
         self.add_findings(*(item for item in findings if item["severity"] == "warning"))
 
     def final_report(self) -> Report:
-        """Return the report. If a change failed midway, add the fault and the command to type on the master.
+        """Return the report. If a change failed midway and status finds a fault, add status's verdict.
 
-        The command is for the master because the operator reads the state's result there.
+        The verdict's command is for the master, because the operator reads the state's result there.
         """
         self._report_missing_members()
         if self.result == "reached" and not self.joined:
