@@ -192,7 +192,7 @@ def _attempt_rollback(way: NodeRun) -> Result:
 def _have_peers_abandon(run: NodeRun, ends: LinkEnds | None) -> None:
     """Have the other nodes block these links too.
 
-    Corosync's Totem protocol delivers nothing while any two nodes still use a failed link.
+    Corosync's Totem protocol delivers nothing while any two nodes still use an unstable link.
     """
     peers = [name for name in run.request.nodes if name != run.node_name]
     run.ask(peers, "corosync.abandon_links", {"ends": ends}, ABANDON_S)
@@ -317,7 +317,8 @@ def _execute_local_step(run: NodeRun, local_step: LocalStep) -> list[Finding]:
     run.touched = True
     run.before = run.observed if run.before is NOT_GATHERED else run.before
     run.report["steps"] = describe_steps([local_step.step])
-    # if only this node blocked the failed link, the spare link would keep it connected to the others
+    # Without a spare link, this node's block isolates it, so its reload does not depend on the peers. With
+    # one, it stays in their membership, which stalls until the peers have blocked the unstable link too.
     if local_step.step.block and local_step.has_spare_link:
         _have_peers_abandon(run, local_step.step.block)
     plan = build_single_step_plan(run, local_step.step)

@@ -35,7 +35,8 @@ from pve_corosync.plan.plan import Plan, Step, Wait
 from pve_corosync.report import Verdict
 from pve_corosync.rules.forced_quorum import find_forced_quorum
 
-#: codes of findings that are not reported for a local step, because they only say that the peers are missing.
+#: codes of findings that are not reported for a local step. The operator expects them, having told the node
+#: to proceed without its peers.
 EXPECTED_CODES = ("node-skipped", "skip-no-quorum", "ends-quorum", "quorum-not-expected")
 #: codes of findings that arise only because the step is planned as if the unstable networks were down.
 PRETENDED_CODES = ("no-quorum", "absent-member")

@@ -3,17 +3,17 @@
 A change can cut the nodes off from each other and from the master, or the master's process can die halfway.
 The master then cannot undo the change, so each node must be able to restore the previous layout by itself.
 
-Before the first step, the master works out the layout to restore (``run.rollback``). Each node stores that
-layout and its pillar, and arms a systemd timer (``corosync.arm_back``, ``node.systemd_timer``). The timer
-needs neither the minion nor a network. A run that ends normally cancels the timer, unless it awaits a
-confirmation. A write guard also arms the timer, to fire at once, if a rollback is due because the new network
-has failed (``node.write_guard``).
+If a change could cost quorum or needs a confirmation, the master works out the layout to restore before the
+first step (``run.rollback``). Each node stores that layout and its pillar, and arms a systemd timer
+(``corosync.arm_back``, ``node.systemd_timer``). The timer needs neither the minion nor a network. A run that
+ends normally cancels the timer, unless it awaits a confirmation. A write guard also arms the timer, to fire
+at once, if the new network has failed and no run rolls back (``node.write_guard``).
 
 The timer calls ``corosync.go_back``, which leads here. This module polls ``run.rollback.decide_rollback``
 until the rollback is either due or no longer needed. The rollback itself is an ordinary masterless failover
-to the previous layout (:mod:`.apply`). With quorum, the node changes the links through /etc/pve
-(:mod:`.layout_change`). Without quorum, it changes its own corosync.conf (:mod:`.local_step`), and waits for
-the other nodes to do the same. If the node names must return too, :mod:`.node_names` moves them.
+to the previous layout (:mod:`.apply`). With quorum on a stable network, the node changes the links through
+/etc/pve (:mod:`.layout_change`). Otherwise it changes its own corosync.conf (:mod:`.local_step`), and waits
+for the other nodes to do the same. If the node names must return too, :mod:`.node_names` moves them.
 """
 
 from __future__ import annotations
