@@ -140,9 +140,9 @@ def _build_config(
     """Build the configuration from the values that ``reader.check`` accepted."""
     default = values["layouts"][values["layout"]]
     networks = networks_of(values)
-    # The pillar's ``layout`` may itself have been set to fail over from another layout. So collect the
-    # networks that it abandons compared with each other layout, except ``degraded``, which is meant for
-    # failovers.
+    # The operator may have failed over by setting the pillar's ``layout``, from any other layout. Migration
+    # and replication must not return to the networks that this abandons, so ``home_addresses`` omits them.
+    # ``degraded`` is no such origin: it is meant for failovers, so a move away from it is a failback.
     origins = [row for name, row in values["layouts"].items() if name != FAILOVER]
     given_up = {name for row in origins for name in _list_abandoned_networks(default, row)}
     shared = Layout(
@@ -211,7 +211,7 @@ def _resolve_layout(shared: Layout, row: dict[str, Any], default: dict[str, Any]
 def _list_abandoned_networks(row: dict[str, Any], default: dict[str, Any]) -> list[str]:
     """Return the networks that the layout ``default`` relies on, and the layout ``row`` abandons.
 
-    The primary network of ``row`` is never abandoned. Otherwise these networks of ``default`` are:
+    These networks of ``default`` are abandoned, unless they are the primary network of ``row``:
 
     - Its primary network, and each network of its links on which ``row`` has no link.
     - The network of its preferred link. The exception is a link that is preferred by priority over the

@@ -13,8 +13,8 @@ DIGITS = 12
 def compute_digest(pillar: object) -> str:
     """Return a digest of the value of the pillar key ``corosync``; "" for None.
 
-    The order and the types of mapping keys do not affect the digest, because a transport may change them:
-    JSON has only strings as keys.
+    The digest ignores what a transport may change: the order of keys, their types (JSON has only strings as
+    keys), and the types of containers, such as a tuple in place of a list.
     """
     if pillar is None:
         return ""

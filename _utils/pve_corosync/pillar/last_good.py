@@ -92,7 +92,7 @@ def list_validation_errors(findings: Iterable[Finding]) -> list[Finding]:
 def restore_validation_errors(findings: list[Finding]) -> list[Finding]:
     """Return the findings with the warning ``pillar-invalid`` replaced by the pillar's validation errors.
 
-    This is for all situations except an outage, in which the last good pillar may replace an invalid one.
+    Use this unless there is an outage. In an outage the warning stays, so that a failover can proceed.
     """
     return [*list_validation_errors(findings), *(item for item in findings if item["code"] != INVALID)]
 
