@@ -55,11 +55,11 @@ def setup(tgt: str | None = None, protect: bool = False, test: bool = False) -> 
 
 def remove(tgt: str | None = None, test: bool = False) -> "Report":
     """
-    Undo the setup, and remove the watch, the timers of ``leave_lossy_links``, the firewall rules and the
-    metrics from the nodes. The links stay, and so does each file that you have edited.
+    Undo the setup, and remove the watch, the strict ping settings of ``leave_lossy_links``, the firewall
+    rules and the metrics from the nodes. The links stay, and so does each file that you have edited.
 
-    It is refused while a node is offline, a cluster is failed over, a link with these timers is down, lifting
-    them would apply an edit of the pillar, or your own top file names the states.
+    It is refused while a node is offline, a cluster is failed over, a link with the strict ping settings is
+    down, removing these settings would apply an edit of the pillar, or your own top file names the states.
 
     tgt
         The minions of all nodes that this master manages, as for ``setup``.
