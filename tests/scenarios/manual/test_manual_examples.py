@@ -154,6 +154,19 @@ def test_the_steps_of_an_installation_in_an_outage_end_with_a_healthy_cluster():
         assert world.ask_status()["kind"] == "healthy"
 
 
+def test_a_failover_on_a_healthy_cluster_keeps_quorum_and_the_failback_undoes_it():
+    (failback,) = commands("I typed a failover on a healthy cluster: what now?", "questions.md")
+    with open_example() as world:
+        write_pillar(world)
+        run_highstate(world)
+        read_screen(world, FAILOVER, "reached")
+        assert world.sim.daemons["pve1"].published == "198.51.101.10"
+        read_screen(world, failback, "reached")
+        assert world.sim.daemons["pve1"].published == "10.66.0.1"
+        assert world.ask_status()["kind"] == "healthy"
+        assert not world.sim.lost
+
+
 def test_the_runbook_shows_the_screen_of_each_common_fault():
     examples = {}
     with open_example() as world:
