@@ -163,7 +163,7 @@ def _pip(*words):
 def _wheel(folder):
     """Build the wheel as pip does from the archive of a Git server, without touching the tree."""
     source = _source(folder)
-    # as after `salt-pip install .` in a clone, and a pull that has deleted this module
+    # as after `salt-pip install --no-deps .` in a clone, and a pull that has deleted this module
     leftover = source / "build/lib/saltext/pve_corosync/sls/_modules/deleted.py"
     leftover.parent.mkdir(parents=True)
     leftover.touch()

@@ -30,8 +30,9 @@ from pve_corosync.setup.plan import (
 )
 from pve_corosync.setup.salt_cli import SaltCli
 
-#: one line for each state that succeeds, and all of one that fails.
-BRIEF_OUTPUT = "--state-output=mixed"
+#: one line for each state that succeeds, and the details of a failure. The line has the ID of the state,
+#: because the name of a ``cmd.run`` is its whole shell program.
+BRIEF_OUTPUT = "--state-output=mixed_id"
 
 
 class Setup(MasterChange):

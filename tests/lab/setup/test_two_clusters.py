@@ -20,7 +20,7 @@ from tests.lab.support.phases import codes, run
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3000)]
 
 CLUSTERS = {"prod": ["pve1", "pve2"], "test": ["pve3", "pve4"]}
-SETUP = commands("Four commands", "install.md")[1]
+PIP, SETUP = commands("Four commands", "install.md")[:2]
 REMOVE = commands("Uninstall", "upgrade.md")[0]
 PUBLISH = "git init -qb main && git add . && git -c user.name=a -c user.email=a@lab.internal commit -qm a"
 #: the lines of a terminal.
@@ -68,7 +68,7 @@ def install_from_clone(lab, folder):
     upload(lab, folder)
     type_line(lab, f"cd /root/source && {PUBLISH} && git clone -q . /root/pve-corosync")
     variables = package.build_pip_variables() | {"PIP_FIND_LINKS": "/root/build"}
-    type_line(lab, "cd /root/pve-corosync && salt-pip install .", variables)
+    type_line(lab, f"cd /root/pve-corosync && {PIP}", variables)
 
 
 def try_line(lab, line):
