@@ -4,7 +4,7 @@
 
 For each tree in turn, its files take the place of those in FOLDER, as ``saltutil.sync_all`` has them, and new
 loaders load every function. What the last ones have is printed as JSON: where each function was defined, and
-with which text.
+with which code.
 """
 
 import hashlib
@@ -14,6 +14,7 @@ import pathlib
 import shutil
 import sys
 import time
+import types
 
 import salt.config
 import salt.loader
@@ -83,10 +84,30 @@ def tools(folder):
     os.environ["PATH"] += f":{folder}"
 
 
+def describe_code(value):
+    """Return what a function or one of its constants consists of, in the same form in every process.
+
+    A decorator keeps the decorated function in its closure, so the functions of the closure count too.
+    """
+    if isinstance(value, types.FunctionType):
+        enclosed = [cell.cell_contents for cell in value.__closure__ or ()]
+        functions = [item for item in enclosed if isinstance(item, types.FunctionType)]
+        return [value.__doc__, *map(describe_code, [value.__code__, *functions])]
+    if isinstance(value, types.CodeType):
+        return [value.co_firstlineno, value.co_code, value.co_names, *map(describe_code, value.co_consts)]
+    if isinstance(value, frozenset):  # each process has its own order
+        return sorted(map(repr, value))
+    return value
+
+
+def compute_code_digest(function):
+    return hashlib.sha256(repr(describe_code(function)).encode()).hexdigest()[:8]
+
+
 def describe_functions(loader):
-    """``{function: [file, digest of its help]}`` of this project's."""
+    """``{function: [file, digest of its code]}`` of this project's."""
     return {
-        name: [function.__module__, hashlib.sha256((function.__doc__ or "").encode()).hexdigest()[:8]]
+        name: [function.__module__, compute_code_digest(function.func)]
         for name, function in loader.items()
         if name.startswith(NAMES)
     }

@@ -6,9 +6,12 @@ import subprocess
 import sys
 
 import pytest
+from pve_corosync.adapters.salt_module import public
+from pve_corosync.api.public_function import internal
 
 from lab.package import copy_as_served
 from lab.patience import patient
+from tests.support.minion_process import compute_code_digest
 from tests.support.repeats import repeat_nightly, repeat_weekly
 
 REPO = pathlib.Path(__file__).resolve().parents[3]
@@ -51,9 +54,23 @@ def today(request, tmp_path_factory):
     return REPO if request.param == "checkout" else copy_as_served(tmp_path_factory.mktemp("packed"))
 
 
+def test_a_stale_internal_function_differs_in_its_digest():
+    def compute_digest(source):
+        return compute_code_digest(internal(public(eval(source))))
+
+    assert compute_digest("lambda: 1") == compute_digest("lambda: 1") != compute_digest("lambda: 2")
+
+
 @pytest.mark.parametrize("release", LOADED)
 def test_a_minion_that_was_not_restarted_has_the_new_code_and_nothing_else(release, today, fresh, tmp_path):
     old = releases.unpack(release, tmp_path / release)
+    assert ended(tmp_path / "x", old, today) == fresh
+
+
+def test_a_minion_with_the_archive_of_the_last_release_has_the_new_code(today, fresh, tmp_path):
+    """That release packs itself, so the minion has its importer in memory too."""
+    old = copy_as_served(tmp_path / "served", releases.unpack(NEWEST, tmp_path / NEWEST))
+    assert (old / "_utils/pve_corosync/__code__.zip").exists()
     assert ended(tmp_path / "x", old, today) == fresh
 
 

@@ -137,7 +137,9 @@ def daemons(lab):
 
 
 @pytest.mark.parametrize(
-    ("earlier", "form"), [(releases.LAST, "checkout"), ("16b393c2", "packed")], indirect=["earlier"]
+    ("earlier", "form"),
+    [(releases.LAST, "checkout"), ("16b393c2", "packed"), (releases.IN_MEMORY[-1], "packed")],
+    indirect=["earlier"],
 )
 def test_an_upgrade_in_an_outage_needs_no_restart_and_the_failback_follows(packed, earlier, form):
     lab, checkout = earlier
