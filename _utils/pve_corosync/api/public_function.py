@@ -16,7 +16,7 @@ from typing import Any
 from pve_corosync.api.arguments import ArgumentType, get_argument_type
 from pve_corosync.api.errors import RunError, bad_argument
 
-#: the first line of the help of functions that are not promised.
+#: the whole help of functions that are not promised.
 INTERNAL = "Internal: this project's own commands call it."
 
 
@@ -115,10 +115,13 @@ def _is_valid(value: Any, argument_type: ArgumentType) -> bool:
 
 
 def internal(function: Callable) -> Callable:
-    """Mark a Salt function that only this project's own commands should call, and start its help with that.
+    """Mark a Salt function that only this project's own commands should call.
 
-    All others are promised (docs/programs.md). If a run needs more of a node, prefer a new argument of an
-    existing function to a new function.
+    Its help becomes one line, so that ``sys.doc`` shows the operator's functions. The docstring remains in
+    the source and in the reference (scripts/make_reference.py).
+
+    All other functions are promised (docs/programs.md). If a run needs more of a node, prefer a new argument
+    of an existing function to a new function.
     """
-    function.__doc__ = f"\n    {INTERNAL}\n    {function.__doc__}"
+    function.__doc__ = INTERNAL
     return function
