@@ -168,14 +168,19 @@ def apply(
         is the layout that ``corosync.status`` names. Without either, a node that has no quorum acts as with
         ``rejoin=True``.
 
-    test
-        Show the plan and the changes to each file, and change nothing.
-
     degraded
         Fail over, also without quorum. Run the same command on every node. Each node adds a link to its
         local corosync.conf, and the node that sees quorum return within ``patience`` completes the
         change. If this node has quorum and others are cut off, it adds the link to the cluster file, and
         the same command on the others adopts that file.
+
+    rejoin
+        Bring only this node back into the cluster. If its Corosync is stopped, or has no quorum and a
+        different corosync.conf, it starts with the file of the nodes that have quorum. If this node has
+        quorum, nothing is done.
+
+    test
+        Show the plan and the changes to each file, and change nothing.
 
     skip
         Nodes to skip, separated by commas.
@@ -183,44 +188,20 @@ def apply(
     force
         Error codes to override, separated by commas. rules.md in the manual lists them.
 
-    wait
-        Seconds to wait while another node is changing the links.
-
-    patience
-        With ``degraded``, seconds to wait for quorum after this node has added its link.
-
-    progress
-        Print each step to standard error while it runs.
-
-    takes_over
-        IDs of runs that are known to have ended. Their locks on the nodes are ignored.
-
-    pillar
-        Data to use instead of this minion's pillar key ``corosync``. salt-ssh passes the master's pillar
-        this way.
-
-    hold
-        Keep the layout of the last failover if no ``layout`` is given, as highstate does. The report's
-        ``away`` then shows when and by whom it was made, and the command to fail back. A given ``layout``
-        counts as configuration, and is kept only while the configuration names it.
-
-    home
-        With ``hold``, fail back to the pillar's layout, unless a planned failover is still in effect.
-
-    rejoin
-        Bring only this node back into the cluster. If its Corosync is stopped, or has no quorum and a
-        different corosync.conf, it starts with the file of the nodes that have quorum. If this node has
-        quorum, nothing is done.
-
     names
         After the links, move the node names, migration and replication as ``corosync.failover`` does on
         the master. This restarts pve-cluster node by node, and renews the certificates that need it. Each
         node changes itself; this one asks the others over SSH. Default: with ``degraded``, and on the return
         to the pillar's layout after a failover in which a console has moved them.
 
-    keep_backup
-        With ``hold``, keep the backup link while any node has yet to move its name. The report's
-        ``backup_links`` then lists it.
+    patience
+        With ``degraded``, seconds to wait for quorum after this node has added its link.
+
+    wait
+        Seconds to wait while another node is changing the links.
+
+    progress
+        Print each step to standard error while it runs.
 
     The report's ``result`` is ``already`` (no change was needed), ``reached``, ``test``, ``waiting``
     (this node is done, but quorum has not returned), ``refused`` or ``failed``. The last three give an
@@ -233,6 +214,28 @@ def apply(
         salt-call --local corosync.apply
         salt-call --local corosync.apply degraded=True
         salt-call --local corosync.apply nominal names=True
+
+    Highstate, salt-ssh and the rollback timer pass the remaining arguments. You need not type them.
+
+    hold
+        Keep the layout of the last failover if no ``layout`` is given, as highstate does. The report's
+        ``away`` then shows when and by whom it was made, and the command to fail back. A given ``layout``
+        counts as configuration, and is kept only while the configuration names it.
+
+    home
+        With ``hold``, fail back to the pillar's layout, unless a planned failover is still in effect.
+
+    keep_backup
+        With ``hold``, keep the backup link while any node has yet to move its name. The report's
+        ``backup_links`` then lists it.
+
+    pillar
+        Data to use instead of this minion's pillar key ``corosync``. salt-ssh passes the master's pillar
+        this way.
+
+    takes_over
+        IDs of runs that are known to have ended. Their locks on the nodes are ignored. The rollback timer
+        passes the ID of the run that it undoes.
     """
     moving = NameScope.OWN if shell.over_ssh() else NameScope.ALL  # salt-ssh fails over on every node
     scope = moving if ((degraded and not hold) if names is None else names) else NameScope.NONE
