@@ -1,7 +1,10 @@
 {#- Add a new node to the cluster:  salt-run state.orchestrate orch.add pillar='{"node": "pve4"}'
 
+    It enters the node in /etc/hosts on all nodes, runs pvecm add over the active links, and verifies every node.
+    The steps are those of rebuild.sls.
+
     The node must be in the pillar and freshly installed, with its name, its addresses and a Salt minion.
-    See nodes.md in the manual. The steps are those of corosync.rebuild.
+    See nodes.md in the manual.
     Optional in the pillar: cluster, force. test=True shows what would be done, and changes nothing. #}
 {%- set node = salt['pillar.get']('node', '') %}
 {%- set given = {'node': node} %}

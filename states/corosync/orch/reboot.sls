@@ -1,6 +1,8 @@
 {#- Reboot nodes one after the other:  salt-run state.orchestrate orch.reboot pillar='{"nodes": ["pve1", "pve2"]}'
 
-    Each node must pass corosync.ready first, and must have rejoined before the next one. No packages are installed.
+    For each node, it runs the checks of corosync.ready, reboots the node, waits until the node has rejoined, and
+    verifies the cluster. It stops at the first node that is not ready or does not come back. It installs no packages.
+
     Optional in the pillar: cluster, force, maintenance, timeout. `salt-run -d corosync.reboot` explains them.
     test=True shows whether each node is ready, and changes nothing. #}
 {%- set given = {} %}

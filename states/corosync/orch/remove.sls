@@ -1,5 +1,8 @@
 {#- Remove a node from the cluster:  salt-run state.orchestrate orch.remove pillar='{"node": "pve3"}'
 
+    It checks that no guest or replication job needs the node, and takes the node out of corosync.conf, usually with
+    pvecm delnode. Then it checks on every other node that the node is gone.
+
     The node must be offline.
     Optional in the pillar: cluster, force. test=True shows what would be done, and changes nothing. #}
 {%- set node = salt['pillar.get']('node', '') %}
