@@ -103,12 +103,19 @@ def read_sent_digest(opts: dict, minion: str, since: float) -> str | None:
 
     With ``minion_data_cache``, Salt keeps each pillar that it sends, for a refresh or for a highstate
     (``_pillar`` in salt/master.py; in 3008 ``PillarCache``, as MINION or MINION:PILLARENV).
+    Salt 3008.4 uses the cache of ``pillar.cache_driver``, and 3008.7 always the default cache
+    (``update_minion_snapshot`` in salt/pillar/__init__.py). So the newest entry of both caches counts.
     """
     bank, name = ("pillar", minion) if IS_BANKED else (f"minions/{minion}", "data")
     try:
-        cache = salt.cache.factory(opts, driver=opts.get("pillar.cache_driver"))
-        keys = [key for key in cache.list(bank) if key == name or key.startswith(f"{name}:")]
-        sent_at, newest = max(((cache.updated(bank, key) or 0, key) for key in keys), default=(0, ""))
+        entries = []
+        for driver in dict.fromkeys([opts.get("pillar.cache_driver"), None]):
+            cache = salt.cache.factory(opts, driver=driver)
+            keys = [key for key in cache.list(bank) if key == name or key.startswith(f"{name}:")]
+            entries += [(cache.updated(bank, key) or 0, key, cache) for key in keys]
+        if not entries:
+            return None
+        sent_at, newest, cache = max(entries, key=lambda entry: entry[:2])
         if sent_at <= since:
             return None
         entry = cache.fetch(bank, newest)

@@ -1,6 +1,7 @@
 """adapters.salt_pillar: the same pillar as pillar.show_pillar, for every kind of line in the top file."""
 
 import json
+import os
 
 import pytest
 import salt.cache
@@ -8,6 +9,7 @@ import salt.config
 import salt.loader.lazy
 import salt.runner
 from pve_corosync.adapters import salt_pillar
+from pve_corosync.pillar.digest import compute_digest
 
 pytestmark = pytest.mark.releases
 
@@ -123,3 +125,20 @@ def test_the_file_server_for_git_is_loaded_only_where_it_is_configured(runner, m
     )
     salt_pillar.compiled(runner.opts | {"fileserver_backend": backends}, "pve1")
     assert ("gitfs" in names) is loaded and "roots" in names
+
+
+@pytest.mark.parametrize("driver", [None, "other"], ids=["Salt 3008.7", "Salt 3008.4"])
+def test_the_last_sent_pillar_is_found_in_either_cache(runner, monkeypatch, tmp_path, driver):
+    """The other cache has an older pillar, as after an upgrade or a downgrade of Salt."""
+    caches = {name: salt.cache.Cache(runner.opts, str(tmp_path / str(name))) for name in (None, "other")}
+    monkeypatch.setattr(salt.cache, "factory", lambda _opts, driver=None: caches[driver])
+    monkeypatch.setattr(salt_pillar, "IS_BANKED", True)
+    for name, cache in caches.items():
+        sent_at = 2000 if name == driver else 1000
+        cache.store("pillar", "pve1", {"corosync": {"token": sent_at}})
+        os.utime(tmp_path / f"{name}/pillar/pve1.p", (sent_at, sent_at))
+    opts = dict(runner.opts.items()) | {"pillar.cache_driver": "other"}
+
+    assert salt_pillar.read_sent_digest(opts, "pve1", since=500) == compute_digest({"token": 2000})
+    assert salt_pillar.read_sent_digest(opts, "pve1", since=2000) is None
+    assert salt_pillar.read_sent_digest(opts, "pve2", since=500) is None
