@@ -117,6 +117,7 @@ class MasterDisk:
         # saltutil.sync_all would also delete the administrator's modules that `base` does not serve
         with _acting_as_owner(self.modules):
             _update_tree(self.modules, present.code, wanted.code)
+            _delete_orphaned_bytecode(self.modules)
             if not wanted.code:
                 shutil.rmtree(self.modules / "utils/pve_corosync", ignore_errors=True)
         if not wanted.drop_in:
@@ -167,6 +168,19 @@ def _update_tree(root: Path, present: Tree, wanted: Tree) -> None:
             files.replace(str(root / name), data, durable=False)
     for name in present.keys() - wanted.keys():
         (root / name).unlink()
+
+
+def _delete_orphaned_bytecode(modules: Path) -> None:
+    """Delete the bytecode of this project's modules whose source is gone, also since an earlier upgrade.
+
+    Salt loads a module from ``__pycache__`` even without its source (``_refresh_file_mapping`` in
+    salt/loader/lazy.py).
+    """
+    for kind in MASTER_KINDS:
+        for bytecode in (modules / kind).glob("__pycache__/*.pyc"):
+            source = modules / kind / f"{bytecode.name.partition('.')[0]}.py"
+            if not source.exists() and b"pve_corosync" in bytecode.read_bytes():
+                bytecode.unlink()
 
 
 def _find_existing(folder: Path) -> Path:

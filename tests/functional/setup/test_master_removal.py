@@ -1,11 +1,15 @@
 """The removal of a setup, also of one that an earlier release has made."""
 
+import py_compile
 import re
 import shutil
+import sys
 
 import pytest
+import salt.loader
 import yaml
 from pve_corosync.pillar import lossy_links
+from pve_corosync.setup.deployment import SIGNATURE
 
 from tests.support.builders.adoption import answers
 from tests.support.fakes.imitated_master import (
@@ -135,13 +139,44 @@ def test_the_removal_keeps_a_module_that_the_administrator_has_put_in_place_of_o
     assert master.read(f"{MODULES}/runners/corosync.py") == "# mine"
 
 
+def compile_runners(master):
+    """Leave the bytecode that a master leaves when it loads its runners."""
+    folder = master.root / MODULES / "runners"
+    for path in folder.glob("*.py"):
+        py_compile.compile(path, folder / f"__pycache__/{path.stem}.{sys.implementation.cache_tag}.pyc")
+
+
+def list_runners(master):
+    """Return the files from which Salt would load a runner, apart from its own."""
+    files = salt.loader.runner(master.read_options()).file_mapping
+    return {name for name, (path, *_) in files.items() if path.startswith(str(master.root))}
+
+
+def test_salt_loads_no_runner_from_bytecode_after_an_upgrade_or_the_removal(master):
+    for name in ("corosync", "retired"):
+        (master.package / f"_runners/{name}.py").write_bytes(SIGNATURE)
+    master.type()
+    master.write({f"{MODULES}/runners/own.py": "import pve_corosync", f"{MODULES}/runners/lost.py": ""})
+    compile_runners(master)
+    (master.root / MODULES / "runners/lost.py").unlink()  # the administrator's, and now only bytecode
+
+    (master.package / "_runners/retired.py").unlink()
+    assert master.type()["result"] == "done"
+    assert list_runners(master) == {"corosync", "own", "lost"}
+    assert master.type("remove")["result"] == "done"
+    assert list_runners(master) == {"own", "lost"}
+    assert {path.name.split(".")[0] for path in master.root.rglob("*.pyc")} == {"own", "lost"}
+
+
 @pytest.fixture
 def stored(request, master):
     """The master that setup of a release has left, by default of 0.10.0, moved into the temporary folder."""
     source = REPO / f"tests/compat/stored/{getattr(request, 'param', 'b0a412d9')}-setup"
     shutil.copytree(source, master.root, dirs_exist_ok=True)
+    if not (source / "etc").exists():  # 0.14.0 writes the configuration as 0.11.0 does
+        source = source.with_name("7ea02e5b-setup")
     shutil.copytree(source / "etc/salt", master.root / "etc", dirs_exist_ok=True)
-    shutil.rmtree(master.root / "etc/salt")
+    shutil.rmtree(master.root / "etc/salt", ignore_errors=True)
     for path in (*master.root.glob("etc/**/*"), master.root / "opt/pve-corosync/created.json"):
         if path.is_file():
             master.write({path: re.sub(r"/srv/|/opt/|(?<=root_dir: )/", r"HERE\g<0>", path.read_text())})
@@ -176,6 +211,18 @@ def test_a_protected_master_of_0_11_0_keeps_its_files_and_is_removed_whole(store
     report = stored.type()
     assert (report["result"], list_codes(report), stored.read_options()) == ("done", [], options)
     assert before.items() <= stored.read_files().items()
+    assert stored.type("remove")["result"] == "done"
+    assert stored.read_files() == {"etc/master": before["etc/master"]}
+
+
+@pytest.mark.parametrize("stored", ["0a10e829"], indirect=True)
+def test_the_top_files_of_0_14_0_leave_a_removed_node_out_and_are_removed_as_setups_own(stored):
+    before = stored.read_files()
+    report = stored.type()
+    assert (report["result"], list_codes(report)) == ("done", [])
+    assert before.items() <= stored.read_files().items()
+    assert all(stored.read_top(minion) and stored.read_pillar(minion) for minion in stored.minions)
+    assert stored.read_top("pve4.site.example") == stored.read_pillar("pve4.site.example") == {}
     assert stored.type("remove")["result"] == "done"
     assert stored.read_files() == {"etc/master": before["etc/master"]}
 

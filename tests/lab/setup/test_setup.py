@@ -96,10 +96,14 @@ def append(lab, path, text):
     lab.write(MASTER, path, lab.read(MASTER, path) + text)
 
 
-def read_master(lab):
-    """Return the master's files with their times of change, and which start of its service runs."""
+def read_master(lab, with_bytecode=False):
+    """Return the master's files with their times of change, and which start of its service runs.
+
+    :param with_bytecode: list it too. A master compiles each module whenever it first needs that module.
+    """
     places = "/etc/salt/master /etc/salt/master.d /srv /opt/pve-corosync /var/cache/salt/master/extmods"
-    files = f"find {places} ! -type d ! -name '*.pyc' -printf '%p %T@\\n' | sort"
+    ignored = "" if with_bytecode else "! -name '*.pyc'"
+    files = f"find {places} ! -type d {ignored} -printf '%p %T@\\n' | sort"
     start = ["systemctl", "show", "-p", "InvocationID", "salt-master"]
     return lab.exec(MASTER, ["sh", "-c", files]).stdout.splitlines(), lab.exec(MASTER, start).stdout
 
@@ -144,10 +148,10 @@ def test_from_git_as_the_user_salt_with_a_rebuild_and_the_removal(boot, tmp_path
     upload(lab, tmp_path)
     type_line(lab, f"cd /root/source && {COMMIT}")
     type_pip(lab, PIP, "git+file:///root/source", PIP_FIND_LINKS="/root/build")
-    bare = read_master(lab)
+    bare = read_master(lab, with_bytecode=True)
     foreign = type_line(lab, LIST_FOREIGN_FILES)  # the master itself keeps a key for root
     assert PILLAR in type_line(lab, f"{SETUP} test=True")
-    assert read_master(lab) == bare
+    assert read_master(lab, with_bytecode=True) == bare
     protect(lab)
     assert type_line(lab, LIST_FOREIGN_FILES) == foreign
     survive_cut_without_package(lab)
@@ -163,7 +167,7 @@ def test_from_git_as_the_user_salt_with_a_rebuild_and_the_removal(boot, tmp_path
     assert has_beacon(lab) == has_timers(lab) == [True, True]
 
     assert "setup-link-stays" in type_line(lab, REMOVE)
-    assert read_master(lab)[0] == bare[0]
+    assert read_master(lab, with_bytecode=True)[0] == bare[0]
     assert has_beacon(lab) == has_timers(lab) == [False, False]
     assert lab.call("pve*", "sys.list_functions", "corosync") == {"pve1": [], "pve2": []}
     for node in lab.nodes:
