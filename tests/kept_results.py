@@ -103,6 +103,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--summary", action="store_true", help="run no test, and sum up the kept results")
     group.addoption("--allow-empty", action="store_true", help="end well if no test is selected")
     group.addoption("--minutes", type=float, help="begin no test after so many minutes")
+    group.addoption("--failures", type=Path, metavar="FILE", help="list the tests to repeat in this file")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -114,8 +115,8 @@ def pytest_configure(config: pytest.Config) -> None:
     config.stash[EARLIER] = {"passed": [], "durations": {}, "deadline": deadline}
     if option.results:
         config.pluginmanager.register(Recorder(config))
-    elif option.resume or option.summary or option.this_commit or deadline:
-        raise pytest.UsageError("--resume, --summary, --this-commit and --minutes need --results=FILE")
+    elif option.resume or option.summary or option.this_commit or option.failures or deadline:
+        raise pytest.UsageError("--resume, --summary, --this-commit, --minutes and --failures need --results")
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -146,6 +147,7 @@ class Recorder:
         self.commit = read_commit(config.rootpath)
         self.results: dict[str, Result] = {}
         self.lines: list[str] = []
+        self.is_collected = True  #: no file of tests was broken or skipped
         earlier = config.stash[EARLIER]
         earlier["durations"] = self.store.read_durations()
         if self.option.resume and not self.option.summary:
@@ -176,9 +178,20 @@ class Recorder:
         if report.when == "teardown" or report.failed:
             self.store.add(result)
 
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        self.is_collected &= report.passed
+
+    def list_repeatable(self) -> list[str]:
+        """Return the failed tests, unless the run has another fault, which their repetition would hide."""
+        if not self.is_collected or any(result.outcome == "skipped" for result in self.results.values()):
+            return []
+        return [test for test, result in self.results.items() if result.outcome == "failed"]
+
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         """Let a run with nothing left to do end well, and one that has left tests out not."""
         left = session.testscollected - len(self.results)
+        if self.option.failures and left == 0 and session.exitstatus == pytest.ExitCode.TESTS_FAILED:
+            self.option.failures.write_text("\n".join(self.list_repeatable()), encoding="utf-8")
         may_be_empty = self.option.resume or self.option.allow_empty
         if may_be_empty and session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
             session.exitstatus = pytest.ExitCode.OK

@@ -27,7 +27,7 @@ jobs:
     uses: ./.github/workflows/part.yml
     with:
       arguments: ${{ matrix.part }}
-      minutes: 45
+      minutes: 60
 
   # Each of the six nights also plays its own sixth of the weekly cases.
   nightly:

@@ -54,6 +54,7 @@ def check_links_run(lab, expected):
         assert lab.connected(node)
 
 
+@pytest.mark.core
 def test_a_ring_is_added_moved_and_removed(lab):
     third = {"10.67.0.1", "10.67.0.2"}
     public = {"198.51.101.10", "198.51.102.10"}

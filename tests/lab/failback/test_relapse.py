@@ -47,7 +47,7 @@ WAYS = {
     ),
 }
 MARKS = {
-    ("master", "names", "loss"): NIGHTLY,
+    ("master", "names", "loss"): [*NIGHTLY, pytest.mark.core],
     ("highstate", "links", "loss"): NIGHTLY,
     ("master", "last", "loss"): NIGHTLY,
 }

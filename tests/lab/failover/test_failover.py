@@ -35,6 +35,7 @@ def test_a_lost_card_is_one_command(cluster):
     assert addresses(cluster) == DEGRADED
 
 
+@pytest.mark.core
 def test_a_run_whose_master_process_was_killed_is_gone_on_with(cluster):
     """Its step still ends on the nodes; the next run takes over, and plans from what that step left."""
     cut_off(cluster)

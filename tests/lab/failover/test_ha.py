@@ -48,6 +48,7 @@ def since(lab, mark):
 
 
 @pytest.mark.nightly
+@pytest.mark.core
 def test_a_restart_releases_ha_first_and_puts_it_in_service_again(cluster):
     mark = len(events(cluster))
     code, said = orchestrate(cluster, "restart")

@@ -12,6 +12,7 @@ NOTES = "/etc/pve/notes.cfg"
 
 
 @pytest.mark.nightly
+@pytest.mark.core
 def test_what_the_first_screen_says_joins_two_quorate_halves_and_keeps_what_each_wrote(lab):
     lab.wait_minions()
     lab.cut("vrack")

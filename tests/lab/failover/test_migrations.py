@@ -170,6 +170,7 @@ def test_a_cut_migration_whose_source_waits_for_its_target_is_reported_and_can_b
     assert not list_receivers(cluster)
 
 
+@pytest.mark.core
 def test_a_planned_move_waits_for_a_slow_migration(cluster):
     def is_waiting():
         newer = ["find", "/var/cache/salt/master/jobs", "-type", "f", "-newer", WAITS]

@@ -3,6 +3,8 @@
 import json
 import re
 
+import pytest
+
 from lab.runbook import commands
 from lab.story import Story
 from tests.lab.support.highstates import ring_id, stays
@@ -50,6 +52,7 @@ def adopted(lab):
     assert [item for item in report["findings"] if item["severity"] != "info"] == []
 
 
+@pytest.mark.core
 def test_the_vrack_fails_and_the_cluster_fails_over_and_back(lab):
     story = Story(lab)
     print()

@@ -51,6 +51,7 @@ def list_hanging(report):
 
 
 @pytest.mark.nightly
+@pytest.mark.core
 def test_a_failover_frees_a_send_that_was_cut_and_spares_a_session(cluster):
     login = ["ssh", "-o", "HostKeyAlias=pve2", "-o", "UserKnownHostsFile=/etc/pve/nodes/pve2/ssh_known_hosts"]
     session = [*login, VRACK["pve2"], "sleep", "600"]

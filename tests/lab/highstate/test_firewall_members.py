@@ -68,6 +68,7 @@ def remove_rules(lab):
         lab.exec(node, ["rm", "-rf", "/var/lib/pve-corosync"], check=True)
 
 
+@pytest.mark.core
 def test_a_mistyped_ring_address_costs_neither_quorum_nor_ssh(lab):
     try:
         check_harmless(lab, TYPO, NOTICE_S)

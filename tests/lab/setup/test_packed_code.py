@@ -40,6 +40,7 @@ def check_alarm(lab):
     lab.exec("pve1", ["systemctl", "is-active", watch_timer.TIMER], check=True)
 
 
+@pytest.mark.core
 def test_consoles_fail_over_without_a_master_after_a_repair_and_a_reboot(boot):
     lab = boot("salt")
     type_pip(lab, PIP)

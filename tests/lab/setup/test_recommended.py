@@ -83,6 +83,7 @@ def let_the_watch_fail_over(lab):
     assert_position(lab, "degraded", PUBLIC)
 
 
+@pytest.mark.core
 def test_the_four_commands_and_the_three_main_uses(boot):
     lab = boot("root")
     installed.type_pip(lab, installed.PIP)

@@ -36,7 +36,9 @@ def lose_second_node(lab):
         lab.boot("pve2")
 
 
-@pytest.mark.parametrize("setting", EDITS)
+@pytest.mark.parametrize(
+    "setting", [pytest.param(name, marks=pytest.mark.core if name == "two_node" else ()) for name in EDITS]
+)
 def test_the_survivor_keeps_its_quorum_through_status_and_a_highstate(lab, setting):
     with lose_second_node(lab):
         if edit := EDITS[setting]:

@@ -68,6 +68,7 @@ def test_a_cut_while_recover_waits_for_ha(lab):
     assert lab.read("pve1", DISK) == DATA
 
 
+@pytest.mark.core
 def test_a_cut_while_a_rolling_reboot_has_a_node_down(lab):
     boot = lab.read("pve3", "/proc/sys/kernel/random/boot_id")
 

@@ -53,6 +53,7 @@ def list_watch_events(lab):
     codes += re.findall(r"^corosync/.*?/watch/(\S+)", lab.read(MASTER, "/run/watch-events"), re.MULTILINE)
 
 
+@pytest.mark.core
 def test_with_ha_armed_a_loss_of_30_percent_fences_no_node_and_ends_stable(lab):
     arm_ha(lab)
     touched = ha_touched(lab)

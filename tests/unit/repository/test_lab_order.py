@@ -50,3 +50,8 @@ def test_the_longest_case_comes_first_unless_its_file_shares_a_fixture(tmp_path)
     on_three = [test for test in list_cases(after, "test_relapse.py") if "two_nodes" not in test]
     watched = ["watch" in test for test in on_three]
     assert watched == sorted(watched) and any(watched)
+
+
+def test_no_core_case_needs_the_machine_for_itself_or_a_certain_night():
+    core = set(collect("-m", "core"))
+    assert len(core) >= 15 and core.isdisjoint(collect("-m", "busy or weekly"))
