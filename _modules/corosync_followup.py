@@ -54,7 +54,7 @@ def primary_gate(addresses: Data, timeout: Seconds = 30) -> dict:
 @internal
 @public
 def refresh_services(always: Flag = False) -> dict:
-    """Reload the services that cache addresses, unless they were reloaded since pve-cluster started.
+    """Reload the services that cache addresses, unless they were reloaded since the address changed.
 
     :param always: Reload them even then.
 

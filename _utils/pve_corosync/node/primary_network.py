@@ -113,7 +113,7 @@ def build_guard(nodes: Iterable[str], force: Collection[str], is_planned: bool =
     """
     admission = Admission.PLANNED if is_planned else Admission.FILTERED
     try:
-        members = read_members()
+        members = cluster_file.read_members()
     except (files.Failed, corosync.OutputError):  # without /etc/pve, every node counts as online
         members = {"cluster": None, "nodelist": {}}
     rows = members["nodelist"]
@@ -142,14 +142,6 @@ def resolve(name: str) -> list[str]:
         return addresses
     reason = "no answer within 8 s" if result.late else f"getent ended with {result.rc}"
     raise files.Failed(f"{name} resolves to no address on this node ({reason}): give it a line in {HOSTS}")
-
-
-def read_members() -> dict:
-    """Return ``/etc/pve/.members``, parsed by ``tools.pve.pmxcfs_members``."""
-    text = etc_pve_client.read([".members"], cluster_file.READ_TIMEOUT)[".members"]
-    if text is None:
-        raise files.Failed("/etc/pve/.members does not exist: is pmxcfs mounted?")
-    return pve.pmxcfs_members(text)
 
 
 def wait_members(addresses: dict, timeout: float) -> dict:
@@ -203,7 +195,7 @@ def restart(address: str, timeout: float, always: bool, force: Collection[str] =
     write_guard.check_address(wanted[name])
     if reason := cluster_file.find_write_obstacle():
         raise files.Failed(f"{reason}: that comes before a restart of pve-cluster")
-    if not read_members()["cluster"]:  # it takes writes, so it does not just wait for Corosync
+    if not cluster_file.read_members()["cluster"]:  # it takes writes, so it does not just wait for Corosync
         raise files.Failed(
             "pmxcfs runs in local mode (pmxcfs -l), so pve-cluster is not restarted: when that work is done,"
             " end that pmxcfs, then: systemctl start pve-cluster"
@@ -308,7 +300,7 @@ def _write_hosts(path: str, data: bytes) -> None:
 def _compare_members(wanted: dict[str, str]) -> tuple[dict, list[str]]:
     """Read ``.members`` and return ``({name: ip|None}, [mismatches])``."""
     try:
-        nodes = {name: row["ip"] for name, row in read_members()["nodelist"].items()}
+        nodes = {name: row["ip"] for name, row in cluster_file.read_members()["nodelist"].items()}
     except files.Failed as exc:  # pve-cluster is restarting
         return {}, [str(exc)]
     published = {name: ip.canonical(nodes[name]) if nodes.get(name) else None for name in wanted}

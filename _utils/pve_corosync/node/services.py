@@ -19,12 +19,12 @@ from pve_corosync.node import (
     subprocesses,
 )
 from pve_corosync.node.processes import ProcessTable
-from pve_corosync.tools import system
+from pve_corosync.tools import corosync, system
 
 #: memoises the local network in its process (PVE/Firewall.pm local_network). A reload re-executes it and
 #: keeps the rules; a stop or restart removes them (pve-firewall.service).
 FIREWALL = "pve-firewall"
-#: records the start time of pve-cluster as of the last reload of pve-firewall.
+#: records the last reload of pve-firewall: when it and pve-cluster had started, and the node's address.
 STAMP = f"{files.STATE_DIR}/services-looked.json"
 #: these read .members on each request; they are reloaded to close their open connections.
 RELOADED = ("pvestatd", "pvedaemon", "pveproxy")
@@ -50,6 +50,7 @@ def reload(pillar: Any = None) -> dict:
     names = (FIREWALL, *RELOADED)
     units_before = read_units(("pve-cluster", *names))
     unwritable_reason = cluster_file.find_write_obstacle()
+    address = read_own_address()
     tasks_before = list_tasks()
     report = _reload_services({name: units_before[name] for name in names}, unwritable_reason)
     if not unwritable_reason and (report[FIREWALL]["done"] == "left alone" or not report[FIREWALL]["why"]):
@@ -64,9 +65,13 @@ def reload(pillar: Any = None) -> dict:
     failed = [name for name, entry in touched.items() if entry["why"] or not entry["active"]]
     if FIREWALL in touched and FIREWALL not in failed:
         # systemd counts the start time from boot, so store the boot id with it
-        files.write_json(
-            files.path(STAMP), {"boot": files.boot_id(), "pve_cluster": units_before["pve-cluster"]["since"]}
-        )
+        stamp = {
+            "boot": files.boot_id(),
+            "pve_cluster": units_before["pve-cluster"]["since"],
+            "pve_firewall": units_after[FIREWALL]["since"],
+            "address": address,
+        }
+        files.write_json(files.path(STAMP), stamp)
     if not failed and not unwritable_reason:
         files.remove(files.path(DUE))
     tasks_after = list_tasks()
@@ -101,15 +106,20 @@ def find_leftover(pillar: Any = None) -> str:
     return format_message("services-due/access") if firewall_access.list_expired_nodes(pillar) else ""
 
 
-def read_reload_stamp() -> int | None:
-    """Return the start time of pve-cluster as of the last reload of pve-firewall; None if unknown."""
-    stamp = (
-        stored_records.read(
-            files.path(STAMP), {"boot": response_schemas.text, "pve_cluster": response_schemas.number}
-        )
-        or {}
-    )
-    return stamp.get("pve_cluster") if stamp.get("boot") == files.boot_id() else None
+def read_reload_stamp() -> dict:
+    """Return the record of the last reload of pve-firewall; empty if there was none since the boot."""
+    schema = {"boot": response_schemas.text, "pve_cluster": response_schemas.number}
+    stamp = stored_records.read(files.path(STAMP), schema) or {}
+    return stamp if stamp.get("boot") == files.boot_id() else {}
+
+
+def read_own_address() -> str:
+    """Return this node's address in ``/etc/pve/.members``, or "" if pmxcfs reports none."""
+    try:
+        rows = cluster_file.read_members()["nodelist"]
+    except (files.Failed, corosync.OutputError):
+        return ""
+    return rows.get(files.host(), {}).get("ip") or ""
 
 
 def _reload_services(units: dict[str, dict], unwritable_reason: str) -> dict[str, dict]:

@@ -132,23 +132,30 @@ def host_key_problems(certificates: dict[str, dict]) -> dict[tuple[str, str], st
     return wrong
 
 
-def services_due(units: dict, names_changed: float, looked: int | None = None) -> str:
+def services_due(units: dict, names_changed: float, reload: dict | None = None, address: str = "") -> str:
     """Return why the services that hold on to addresses must be reloaded, "" if they need not.
 
-    A restart of pve-cluster alone, as an upgrade of its package does it, changes no address.
+    A restart of pve-cluster alone, as an upgrade of its package does it, changes no address. The addresses
+    decide if both are known. Otherwise the address can have changed only if /etc/hosts has.
 
     :param units: ``{"pve-cluster": …, "pve-firewall": …}`` as ``pve_node.units`` returns them.
     :param names_changed: when /etc/hosts was written, in microseconds since the boot.
-    :param looked: the start of pve-cluster after which pve-firewall was last reloaded; a reload leaves the
-        time of its own start as it is.
+    :param reload: the record of the last reload of pve-firewall, which leaves the time of its start as it is.
+        It has the starts of both units, and the address; before 0.15.0 only the start of pve-cluster.
+    :param address: the node's own in ``.members``, "" if it is not known.
     """
     cluster = units.get("pve-cluster") or {}
     firewall = units.get("pve-firewall") or {}
-    if not (cluster.get("active") and firewall.get("active")) or looked == cluster["since"]:
+    reload = reload or {}
+    if not (cluster.get("active") and firewall.get("active")):
         return ""
-    if firewall["since"] >= min(cluster["since"], names_changed):
-        return ""
-    return format_message("services-due")
+    is_same_firewall = reload.get("pve_firewall") == firewall["since"]
+    if is_same_firewall and address and reload.get("address"):
+        is_due = address != reload["address"]
+    else:
+        address_read_at = max(firewall["since"], reload.get("pve_cluster") or 0)
+        is_due = address_read_at < min(cluster["since"], names_changed)
+    return format_message("services-due") if is_due else ""
 
 
 def job_problems(primary: dict[str, str], job: dict) -> list[str]:

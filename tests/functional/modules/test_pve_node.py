@@ -1,10 +1,11 @@
 import json
 import os
+import time
 
 import pytest
 from pve_corosync.adapters import salt_module
 from pve_corosync.cluster.writes import HANGING_S
-from pve_corosync.node import data_network
+from pve_corosync.node import data_network, services
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.fakes._pve_world import World
@@ -299,9 +300,34 @@ def test_a_reload_of_pve_firewall_counts_as_a_look(node):
     node.salt["pve_node.reload_services"]()
     assert due() == ""
     started(node, pve_cluster=11)
+    node.file("etc/pve/.members", members(ADDRESSES["pve1"]))
     assert due()
     node.salt["pve_node.reload_services"]()
     node.file("proc/sys/kernel/random/boot_id", "boot-2\n")  # the same number says nothing after a boot
+    assert due()
+
+
+def test_a_later_restart_of_pve_cluster_needs_a_reload_only_for_another_address(node):
+    due = node.salt["pve_node.services_due"]
+    started(node, pve_firewall=5, pve_cluster=9)
+    node.salt["pve_node.reload_services"]()
+    started(node, pve_cluster=11)  # as in an upgrade of the package; /etc/hosts is newer still
+    assert due() == ""
+    os.utime(node.hosts, (0, 0))
+    node.file("etc/pve/.members", members(ADDRESSES["pve1"]))  # by the DNS
+    assert due()
+    node.salt["pve_node.reload_services"]()
+    assert due() == ""
+
+
+def test_a_record_without_an_address_holds_until_etc_hosts_changes(node):
+    due = node.salt["pve_node.services_due"]
+    now = time.monotonic_ns() // 1000
+    node.file("proc/sys/kernel/random/boot_id", "boot-1\n")
+    node.file(services.STAMP.lstrip("/"), json.dumps({"boot": "boot-1", "pve_cluster": now + 10**7}))
+    started(node, pve_firewall=5, pve_cluster=now + 10**9)
+    assert due() == ""
+    os.utime(node.hosts, (time.time() + 100,) * 2)
     assert due()
 
 

@@ -106,8 +106,24 @@ def test_services_are_due_when_pve_firewall_is_older_than_the_names(firewall, cl
 
 def test_a_reload_after_the_last_start_of_pve_cluster_is_a_look():
     units = {"pve-firewall": {"active": True, "since": 5}, "pve-cluster": {"active": True, "since": 9}}
-    assert phases.services_due(units, 7, 9) == ""
-    assert phases.services_due(units, 7, 7) != ""
+    assert phases.services_due(units, 7, {"pve_cluster": 9}) == ""
+    assert phases.services_due(units, 7, {"pve_cluster": 6}) != ""
+
+
+@pytest.mark.parametrize(
+    "firewall, names, address, due",
+    [
+        (5, 8, "10.0.0.1", False),  # /etc/hosts was edited for another reason
+        (5, 2, "10.0.0.9", True),
+        (5, 8, "", True),
+        (5, 2, "", False),
+        (8, 7, "10.0.0.9", False),  # pve-firewall has been restarted since the record
+    ],
+)
+def test_after_another_start_of_pve_cluster_the_addresses_decide_if_known(firewall, names, address, due):
+    units = {"pve-firewall": {"active": True, "since": firewall}, "pve-cluster": {"active": True, "since": 9}}
+    reload = {"pve_cluster": 6, "pve_firewall": 5, "address": "10.0.0.1"}
+    assert bool(phases.services_due(units, names, reload, address)) is due
 
 
 def job(**more):
