@@ -177,7 +177,7 @@ def apply(
     rejoin
         Bring only this node back into the cluster. If its Corosync is stopped, or has no quorum and a
         different corosync.conf, it starts with the file of the nodes that have quorum. If this node has
-        quorum, nothing is done.
+        quorum, nothing is done. A stopped pve-cluster is started first, without Corosync.
 
     test
         Show the plan and the changes to each file, and change nothing.

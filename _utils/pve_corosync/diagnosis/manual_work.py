@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.commands import REJOIN
 from pve_corosync.conf.startup_settings import list_enabled_options
 from pve_corosync.diagnosis import next_outage
 from pve_corosync.diagnosis.advice import advise_failover
@@ -13,6 +14,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.rules.conf_copies import in_file
 from pve_corosync.rules.forced_quorum import find_forced_quorum
 from pve_corosync.rules.votes import HALVES
+from pve_corosync.tools import pve
 
 
 def find_manual_work(cluster: Cluster, node: Node, start_command: str) -> Finding | None:
@@ -26,7 +28,10 @@ def find_manual_work(cluster: Cluster, node: Node, start_command: str) -> Findin
     if node.fresh:
         return None
     if is_in_local_mode(node):
-        return found("manual-work", "local-mode", node=node.name)
+        command = "systemctl start pve-cluster" if node.runs else start_command
+        return found("manual-work", "local-mode", words={"command": command}, node=node.name)
+    if node.is_stopped and is_pmxcfs_stopped(node):
+        return found("manual-work", "stopped", words={"command": start_command}, node=node.name)
     lowered = [name for name, peer in cluster.answered.items() if _expects_fewer_votes(peer, node.name)]
     if node.is_stopped and lowered:
         return found("manual-work", "votes", words={"command": start_command}, node=node.name, peers=lowered)
@@ -36,6 +41,11 @@ def find_manual_work(cluster: Cluster, node: Node, start_command: str) -> Findin
 def is_in_local_mode(node: Node) -> bool:
     """Return whether pmxcfs takes writes without a cluster. One that waits for Corosync is read-only."""
     return bool(node.pmxcfs.get("writable") and node.pmxcfs.get("members")) and not node.in_cluster
+
+
+def is_pmxcfs_stopped(node: Node) -> bool:
+    """Return whether a member of a cluster has no pmxcfs, as after the end of ``pmxcfs -l``."""
+    return not (node.mounted or node.fresh or pve.hangs(node.pmxcfs))
 
 
 def list_in_local_mode(case: Diagnosis) -> list[str]:
@@ -54,8 +64,16 @@ def diagnose_local_mode(case: Diagnosis) -> Conclusion | None:
     # the start of pve-cluster would also start a stopped Corosync, whatever file that has
     runs = all(case.nodes[name].runs for name in local)
     remedy = format_message("local-mode/end" if runs else "local-mode/end-stopped", nodes=local)
-    notes = [remedy, *case.list_side_notes()]
+    notes = [format_message("local-mode/one-side", nodes=local), remedy, *case.list_side_notes()]
     return case.conclude(_choose_kind(case), "local-mode", Command(), notes, nodes=local)
+
+
+def diagnose_stopped_pmxcfs(case: Diagnosis) -> Conclusion | None:
+    """Diagnose a console on which both services are stopped. It cannot ask its peers without ``/etc/pve``."""
+    stopped = [name for name in case.stopped_on if is_pmxcfs_stopped(case.nodes[name])]
+    if not case.on_node or not stopped:
+        return None
+    return case.conclude("stopped", "both-stopped", case.node_command(stopped, REJOIN), nodes=stopped)
 
 
 def diagnose_copied_key(case: Diagnosis) -> Conclusion | None:

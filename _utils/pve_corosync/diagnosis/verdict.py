@@ -561,6 +561,7 @@ RULES = (
     firewall_rules.diagnose_dropped_members,
     identity,
     manual_work.diagnose_local_mode,
+    manual_work.diagnose_stopped_pmxcfs,
     manual_work.diagnose_copied_key,
     node_faults.diagnose_pauses,
     rejoining,

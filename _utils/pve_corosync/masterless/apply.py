@@ -18,7 +18,7 @@ from pve_corosync.history import journal
 from pve_corosync.masterless import node_names
 from pve_corosync.masterless.layout_change import change_layout
 from pve_corosync.masterless.node_run import NameScope, NodeRun
-from pve_corosync.masterless.rejoin import end_as_member, start_corosync
+from pve_corosync.masterless.rejoin import end_as_member, mount_etc_pve, needs_etc_pve, start_corosync
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases, planner
 from pve_corosync.report import Report
@@ -38,13 +38,23 @@ def apply_on_node(run: NodeRun) -> Report:
     would only recommend the command that was just typed.
     """
     with run.recorded(by=run.by if run.by == HIGHSTATE else "console"):
-        findings = run.refresh_and_select_layout()
+        findings = run.refresh_facts()
+        mount_failure = None
+        if needs_etc_pve(run) and not run.test:
+            findings, mount_failure = mount_etc_pve(run)
+        findings = run.refresh_and_select_layout(findings)
         overdue: list[Finding] = []
         if _begins_name_move(run):
             findings, overdue = await_start(run, findings, run.refresh_and_select_layout)
         run.backend.write_journal(journal.SELECTED, layout=run.request.layout.name)
         if run.stays_out():
             result = _stay_out(run)
+        elif mount_failure:
+            run.verdict = {}
+            result = run.ends("failed", format_message("alone-unmounted"), mount_failure)
+        elif run.test and needs_etc_pve(run):
+            run.joined = True
+            result = run.ends("test", format_message("start-pmxcfs/test"))
         elif overdue:
             run.verdict = {}
             result = run.ends("refused", format_message("nothing-changed"), *overdue)

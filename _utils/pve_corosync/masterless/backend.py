@@ -207,6 +207,12 @@ class LocalBackend(base.BaseBackend):
         """Tell whether the lock of the cluster is not this node's any more."""
         return bool(self.lock and self.lock.lost())
 
+    def mount_etc_pve(self) -> str:
+        """Start pve-cluster without Corosync, which that unit wants. Return what went wrong, or ""."""
+        command = ["systemctl", "start", "--job-mode=ignore-dependencies", "pve-cluster.service"]
+        result = subprocesses.run(command, timeout=START_TIMEOUT)
+        return result.complaint if result.rc != 0 else ""
+
     def start(self) -> str:
         """Start the unit of corosync; one that runs stays as it is. Return what went wrong, or ""."""
         begun = time.time()

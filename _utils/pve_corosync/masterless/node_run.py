@@ -139,9 +139,13 @@ class NodeRun(LayoutRun):
         behind = rejoin.list_rejoinable(cluster, view) or rejoin.list_contradicting(view)
         return self.local_node.runs and self.node_name in behind
 
-    def refresh_and_select_layout(self) -> list[Finding]:
-        """Gather the facts, call :meth:`select_layout`, add the pings of the rules; return the findings."""
-        findings = self.refresh_facts()
+    def refresh_and_select_layout(self, findings: list[Finding] | None = None) -> list[Finding]:
+        """Gather the facts, call :meth:`select_layout`, add the pings of the rules; return the findings.
+
+        :param findings: those of facts that were gathered just now, and need no refresh.
+        """
+        if findings is None:
+            findings = self.refresh_facts()
         self.select_layout()
         if not self.touched:
             self.observed = complete_facts(

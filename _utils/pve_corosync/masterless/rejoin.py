@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.layout_record import HIGHSTATE
 from pve_corosync.cluster.layouts.position import locate
+from pve_corosync.diagnosis.manual_work import is_pmxcfs_stopped
 from pve_corosync.findings import Finding, found
 from pve_corosync.masterless import safe_start
 from pve_corosync.masterless.layout_change import change_layout
@@ -23,6 +25,36 @@ START_TIMEOUT_S = 20.0
 #: how often corosync.conf is written at most, if the other nodes keep changing theirs before the daemon
 #: starts.
 START_ATTEMPTS = 3
+#: seconds for the pve-cluster of other nodes, on which the same command may be running.
+PEER_MOUNT_S = 5.0
+
+
+def needs_etc_pve(run: NodeRun) -> bool:
+    """Return whether a run has to start pve-cluster before it can ask the other nodes for their file.
+
+    Their host keys lie in ``/etc/pve``. Highstate never starts pve-cluster, because somebody has stopped it.
+    """
+    node = run.local_node
+    will_start_corosync = node.is_stopped or (run.rejoin and node.runs and not node.quorate)
+    return will_start_corosync and is_pmxcfs_stopped(node) and run.by != HIGHSTATE
+
+
+def mount_etc_pve(run: NodeRun) -> tuple[list[Finding], Finding | None]:
+    """Start pve-cluster without Corosync, and gather the facts again; return ``(findings, failure)``."""
+    started = run.backend.elapsed()
+    error = run.backend.mount_etc_pve()
+    errors = {run.node_name: error} if error else {}
+    run.add_row(format_message("start-pmxcfs"), [run.node_name], errors, started)
+    if error:
+        return [], found(
+            "pve-not-mounted", "start", severity="error", node=run.node_name, words={"why": error}
+        )
+    findings = run.refresh_facts()
+    # a peer refuses the login until it has /etc/pve too, which holds root's authorized_keys
+    if not run.observed.with_quorum and {*run.request.peers} - {*run.observed.answered}:
+        run.backend.sleep(PEER_MOUNT_S)
+        findings = run.refresh_facts()
+    return findings, None
 
 
 def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:

@@ -17,8 +17,10 @@ kept-link | The pillar has no network with the addresses {networks:and}. The lin
 votes-by-hand | {cluster} has quorum, but {why}, as after `pvecm expected`. The cluster keeps quorum if you undo that:
 local-mode | {cluster} {quorum}, and pmxcfs runs in local mode (pmxcfs -l) on {nodes:and}, so /etc/pve there is not shared with the other nodes.
 local-mode/besides | Besides, pmxcfs runs in local mode (pmxcfs -l) on {nodes:and}. Run status again afterwards, which says how to end that.
+local-mode/one-side | When local mode ends, only one side's changes to /etc/pve will survive: those made on {nodes:and}, or those of the other nodes. Save a copy of /etc/pve on both sides first.
 local-mode/end | When your work there is done, type on {nodes:and}: killall --wait pmxcfs; systemctl start pve-cluster
 local-mode/end-stopped | When your work there is done, type `killall --wait pmxcfs` on {nodes:and}. Then run status again, which says how to start Corosync safely.
+both-stopped | {cluster}: pve-cluster and Corosync are stopped on {nodes:and}, and the other nodes cannot be asked without /etc/pve. Start both, with the current corosync.conf:
 new-key | {cluster}: {nodes:and} {nodes:has|have} NO QUORUM. /etc/corosync/authkey has changed there since Corosync started. Restart Corosync, so that it uses the new key:
 new-key/old-file | {cluster}: {nodes:and} {nodes:has|have} NO QUORUM. Corosync needs a restart there to use the new /etc/corosync/authkey, but has an old corosync.conf. Stop it, and then run status again:
 split-risk | {cluster} has quorum{place}, but quorum.{option} is set in corosync.conf: if {network} fails, both sides keep quorum and can start the same guests (split brain).

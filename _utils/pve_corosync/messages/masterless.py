@@ -24,9 +24,13 @@ alone-to-follow | still to be changed for layout {layout}: {items}
 alone-to-follow/peer | {node} has yet to move its names; its own Salt could not be asked: {error}
     -> {again}
 manual-work/local-mode | pmxcfs runs in local mode on {node} (pmxcfs -l), so highstate starts nothing there
-    -> when that work is done, end that pmxcfs; then on {node}: systemctl start pve-cluster
+    -> when that work is done, save a copy of /etc/pve on both sides, because only one side's changes will survive. End that pmxcfs; then on {node}: {command}
+manual-work/stopped | pve-cluster and Corosync are both stopped on {node}, so highstate starts nothing there
+    -> when your work there is done, on {node}: {command}
 manual-work/votes | highstate leaves Corosync stopped on {node}: its start would undo `pvecm expected` on {peers:and}
     -> when that work is done, on {node}: {command}
+pve-not-mounted/start | pve-cluster does not start on {node}: {why}
+    -> on {node}: journalctl -u pve-cluster -n 20; correct the cause, then repeat the command
 alone-not-started | {node}: Corosync is stopped, and it is not safe to start it: {why:;}
     -> by hand: put the same /etc/corosync/corosync.conf, with config_version {version}, on every node; then on every node: systemctl start corosync
 alone-not-started/network | {node}: Corosync is stopped, and it is not safe to start it: {why:;}
@@ -72,6 +76,8 @@ part-failed | {summary}: failed
 take-file | take the file of {node}
 take-file/links | take the file of {node}: add link {links}
 no-more-loss | nothing more is lost
+start-pmxcfs | start pve-cluster without Corosync
+start-pmxcfs/test | would start pve-cluster without Corosync, ask the other nodes for their file, and start Corosync with it if that is safe
 start-own | start corosync with the file that the other nodes run
 start-own/newest | start corosync with the newest file of all nodes
 step-named | step {number} ({text})
@@ -94,6 +100,7 @@ alone-open | nothing to change, but some checks failed
 alone-no-cluster | in no cluster; nothing was changed
 alone-unreadable | Corosync does not report its state; nothing was changed
 alone-skipped | the pillar skips {node}, so its Corosync is left as it is; to let it rejoin, remove it from corosync:skip
+alone-unmounted | the other nodes cannot be asked without /etc/pve, so Corosync was left as it is
 alone-stopped | Corosync does not run here, and was not started
 nothing-changed | nothing was changed
 not-true | some checks failed

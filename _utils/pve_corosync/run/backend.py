@@ -147,5 +147,8 @@ class NodeBackend(RunBackend, Protocol):
     def gather_when_idle(self) -> Observation:
         """Gather the facts once no other run is active, or the wait has timed out."""
 
+    def mount_etc_pve(self) -> str:
+        """Start this node's pve-cluster, but not its Corosync; return the error, or "" on success."""
+
     def start(self) -> str:
         """Start this node's daemon; return the error, or "" on success."""

@@ -16,7 +16,7 @@ def starts(monkeypatch):
     units, systemctl = [], Machine._systemctl
 
     def record(machine, words):
-        units.extend(words[1:] if words[0] in ("start", "restart") else ())
+        units.extend(words[-1:] if words[0] in ("start", "restart") else ())
         return systemctl(machine, words)
 
     monkeypatch.setattr(Machine, "_systemctl", record)
@@ -58,4 +58,17 @@ def test_highstate_starts_nothing_beside_a_pmxcfs_in_local_mode(starts, is_coros
         world.sim.daemons["pve3"].local_mode = True
         state = world.highstate("pve3")["corosync.ring_layout"]
         assert (state["result"], state["changes"], starts) == (False, {}, [])
-        assert "systemctl start pve-cluster" in " ".join(state["comment"].split())
+        # the start of pve-cluster would start a stopped Corosync with whatever file that has
+        remedy = REJOIN if is_corosync_stopped else "systemctl start pve-cluster"
+        assert remedy in " ".join(state["comment"].split())
+
+
+def test_highstate_leaves_a_node_alone_on_which_both_services_were_stopped(starts):
+    with open_cluster(3) as world:
+        stop_corosync(world, "pve3")
+        world.sim.harm("pve3", "/etc/pve is not mounted")
+        state = world.highstate("pve3")["corosync.ring_layout"]
+        assert (state["result"], state["changes"], starts) == (False, {}, [])
+        assert REJOIN in " ".join(state["comment"].split())
+        world.type(f"salt-call --local {REJOIN}", ["pve3"])
+        assert starts == ["pve-cluster.service", "corosync.service"]

@@ -2,6 +2,9 @@
 
 import pytest
 from pve_corosync import render
+from pve_corosync.commands import REJOIN
+from pve_corosync.masterless.backend import LocalBackend
+from pve_corosync.messages import format_message
 
 from tests.support.simulator.simulation import OTHER_KEY
 
@@ -34,13 +37,64 @@ def test_local_mode_beside_a_stopped_corosync_ends_before_anything_starts(plain_
     verdict = world.ask_status()
     assert world.messages[verdict["text"]][0] == "local-mode"
     assert not verdict["command"] and "systemctl start" not in read_paragraph(verdict)
+    assert format_message("local-mode/one-side", nodes=["pve3"]) in verdict["also"]
 
     third.local_mode = third.mounted = False
     world.sim.dead.clear()
     world.settle()
-    for _command in range(2):
-        world.follow(world.ask_status()["command"])
+    assert world.follow(world.ask_status()["command"])["result"] == "reached"
     assert third.mounted and world.ask_status()["ok"]
+
+
+def stop_both_services(world, *names):
+    for name in names:
+        world.sim.harm(name, "corosync is stopped", "/etc/pve is not mounted")
+    world.settle()
+
+
+@pytest.mark.parametrize("console", [None, "pve3"])
+def test_a_node_without_etc_pve_rejoins_with_the_file_of_a_failover_that_it_has_missed(plain_world, console):
+    world = plain_world(NODES, dead=["vrack"])
+    stop_both_services(world, "pve3")
+    world.type("salt-run corosync.failover skip=pve3")
+    third = world.sim.daemons["pve3"]
+    starts = third.starts
+
+    command = world.ask_status(console)["command"]
+
+    assert command.endswith(REJOIN)
+    assert world.follow(command, ["pve3"])["result"] == "reached"
+    assert third.mounted and third.starts == starts + 1
+    assert world.sim.partitions() == [list(NODES)]
+
+
+def test_the_preview_of_a_rejoin_starts_no_pve_cluster(plain_world):
+    world = plain_world(NODES)
+    stop_both_services(world, "pve3")
+    (report,) = world.type(f"salt-call --local {REJOIN} test=True", ["pve3"])
+    assert report["result"] == "test" and not world.sim.daemons["pve3"].mounted
+
+
+def test_a_rejoin_leaves_corosync_stopped_if_pve_cluster_does_not_start(plain_world, monkeypatch):
+    world = plain_world(NODES)
+    stop_both_services(world, "pve3")
+    with monkeypatch.context() as patch:
+        patch.setattr(world.nodes, "start_pmxcfs", lambda name: "Job for pve-cluster.service failed")
+        (report,) = world.type(f"salt-call --local {REJOIN}", ["pve3"])
+    assert report["result"] == "failed" and not world.sim.daemons["pve3"].runs
+    assert "pve-not-mounted" in [item["code"] for item in report["findings"]]
+    assert world.type(f"salt-call --local {REJOIN}", ["pve3"])[0]["result"] == "reached"
+
+
+def test_nodes_that_all_lack_etc_pve_wait_for_each_other(plain_world, monkeypatch):
+    world = plain_world(NODES[:2])
+    stop_both_services(world, *NODES[:2])
+    command = world.ask_status()["command"]
+    assert command.endswith(REJOIN)
+    # the same command runs on pve2, where pve-cluster takes longer to start
+    monkeypatch.setattr(LocalBackend, "sleep", lambda *_: world.nodes.start_pmxcfs("pve2"))
+    world.follow(command)
+    assert world.ask_status()["ok"]
 
 
 def test_local_mode_on_one_node_hides_no_failover_of_the_others(plain_world):

@@ -362,6 +362,15 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     def start(self):
         return self.start_corosync(self.own)
 
+    def mount_etc_pve(self):
+        return self.start_pmxcfs(self.own)
+
+    def start_pmxcfs(self, name):
+        """Start pve-cluster without Corosync; return the error, or ""."""
+        if not self.sim.daemons[name].mounted:
+            self.sim.start_pmxcfs(name)
+        return ""
+
     def start_corosync(self, name):
         daemon = self.sim.daemons[name]
         if daemon.key is None:

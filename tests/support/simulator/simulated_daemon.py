@@ -144,6 +144,7 @@ class Daemon:
         self.cluster = text
         self.mounted = True  # /etc/pve
         self.local_mode = False  # pmxcfs -l
+        self.starts_before_pmxcfs = None  # a pmxcfs that has never reached Corosync knows no cluster
         self.hung = self.full = False  # its /etc/pve, its disk
         self.off = False  # without power; a minion can be silent without that
         self.boot, self.booted = "a", -UPTIME_S  # which boot, and since when

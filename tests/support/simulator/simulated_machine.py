@@ -296,6 +296,8 @@ class Machine(FirewallPrograms):
             self.daemon.published = self.daemon.hosts[self.name]
             self.backend.due.add(self.name)
             self.backend.on_restart()
+        elif arguments == ["start", "--job-mode=ignore-dependencies", "pve-cluster.service"]:
+            return (1, error) if (error := self.backend.start_pmxcfs(self.name)) else (0, "")
         elif arguments == ["start", "corosync.service"]:
             if not self.daemon.runs and (error := self.backend.start_corosync(self.name)):
                 return 1, error

@@ -154,8 +154,11 @@ class PeerSsh:
     def ask(self, name, address, command, timeout, data):
         if self.machine.connect(address):
             return subprocesses.Result(255, "", f"ssh: connect to host {address}: Connection timed out", 0.0)
-        if self.machine.find_owner(address)[1] != name:  # ssh looks the host key up by the node's name
+        # ssh looks the host key up by the node's name, in a file of /etc/pve
+        if self.machine.find_owner(address)[1] != name or not self.machine.daemon.mounted:
             return subprocesses.Result(255, "", "Host key verification failed.", 0.0)
+        if not self.machine.sim.daemons[name].mounted:
+            return DENIED
         if command[0] != "salt-call":
             return subprocesses.Result(0, name if command == ["sh", "-s"] else "", "", 0.0)
         function, *words = [word for word in command[1:] if not word.startswith("--")]

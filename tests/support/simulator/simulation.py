@@ -372,6 +372,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
         """At its start, pmxcfs replaces a local file that is not newer, and has it reloaded (pmxcfs.c)."""
         daemon = self.daemons[name]
         daemon.mounted, daemon.local_mode = True, False
+        daemon.starts_before_pmxcfs = None if daemon.runs else daemon.starts
         if not (daemon.cluster and daemon.local) or daemon.cluster == daemon.local or daemon.full:
             return
         if version_of(daemon.cluster) >= version_of(daemon.local):
@@ -553,7 +554,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
         """What ``/etc/pve/.members`` has on a node, which is in that group."""
         group = self.find_partition(name) if group is None else group
         me, names = self.daemons[name], self.names()
-        if me.local_mode:
+        if me.local_mode or me.starts == me.starts_before_pmxcfs and not me.runs:
             return {"nodename": name, "version": 0, "cluster": None, "nodelist": {}}
         cluster = {"name": me.cluster_name, "version": me.version, "nodes": len(me.votes)}
         rows = {
