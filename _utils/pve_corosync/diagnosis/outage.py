@@ -21,7 +21,7 @@ from pve_corosync.diagnosis.diagnosis import (
 )
 from pve_corosync.diagnosis.failover_choice import choose_failover
 from pve_corosync.diagnosis.failover_search import Failover, Reason
-from pve_corosync.findings import Finding, errors
+from pve_corosync.findings import Finding
 from pve_corosync.messages import MESSAGES, format_message
 from pve_corosync.rules import votes
 from pve_corosync.rules.networks import describe_repair
@@ -46,8 +46,11 @@ def diagnose_mixed_clusters(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def diagnose_split_brain(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose a split brain: repairing the network would discard one side's writes."""
-    finding = next((item for item in errors(diagnosis.findings) if item["code"] == votes.HALVES), None)
+    """Diagnose a split brain: repairing the network would discard one side's writes.
+
+    The facts decide, because a run that was forced to merge the sides has dropped that finding.
+    """
+    finding = next(votes.apart(diagnosis.topology.cluster), None)
     if not finding:
         return None
     force = [votes.HALVES]

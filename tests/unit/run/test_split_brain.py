@@ -76,6 +76,7 @@ def test_a_node_that_cannot_save_keeps_the_halves_apart():
     assert report["result"] == "failed" and step_calls(backend) == []
     assert "halves-unsaved" in [item["code"] for item in report["findings"]]
     assert "corosync.stage" not in [call[0] for call in backend.calls]
+    assert report["verdict"]["kind"] == "halves"
 
 
 @pytest.mark.parametrize(
