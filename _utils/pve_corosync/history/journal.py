@@ -32,6 +32,8 @@ LINK_TESTS = {("probe", "done"): True, ("probe", "failed"): False, (LINKS_PHASE,
 #: the journal event of a rehearsal whose layout is already active. Such a rehearsal does not prove that a
 #: later change to that layout would work.
 ACTIVE = "the layout is active"
+#: the journal event of a rehearsal that has failed while a network of the pillar's layout was down.
+INCONCLUSIVE = "inconclusive"
 #: the journal event with the layout that a node's run has selected from the facts. It corrects the layout in
 #: the journal's first line.
 SELECTED = "selected"
@@ -138,7 +140,8 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
     """Return ``{"at", "ok", "summary", "codes"}`` of the last test of a layout's links, or None.
 
     A rehearsal is a test, and so is a successful change to the layout. A passed test no longer counts if the
-    layout has other addresses or ports now. A failed test counts until the layout is tested again.
+    layout has other addresses or ports now. A failed test counts until the layout is tested again, unless
+    a network of the pillar's layout was down during the test.
 
     :param past: The runs as :func:`summarize_run` returns them, the newest first.
     """
@@ -146,6 +149,8 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
         for phase in reversed(run.get("phases") or ()):
             ok = LINK_TESTS.get((phase["phase"], phase.get("result", "")))
             if (phase.get("layout") or run["layout"]) != layout.name or ok is None or phase.get("active"):
+                continue
+            if phase.get("inconclusive"):
                 continue
             if ok and phase.get("fingerprint") != layout.fingerprint:
                 return None
@@ -231,4 +236,6 @@ def _summarize_phase(lines: list[dict]) -> dict:
     }
     if any(line["event"] == DISPLACED for line in lines):
         row["displaced"] = True
+    if any(line["event"] == INCONCLUSIVE for line in lines):
+        row["inconclusive"] = True
     return row

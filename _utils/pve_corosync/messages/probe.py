@@ -26,6 +26,8 @@ ssh-refused | ssh does not reach {node} at {address} ({errors:;}): replication a
     -> on {node}: ss -ltn 'sport = {port}', then open TCP {port} for the other nodes: salt {minion} state.apply corosync.firewall
 ssh-refused/port |
     -> on {source}, ssh uses port {port} for {address}, but {current} for the address that {node} has now. On each node, add {address} to the Host line with 'Port {current}' in ssh's configuration
+primary-dead/probe | {network} is down between {between}, so SSH cannot be tested for layout {layout}
+    -> see what to do now: {salt-run:corosync.status}; repeat the probe when {network} is repaired
 substitute-closed | a failover uses {network} only as a last resort
     -> if it is closed on purpose, delete {network} from the addresses of each node in the pillar
 substitute-closed/primary | SSH works over {primary}, which can take the node names in place of {network}

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from typing import TypeVar
 
-from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.cluster import Cluster, Pair, in_order
 from pve_corosync.cluster.layouts.position import locate
+from pve_corosync.cluster.networks.reach import view_networks
 from pve_corosync.diagnosis import firewall_rules, next_outage, verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis
-from pve_corosync.findings import errors, found
+from pve_corosync.findings import Finding, errors, found
 from pve_corosync.history import journal
-from pve_corosync.messages import format_message
+from pve_corosync.messages import format_message, join_pairs
 from pve_corosync.plan import phases
 from pve_corosync.plan.gaps import Purpose, may_hide_loss
 from pve_corosync.plan.plan import Plan
@@ -74,7 +75,9 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
         run.report["summary"] = _describe_tested([layout.name], tested)
         if highstate := firewall_rules.find_highstate_for(request, observed):
             run.report["next"] = [format_message("firewall/pending", command=highstate.line)]
-    if not active and layout.name != request.config.default_layout:  # the nodes' metrics are about a failover
+    if result == "failed" and (down := _find_outage(run, observed)):
+        run.backend.write_journal(journal.INCONCLUSIVE, down=sorted(down))
+    elif not active and layout.name != request.config.default_layout:  # the metrics are about a failover
         run.give_back(request.nodes, rehearsed={"layout": layout.name, "ok": result == "done"})
     return result
 
@@ -161,6 +164,20 @@ def _is_active(request: Request, observed: Cluster) -> bool:
     return not moved and request.layout.name in locate(observed, request.config.layouts).active
 
 
+def _find_outage(run: Phase, observed: Cluster) -> dict[str, list[Pair]]:
+    """Return ``{network: pairs}`` of the tested layout's networks that are down. It pings where it must.
+
+    Only the networks of the pillar's layout count, because a rehearsal exists to report a spare that fails.
+    """
+    request = run.request
+    in_use = request.layout.used_networks & request.config.get_layout().used_networks
+    if not in_use:
+        return {}
+    observed = complete_facts(request, run.backend, observed, Purpose.NETWORKS)
+    cut = view_networks(request.view(observed)).cut
+    return {network: pairs for network, pairs in cut.items() if network in in_use}
+
+
 def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Result:
     if not links:
         return "done"
@@ -174,20 +191,37 @@ def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Re
     return run.ends("failed" if tested["untested"] or has_problems else "done", summary)
 
 
-def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
-    """Test the files and SSH on all nodes, then check the diagnosis of the next outage."""
-    minions = run.request.minions
-    addresses = phases.wanted_primary(run.request.layout, run.request.excluded)
-    run.backend.report_progress(format_message("rehearse"))
-    staged, problems = run.stage(plan.steps, run.request.nodes, rehearsal=addresses)
+def _check_ssh(run: Phase, observed: Cluster, addresses: dict[str, str], staged: dict) -> list[Finding]:
+    """Return the findings on SSH. If the primary network is down, the network is blamed and not the port.
+
+    :param staged: ``{node: its result of the rehearsal}``.
+    """
+    layout = run.request.layout
+    has_failed = any(any((row.get("ssh") or {}).values()) for row in staged.values())
+    cut = _find_outage(run, observed).get(layout.primary, []) if has_failed else []
+    problems = []
+    if cut:
+        words = {"layout": layout.name, "between": join_pairs(cut, layout.nodes)}
+        data = {"network": layout.primary, "pairs": [*map(list, cut)]}
+        problems.append(found("primary-dead", "probe", forceable=False, words=words, **data))
     for peer, address in addresses.items():
-        refusals = {node: (row.get("ssh") or {}).get(peer) for node, row in staged.items()}
+        connected = [node for node in staged if in_order(node, peer) not in cut]
+        refusals = {node: (staged[node].get("ssh") or {}).get(peer) for node in connected}
         if texts := [f"{node}: {error}" for node, error in refusals.items() if error]:
             source = next(node for node, error in refusals.items() if error)
             ports = ask_ssh_ports(run, source, peer, address)
-            details = {"minion": minions[peer], "errors": texts, "source": source, **ports}
+            details = {"minion": run.request.minions[peer], "errors": texts, "source": source, **ports}
             variant = "" if ports["port"] == ports["current"] else "port"
             problems.append(found("ssh-refused", variant, node=peer, address=address, words=details))
+    return problems
+
+
+def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
+    """Test the files and SSH on all nodes, then check the diagnosis of the next outage."""
+    addresses = phases.wanted_primary(run.request.layout, run.request.excluded)
+    run.backend.report_progress(format_message("rehearse"))
+    staged, problems = run.stage(plan.steps, run.request.nodes, rehearsal=addresses)
+    problems += _check_ssh(run, observed, addresses, staged)
     if run.add_problems(problems):
         return run.ends("failed", errors(problems, run.request.force)[0]["text"])
     outlook = verdict.of_request(run.request, observed).get("next") or {}

@@ -4,6 +4,8 @@ import re
 
 import pytest
 from pve_corosync import render
+from pve_corosync.history.journal import find_last_test
+from pve_corosync.pillar.config import load_config
 
 pytest.importorskip("salt")
 
@@ -52,6 +54,30 @@ def test_in_an_outage_the_failover_comes_before_highstate_and_probe(newcomer):
         "state.apply",
         "corosync.probe",
     ]
+
+
+@pytest.mark.parametrize("is_failed_over", [False, True])
+def test_a_probe_in_the_outage_names_the_network_and_counts_for_nothing_afterwards(is_failed_over):
+    with open_newcomer(2) as newcomer:
+        world = newcomer.premises.world
+        damages.stop_switch(newcomer.premises, None)
+        newcomer.install()
+        if is_failed_over:
+            world.type("salt-run corosync.failover")
+
+        (report,) = world.type("salt-run corosync.probe")
+
+        assert report["retcode"] == 1 and "ssh-refused" not in list_codes(report)
+        assert ("port-filtered" if is_failed_over else "primary-dead") in list_codes(report)
+        past = world.run("corosync.journal")["runs"]
+        assert past[0]["phases"][0]["phase"] == "probe" and not world.nodes.rehearsed
+        last_test = find_last_test(past, load_config(world.pillar).get_layout())
+        assert last_test is None
+
+        newcomer.premises.set_dead()
+        world.nodes.sleep(600)
+        assert newcomer.obey_status()["ok"]
+        assert world.type("salt-run corosync.probe")[0]["retcode"] == 0
 
 
 def test_a_node_that_has_missed_a_second_vote_returns_and_the_vote_stays(newcomer):

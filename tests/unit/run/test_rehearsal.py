@@ -188,3 +188,19 @@ def test_the_remedy_for_ssh_goes_by_the_port_that_ssh_would_use(port, remedy):
     backend.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": port, "current": 2222}
     (refused,) = [row for row in probe(backend)[0]["findings"] if row["code"] == "ssh-refused"]
     assert remedy in refused["remedy"]
+
+
+@pytest.mark.parametrize("is_routed", [False, True])
+def test_a_network_of_the_names_alone_is_blamed_only_if_it_is_known_to_be_down(is_routed):
+    backend = cluster("nominal", dead=())
+    raw = backend.request.config.raw_pillar
+    raw["layouts"]["nominal"]["primary"] = "public"
+    backend.request = build_request(load_config(raw))
+    backend.sim.dead.add("public")
+    backend.sim.routed = frozenset({"public"} if is_routed else ())
+
+    report, wrong = probe(backend)
+
+    assert report["retcode"] == 1 and {*wrong} == {"ssh-refused" if is_routed else "primary-dead"}
+    is_recorded = journal.find_last_test([past(backend)], backend.request.layout) is not None
+    assert is_recorded == is_routed
