@@ -319,8 +319,12 @@ def fresh(case: Diagnosis) -> Conclusion | None:
         return case.conclude("fresh", "fresh/here", join, **about)
     if not case.quorate and (case.down_networks or case.unreachable or case.stopped_on or case.hung):
         return None  # quorum comes first
-    if case.down_networks and find_forced_quorum(case.topology.cluster):
+    forced = find_forced_quorum(case.topology.cluster)
+    if case.down_networks and forced:
         return outage.diagnose_partial_quorum(case)  # the join would end that quorum, and bring no vote
+    if forced and "reinstalled" in forced["data"]:  # the join would refuse the differing files
+        notes = [f"-> {forced['remedy']}"]
+        return case.conclude("fresh", "forced-quorum/verdict", Command(), notes, why=forced["text"])
     if loss := check_join(case.topology.cluster, fresh[0]):
         return case.conclude("fresh", "forced-quorum/verdict", pick_command([loss]), why=loss["text"])
     if any(node.quorate and not node.mounted for node in case.nodes.values()):

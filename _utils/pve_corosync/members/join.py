@@ -125,7 +125,9 @@ def check_join(
             findings.append(found("rebuild-not-level", "stopped", node=name))
     for name in sorted({name for peer in others.values() for name in peer.nodelist} - {*nodes}):
         findings.append(found("node-not-in-pillar", "join", node=name))
-    findings += check_same_config("rebuild-not-level", others, node, fresh)
+    findings += check_same_config(
+        "rebuild-not-level", cluster.toward(layout, skip=[node]), others, node, fresh
+    )
     nodeid = nodes[node].nodeid
     holders = set()
     for peer in others.values():

@@ -16,6 +16,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Step, Wait
+from pve_corosync.rules.forced_quorum import find_forced_quorum
 
 
 def get_running_peers(cluster: Cluster, node: str) -> dict[str, Node]:
@@ -67,6 +68,7 @@ def find_device_users(others: dict[str, Node]) -> list[str]:
 
 def check_same_config(
     code: str,
+    cluster: Cluster,
     others: dict[str, Node],
     node: str,
     fresh: Collection[str] = (),
@@ -77,6 +79,7 @@ def check_same_config(
     Between the two steps of :func:`plan_removal` only the cluster file lists the node. That difference is
     ignored, because another rebuild can resume from it.
 
+    :param cluster: seen from a layout, without the node.
     :param kinds: the files to compare.
     """
     excluded = (node, *fresh)
@@ -90,6 +93,8 @@ def check_same_config(
     )
     if len(configs) < 2 and not outdated:
         return []
+    if forced := find_forced_quorum(cluster):  # the run that levels the files is refused
+        return [found(code, remedy=forced["remedy"], nodes=sorted(others))]
     return [found(code, command=commands.command("apply", skip=[node]), nodes=sorted(others))]
 
 

@@ -46,7 +46,6 @@ from pve_corosync.plan.request import Request
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.results import Result
 from pve_corosync.rules.all_rules import yielding
-from pve_corosync.rules.forced_quorum import find_forced_quorum
 from pve_corosync.rules.nodes import busy, describe_skipped
 from pve_corosync.run.ssh_ports import ask_ssh_ports
 
@@ -228,10 +227,7 @@ def check_removal(request: Request, node: str, cluster: Cluster) -> list[Finding
         words = {"absent": _list_absent(node, cluster)}
         findings.append(found("remove-no-quorum", "reload", nodes=[*others], words=words))
     kinds = ["local"] if _is_unpublished(others, node) else [*conf_copies.FILES]
-    differing = check_same_config("remove-not-level", others, node, kinds=kinds)
-    if differing and (forced := find_forced_quorum(view)):  # the run that levels the files is refused
-        differing = [found("remove-not-level", remedy=forced["remedy"], nodes=sorted(others))]
-    findings += differing
+    findings += check_same_config("remove-not-level", view, others, node, kinds=kinds)
     if not _drops_device(request) and (have := find_device_users(others)):
         variant = "kept" if "remove-qdevice" in request.force else ""
         findings.append(found("remove-qdevice", variant, nodes=have, words={"node": node}))

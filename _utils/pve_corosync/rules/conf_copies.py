@@ -233,7 +233,11 @@ def dropped(cluster: Cluster) -> Iterator[Finding]:
         if text is base or text.version < base.version:
             continue
         if differs := conf_copies.difference(text.text, base.text):
-            yield of_copy(cluster, text, "copy-dropped", version=text.version, differs=differs)
+            holders = [cluster.node(name) for name, kind in text.places if kind == "local"]
+            # quorum may rest on such a file, and then no run comes before the edit of the cluster file
+            is_running = any(node.writable and node.runs and node.runs_its_file() for node in holders)
+            case = "running" if is_running else ""
+            yield of_copy(cluster, text, "copy-dropped", case, version=text.version, differs=differs)
 
 
 def running(cluster: Cluster) -> Iterator[Finding]:

@@ -12,7 +12,7 @@ from dataclasses import replace
 from pve_corosync.cluster import conf_copies, device_votes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.conf_copies import View
-from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.node import Node, Presence
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.startup_settings import list_enabled_options, waits_for_all
 from pve_corosync.findings import Finding, found
@@ -21,6 +21,8 @@ from pve_corosync.rules.conf_copies import in_file
 from pve_corosync.texts import parse_integer
 
 ENDS_QUORUM = "ends-quorum"
+#: the edits of a local file that a rebuild handles itself.
+DROPPED_BY_JOIN = ("expected_votes", "nodelist")
 
 
 def check_plan(view: Topology, text: str) -> Finding | None:
@@ -80,7 +82,11 @@ def find_forced_quorum(cluster: Cluster, file: View | None = None, starts: bool 
     cause = format_message("forced-quorum", nodes=members, away=away, setting=setting)
     variant = "edit" if node.conf and _has_quorum(cluster, node.conf, members) else ""
     words = {"cause": cause, "in_file": in_file(cluster)}
-    return found(ENDS_QUORUM, variant, nodes=members, away=away, setting=setting, words=words)
+    data = {"nodes": members, "away": away, "setting": setting}
+    reinstalled = [name for name in away if cluster.presence(name) is Presence.FRESH]
+    if variant == "edit" and reinstalled and setting not in DROPPED_BY_JOIN:
+        return found(ENDS_QUORUM, "reinstalled", reinstalled=reinstalled, words=words, **data)
+    return found(ENDS_QUORUM, variant, words=words, **data)
 
 
 def _has_quorum(cluster: Cluster, file: View, group: Collection[str], starts: bool = False) -> bool:

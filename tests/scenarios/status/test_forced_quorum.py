@@ -4,11 +4,13 @@ from dataclasses import replace
 
 import pytest
 from pve_corosync import render
+from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.planning import plan_request
 
 from tests.support.builders.clusters import as_cluster
+from tests.support.incidents.reinstallation import reinstall
 from tests.support.simulator.simulated_daemon import version_of
 
 pytestmark = pytest.mark.slow
@@ -51,6 +53,10 @@ def survivor(plain_world):
 
 def find_errors(report):
     return {item["code"]: item for item in report["findings"] if item["severity"] == "error"}
+
+
+def read_notes(verdict):
+    return " ".join(verdict["also"])
 
 
 def publish_local_file(world):
@@ -120,6 +126,35 @@ def test_the_removal_that_status_offers_keeps_quorum(survivor, repair):
     assert world.sim.has_quorum("pve1")
 
 
+@pytest.mark.parametrize("repair", ["two-node", "second-vote"])
+def test_the_rebuild_of_the_other_node_waits_only_for_the_local_edit_to_be_published(survivor, repair):
+    world = survivor(repair)
+    del world.pillar["skip"]
+    reinstall(world, "pve2")
+    rebuild = "salt-run corosync.rebuild pve2"
+
+    refusal = find_errors(world.type(rebuild)[0])["rebuild-not-level"]
+    (status,) = world.type("salt-run corosync.status")
+
+    in_file = format_message("in-cluster-file", version=version_of(world.sim.daemons["pve1"].local) + 1)
+    assert in_file in refusal["remedy"] and rebuild in refusal["remedy"] and not refusal.get("command")
+    assert refusal["remedy"] in read_notes(status["verdict"]) and not status["verdict"]["command"]
+    (dropped,) = [item for item in status["findings"] if item["code"] == "copy-dropped"]
+    assert in_file in dropped["remedy"]
+    publish_local_file(world)
+    assert world.ask_status()["command"] == rebuild
+    assert world.type(rebuild)[0]["result"] == "rebuilt"
+    assert world.sim.partitions() == [["pve1", "pve2"]]
+
+
+@pytest.mark.parametrize("repair", ["expected", "literal"])
+def test_status_names_the_rebuild_if_no_local_edit_is_in_its_way(survivor, repair):
+    world = survivor(repair)
+    del world.pillar["skip"]
+    reinstall(world, "pve2")
+    assert world.type(world.ask_status()["command"])[0]["result"] == "rebuilt"
+
+
 @pytest.mark.parametrize("repair", ["expected", "two-node"])
 def test_the_survivor_is_rebooted_only_by_force(survivor, repair):
     world = survivor(repair)
@@ -184,6 +219,23 @@ def test_the_consoles_reconnect_the_nodes_in_either_order(cut_pair, consoles):
     reports = cut_pair.type("salt-call --local corosync.apply degraded degraded=True", consoles)
     assert [report["result"] for report in reports] == ["waiting", "reached"]
     assert cut_pair.sim.partitions() == [["pve1", "pve2"]]
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["salt-run corosync.failover", "salt-run corosync.apply degraded", "salt-run corosync.failover degraded"],
+)
+def test_a_merge_that_cannot_save_etc_pve_names_the_split_brain_as_status_does(cut_pair, line):
+    cut_pair.sim.expect_votes("pve2", 1)
+    cut_pair.nodes.returns = cut_pair.nodes.returns | {("pmxcfs.save", "pve2"): "No space left on device"}
+
+    (report,) = cut_pair.type(f"{line} force=quorate-halves")
+
+    assert "halves-unsaved" in find_errors(report)
+    verdict, status = report["verdict"], cut_pair.ask_status()
+    assert verdict["kind"] == "halves"
+    assert (verdict["text"], verdict["command"]) == (status["text"], status["command"])
+    assert "corosync.remove" not in read_notes(verdict)
 
 
 def test_highstate_names_only_the_failover(cut_pair):
