@@ -108,6 +108,10 @@ def test_findings_of_a_port_test_match_the_golden_file(written):
     found["no ssh"] = rehearsal.probe(closed.request, closed)["findings"]
     closed.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": 22, "current": 2222}
     found["ssh on another port"] = rehearsal.probe(closed.request, closed)["findings"]
+    outage = cluster("nominal", dead=("vrack",))
+    pillar = outage.request.config.raw_pillar
+    pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    found["in an outage"] = rehearsal.probe(build_request(load_config(pillar)), outage)["findings"][:1]
     for design, networks in CLOSED_NETWORKS:
         with build_site(design) as site:
             site.sim.admits_peer_ssh = lambda network, *_pair, closed=networks: network not in closed
