@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
+from typing import Any
 
 from pve_corosync.cluster import conf_copies, device_votes
 from pve_corosync.cluster.cluster import Cluster
@@ -82,7 +83,7 @@ def find_forced_quorum(cluster: Cluster, file: View | None = None, starts: bool 
     cause = format_message("forced-quorum", nodes=members, away=away, setting=setting)
     variant = "edit" if node.conf and _has_quorum(cluster, node.conf, members) else ""
     words = {"cause": cause, "in_file": in_file(cluster)}
-    data = {"nodes": members, "away": away, "setting": setting}
+    data: dict[str, Any] = {"nodes": members, "away": away, "setting": setting}
     reinstalled = [name for name in away if cluster.presence(name) is Presence.FRESH]
     if variant == "edit" and reinstalled and setting not in DROPPED_BY_JOIN:
         return found(ENDS_QUORUM, "reinstalled", reinstalled=reinstalled, words=words, **data)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from pve_corosync.cluster.cluster import Cluster, Pair, in_order
 from pve_corosync.cluster.layouts.position import locate
@@ -202,7 +202,7 @@ def _check_ssh(run: Phase, observed: Cluster, addresses: dict[str, str], staged:
     problems = []
     if cut:
         words = {"layout": layout.name, "between": join_pairs(cut, layout.nodes)}
-        data = {"network": layout.primary, "pairs": [*map(list, cut)]}
+        data: dict[str, Any] = {"network": layout.primary, "pairs": [*map(list, cut)]}
         problems.append(found("primary-dead", "probe", forceable=False, words=words, **data))
     for peer, address in addresses.items():
         connected = [node for node in staged if in_order(node, peer) not in cut]
