@@ -11,11 +11,13 @@ Each access to ``/etc/pve`` starts a process that runs this file, so it imports 
 
 from __future__ import annotations
 
+import marshal
 import os
 import struct
 import sys
 import zlib
 from importlib.machinery import ModuleSpec, SourceFileLoader
+from types import CodeType
 
 #: what Salt's loader of utils offers of this file.
 __load__ = ()
@@ -36,6 +38,10 @@ CHECKSUM_SIZE = 8
 #: the header before each file of a zip: CRC, compressed size, size, and the lengths of name and extra field.
 _HEADER = struct.Struct("<14x3L2H")
 _HEADER_MARK = b"PK\x03\x04"
+#: the size of the header of a bytecode file (PEP 552).
+_BYTECODE_HEADER_SIZE = 16
+#: the errors of ``marshal`` for damaged bytecode. Before 3.12.8, Python keeps what a full disk has cut short.
+_BYTECODE_ERRORS = (EOFError, ValueError, TypeError)
 
 
 def compute_checksum(archive: bytes) -> bytes:
@@ -105,6 +111,15 @@ class _Loader(SourceFileLoader):
         super().__init__(module, f"{archive.folder}/{entry}")
         self.archive = archive
         self.entry = entry
+        self.has_damaged_bytecode = False
+
+    def get_code(self, fullname: str) -> CodeType | None:
+        """Return the module's code. Damaged bytecode counts as missing, so Python compiles it again."""
+        try:
+            return super().get_code(fullname)
+        except _BYTECODE_ERRORS:
+            self.has_damaged_bytecode = True
+            return super().get_code(fullname)
 
     def path_stats(self, path: str) -> dict[str, int]:
         """Tie the bytecode to the content: processes of two releases may write it in turn."""
@@ -114,6 +129,8 @@ class _Loader(SourceFileLoader):
     def get_data(self, path: str) -> bytes:
         if path == self.path:
             return self.archive.read(self.entry)
+        if self.has_damaged_bytecode:
+            raise FileNotFoundError(path)
         return super().get_data(self._locate_bytecode(path))
 
     def set_data(self, path: str, data: bytes, **_options: int) -> None:  # type: ignore[override]
@@ -156,6 +173,25 @@ class _Finder:
         return current.find_spec(module) if current and module.startswith(f"{CORE}.") else None
 
 
+def _remove_damaged_bytecode(path: str) -> None:
+    """Delete the bytecode of this file if it is damaged.
+
+    Python's own loader reads that bytecode, and the next process would fail before any line here runs. So the
+    process that has written it must check it.
+    """
+    try:
+        with open(path, "rb") as file:
+            data = file.read()
+        try:
+            marshal.loads(data[_BYTECODE_HEADER_SIZE:])
+        except _BYTECODE_ERRORS:
+            os.unlink(path)
+    except OSError:  # none was written, or another process has deleted it
+        pass
+
+
+if __spec__ and __spec__.cached:
+    _remove_damaged_bytecode(__spec__.cached)
 if __name__ == CORE:  # setup and Salt's loader of utils run this file under other names
     archive = Archive(os.path.dirname(__file__))
     if not any(type(finder).__module__ == CORE for finder in sys.meta_path):

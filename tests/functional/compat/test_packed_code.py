@@ -187,6 +187,26 @@ def test_the_code_runs_where_no_bytecode_can_be_written(node, packed):
     assert process.ask("load()") == files.digest_core() and process.ask(ASK_ETC_PVE)
 
 
+@pytest.mark.parametrize("is_from_start", [False, True], ids=["modules", "the importer too"])
+def test_a_disk_that_was_full_for_a_moment_leaves_the_code_working(node, packed, is_from_start):
+    """A limit on the size of files shortens a write as a full disk does."""
+    node.sync(packed)
+    job = node.start()
+    job.run("pass" if is_from_start else "import pve_corosync")
+    job.run("import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (2048, 2048))")
+    job.ask("load()")
+    console = node.start()
+    assert console.ask("load()") == files.digest_core() and console.ask(ASK_ETC_PVE)
+
+
+def test_bytecode_that_was_cut_short_is_written_again(node, packed):
+    node.sync(packed)
+    node.start().ask("load()")
+    (bytecode,) = node.package.glob("__pycache__/pve_corosync.node.files.*")
+    os.truncate(bytecode, 100)
+    assert node.start().ask("load()") == files.digest_core() and bytecode.stat().st_size > 100
+
+
 @pytest.mark.parametrize("cleans", repeat_nightly(True, False))
 def test_a_running_minion_follows_two_upgrades(node, earlier, packed, later, cleans):
     node.install(earlier)
