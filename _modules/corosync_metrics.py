@@ -78,7 +78,7 @@ def metrics(path: Path | None = None) -> str:
     if wanted:
         facts = node_view.add_pings(facts, known[wanted], __salt__["corosync.ping"])
     if writes.can_time_write(Node(facts["node"], facts)):
-        facts |= timed_write.time_write_unless_stuck()
+        facts |= timed_write.time_write()
     is_hung = facts["pmxcfs"]["state"] == "hung"
     facts["orphaned_imports"] = None if is_hung else stalled_transfers.count_orphans()
     stats = daemon.parse_output(corosync.cmap, subprocesses.run(counters.COMMAND, daemon.TIMEOUT))

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 
+from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.node import etc_pve
 from pve_corosync.node.processes import ProcessTable
 
@@ -17,10 +18,14 @@ READER = "read"
 
 
 def is_at_limit(only_readers: bool = False) -> bool:
-    """Return whether so many processes wait for ``/etc/pve`` that a periodic caller must add none."""
+    """Return whether so many processes wait for ``/etc/pve`` that a periodic caller must add none.
+
+    A young process does not count, because the exit checklist makes many sound requests side by side.
+    """
     python, *_, program = map(os.path.basename, etc_pve.command())
     count = 0
-    for argv in ProcessTable().read_commands(python).values():
-        if program in map(os.path.basename, argv) and (READER in argv or not only_readers):
+    for process, argv in ProcessTable().read_commands(python).items():
+        is_request = program in map(os.path.basename, argv) and (READER in argv or not only_readers)
+        if is_request and process.age >= HANGING_S:
             count += 1
     return count >= MAX_HUNG

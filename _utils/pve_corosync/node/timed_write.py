@@ -24,18 +24,21 @@ def time_write() -> dict[str, Any]:
 
     ``write_refused`` has the error if pmxcfs has quorum, and refuses every try for as long as a write may
     take. After an error of its database, it does so until its restart (dcdb.c dcdb_deliver).
+
+    If too many requests hang already, no write is started, and writes count as hanging. Corosync is sampled
+    all the same, because a network may begin to lose packets at any time.
     """
+    is_stuck = hung_requests.is_at_limit()
+    error = None
     with sampler.sampling() as samples:
-        error = _try_writes()
-    if error and error.late:
+        if is_stuck:
+            time.sleep(writes.HANGING_S)
+        else:
+            error = _try_writes()
+    if is_stuck or (error and error.late):
         evidence = {"is_resending": is_resending(samples), "write_pings": count_lost_pings(samples)}
         return {"write_hangs": True, "io_pressure": _read_io_pressure()} | evidence
     return {"write_hangs": False} | ({"write_refused": str(error)} if error else {})
-
-
-def time_write_unless_stuck() -> dict[str, Any]:
-    """Return what :func:`time_write` does, for a caller that comes every minute, for days."""
-    return {"write_hangs": True} if hung_requests.is_at_limit() else time_write()
 
 
 def _try_writes() -> etc_pve_client.NoAnswer | None:

@@ -6,7 +6,8 @@ import threading
 
 import pytest
 from pve_corosync.cluster import writes
-from pve_corosync.node import etc_pve, hung_requests, subprocesses
+from pve_corosync.node import etc_pve, etc_pve_client, hung_requests, subprocesses
+from pve_corosync.node.processes import Process
 from salt.exceptions import CommandExecutionError
 
 from tests.support.fakes._corosync_world import Node
@@ -54,10 +55,30 @@ def test_a_refusal_that_passes_is_no_fault(node, monkeypatch):
     assert node.salt["corosync.time_write"]() == {"write_hangs": False}
 
 
-def test_no_write_is_added_to_many_that_hang(node):
+@pytest.fixture
+def started_writes(monkeypatch):
+    """The test writes that were started."""
+    started = []
+    monkeypatch.setattr(writes, "HANGING_S", 0.1)
+    monkeypatch.setattr(etc_pve_client, "write_samples", lambda *arguments: started.append(arguments))
+    return started
+
+
+def test_no_write_is_added_to_many_that_hang(node, started_writes):
     for pid in range(hung_requests.MAX_HUNG):
         add_process(node.root, pid + 100, etc_pve.command())
     assert "pve_corosync_writable 0\n" in node.salt["corosync.metrics"]()
+    answer = node.salt["corosync.time_write"]()
+    assert answer["write_hangs"] and answer.keys() >= {"is_resending", "write_pings", "io_pressure"}
+    assert not started_writes
+
+
+def test_many_requests_that_have_just_begun_are_no_sign_that_writes_hang(node, started_writes, monkeypatch):
+    """The exit checklist makes its requests side by side, and some for each peer."""
+    monkeypatch.setattr(Process, "age", 0.05)
+    for pid in range(hung_requests.MAX_HUNG):
+        add_process(node.root, pid + 100, etc_pve.command())
+    assert node.salt["corosync.time_write"]() == {"write_hangs": False} and started_writes
 
 
 @pytest.mark.parametrize(

@@ -1,13 +1,17 @@
 """Faults that only one kind of evidence shows, and what must not be taken for them. The cluster is judged."""
 
+import contextlib
+
 import pytest
 from pve_corosync.cluster.pauses import RECENT_S
 from pve_corosync.cluster.writes import HANGING_S
+from pve_corosync.node import files, hung_requests, sampler, timed_write
 
 from tests.support.incidents import watch_duty
 from tests.support.simulator import simulated_stalls
 from tests.support.simulator.failback_site import is_stable, list_codes, list_links
 from tests.support.simulator.failed_over_site import set_down
+from tests.support.simulator.simulated_samples import SimulatedSampler
 
 pytestmark = pytest.mark.slow
 
@@ -112,6 +116,42 @@ def test_the_watch_leaves_a_network_whose_loss_spares_the_echoes(watched, spares
     world.sim.down_share = 0
     world.sim.lose("private", percent)
     assert_ended_in_time(world)
+
+
+def stop_test_writes(world, monkeypatch):
+    """Have the nodes run their own ``time_write``, beside too many requests that hang."""
+
+    @contextlib.contextmanager
+    def sample_daemon():
+        samples, begun = [], world.now
+        yield samples
+        samples += SimulatedSampler(world.sim, files.host()).list_samples(world.now - begun)
+
+    def time_write(name):
+        begun = world.nodes.clock
+        answer = world.nodes.run_on_node(name, timed_write.time_write)
+        world.nodes.clock = begun  # the nodes wait side by side
+        return answer
+
+    monkeypatch.setattr(
+        hung_requests, "is_at_limit", lambda: world.sim.write_seconds(files.host()) > HANGING_S
+    )
+    monkeypatch.setattr(sampler, "sampling", sample_daemon)
+    world.nodes.corosync_time_write = time_write
+
+
+def test_loss_that_begins_when_no_test_write_is_started_any_more_causes_a_failover(watched, monkeypatch):
+    """Only Corosync's own counters show this loss, and no beacon has noted it yet."""
+    world = watched("recommended/2/generated")
+    stop_test_writes(world, monkeypatch)
+    world.sim.slow_down(*world.running, seconds=3600)
+    assert "watch-failover" not in [look(world), look(world, 60)]
+
+    world.sim.slow_down()
+    world.sim.spared_echoes = world.sim.spared_exchanges = frozenset({"ring0"})
+    world.sim.down_share = 0
+    world.sim.lose("ring0", 30)
+    assert look(world) == "watch-failover" and is_connected(world)
 
 
 @pytest.mark.parametrize("console", [None, "pve1"])

@@ -12,7 +12,6 @@ from pve_corosync.node import (
     migrations,
     processes,
     services,
-    timed_write,
     transfers,
 )
 
@@ -29,7 +28,7 @@ READERS = {
     "backup": (TASK, transfers.list_transfers),
     "import": (IMPORT, transfers.list_transfers),
     "tunnel": (["/usr/bin/perl", "/usr/sbin/qm", "mtunnel"], migrations.has_incoming),
-    "hanging write": (etc_pve.command(), timed_write.time_write_unless_stuck),
+    "hanging write": (etc_pve.command(), hung_requests.is_at_limit),
 }
 
 
@@ -63,8 +62,7 @@ def signals(root, monkeypatch):
         pytest.param({"uid": 54321}, False, id="a user's setuid program on the node"),
     ],
 )
-def test_only_a_process_of_root_on_the_node_counts(root, monkeypatch, reader, owner, counts):
-    monkeypatch.setattr(timed_write, "time_write", dict)
+def test_only_a_process_of_root_on_the_node_counts(root, reader, owner, counts):
     argv, read = READERS[reader]
     for number in range(hung_requests.MAX_HUNG):
         add_process(root, PID + number, argv, **owner)
