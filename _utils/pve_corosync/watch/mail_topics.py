@@ -74,7 +74,10 @@ def _list_network_topics(diagnosis: Diagnosis, kept: MailState) -> set[str]:
     view = diagnosis.networks
     faulty = find_faulty_networks(diagnosis)
     full = list_full(view)
-    down = {DOWN + name for name in faulty if name not in full or DOWN + name in kept.told}
+    # loss near the threshold comes and goes, so after its mail only the daily topic stands for it
+    lossy_again = {name for name in view.unstable if UNSTABLE + name in kept.mailed and name not in view.cut}
+    only_daily = lossy_again.union(full)
+    down = {DOWN + name for name in faulty if name not in only_daily or DOWN + name in kept.told}
     # measured loss varies, so a check that finds it slight does not end its topic
     unstable = {UNSTABLE + name for name in view.unstable if name in faulty or UNSTABLE + name in kept.since}
     return down | unstable

@@ -118,6 +118,42 @@ def test_a_check_that_measures_less_loss_does_not_restart_the_hour():
         assert "lan" in take_mail(line)["Subject"]
 
 
+@pytest.mark.parametrize(("network", "dip"), [("ring0", 3), nightly("ring0", 0), nightly("lan", 3)])
+def test_loss_that_comes_and_goes_has_one_mail_a_day(network, dip):
+    with open_watched_cluster("recommended/2", protect=True) as line:
+        for pause in (DAY_S, 0):
+            for _ in range(3):
+                set_loss(line, network, 10)
+                check_after(line, 60, HOUR_S + 100)
+                set_loss(line, network, dip)
+                check_after(line, 60)
+            ((_node, message),) = line.world.nodes.mails
+            assert message["Subject"].strip() == build_subject("unstable", networks=[network])
+            line.world.nodes.mails.clear()
+            check_after(line, pause)
+
+
+@pytest.mark.nightly
+def test_loss_that_is_slight_at_times_has_one_mail():
+    with open_watched_cluster("recommended/2", protect=True) as line:
+        for percent in (10, 5) * 3:
+            set_loss(line, "ring0", percent)
+            check_after(line, 60, HOUR_S + 100)
+        assert len(line.world.nodes.mails) == 1
+
+
+def test_the_daily_limit_on_loss_holds_back_no_mail_on_a_cut():
+    with open_watched_cluster("recommended/2", protect=True) as line:
+        set_loss(line, "ring0", 10)
+        check_after(line, 60, HOUR_S + 100)
+        take_mail(line)
+        set_loss(line, "ring0", 0)
+        check_after(line, 60)
+        line.cut_network("ring0")
+        check_after(line, 60, HOUR_S + 100)
+        assert take_mail(line)["Subject"].strip() == build_subject("down", networks=["ring0"])
+
+
 @pytest.mark.nightly
 def test_single_lost_pings_have_a_mail_and_hold_back_none_on_a_later_failure():
     with open_watched_cluster("guide/2") as line:
