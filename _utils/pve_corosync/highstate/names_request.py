@@ -11,6 +11,8 @@ from pve_corosync.findings import Finding
 from pve_corosync.highstate import enforced_layout
 from pve_corosync.masterless.backend import Sight
 from pve_corosync.masterless.node_request import NodeRequest
+from pve_corosync.plan import phases
+from pve_corosync.rules.forced_quorum import check_pmxcfs_restart
 from pve_corosync.rules.nodes import in_clear
 from pve_corosync.rules.pillar_match import check_name_addresses
 
@@ -39,4 +41,6 @@ def confirm_request(
     else:
         request = enforced_layout.select_enforced_layout(request, observed)[0]
     cluster = request.view(observed)
-    return request, [*check_name_addresses(cluster), *in_clear(cluster)]
+    restarted = [name for name in phases.movers(cluster) if name == request.node_name]
+    quorum = check_pmxcfs_restart(cluster, restarted, request.force)
+    return request, [*check_name_addresses(cluster), *quorum, *in_clear(cluster)]

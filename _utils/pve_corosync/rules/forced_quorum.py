@@ -42,6 +42,28 @@ def check_plan(view: Topology, text: str) -> Finding | None:
     return find_forced_quorum(cluster, file, starts)
 
 
+def check_pmxcfs_restart(cluster: Cluster, nodes: Collection[str], force: Collection[str]) -> list[Finding]:
+    """Return the error on restarting pve-cluster on some nodes, if that ends the quorum.
+
+    At its start, pmxcfs replaces a local file that differs and is not newer, and has Corosync reload it
+    (pve-cluster, dcdb.c: dcdb_sync_corosync_conf).
+    """
+    if cluster.is_rolling_back or is_loss_accepted(force):
+        return []
+    for node in map(cluster.node, nodes):
+        local, shared = node.files
+        is_replaced = local.raw != shared.raw and local.highest <= shared.highest
+        if node.quorate and shared.text and is_replaced:
+            loss = find_forced_quorum(cluster, conf_copies.read(shared.text)[0])
+            return [loss] if loss else []
+    return []
+
+
+def is_loss_accepted(force: Collection[str]) -> bool:
+    """Return whether the operator has accepted an end without quorum."""
+    return ENDS_QUORUM in force or "skip-no-quorum" in force
+
+
 def check_join(cluster: Cluster, joining: str) -> Finding | None:
     """Return the error on a join whose reload ends the quorum, and whose vote may not bring it back."""
     if not (forced := find_forced_quorum(cluster)):

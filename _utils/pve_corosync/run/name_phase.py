@@ -14,6 +14,7 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import Changes
 from pve_corosync.results import Result
 from pve_corosync.rules import nodes as node_rules
+from pve_corosync.rules.forced_quorum import check_pmxcfs_restart
 from pve_corosync.rules.networks import check_stability
 from pve_corosync.rules.pillar_match import check_name_addresses
 from pve_corosync.run.backend import Observation
@@ -107,8 +108,15 @@ def _check_cluster(run: Phase, observed: Cluster, findings: list[Finding]) -> Ob
     observed = _wait_for_links(run, observed)
     if run.request.layout.wrong_addresses:  # only pings show an outage of a network without a link
         observed = complete_facts(run.request, run.backend, observed)
-    addresses = check_name_addresses(run.request.view(observed))
-    return observed, [*findings, *addresses, *_check_links(run.request, observed)]
+    cluster = run.request.view(observed)
+    movers = [name for name in phases.movers(cluster) if name in run.request.nodes]
+    quorum = check_pmxcfs_restart(cluster, movers, run.request.force)
+    return observed, [
+        *findings,
+        *check_name_addresses(cluster),
+        *quorum,
+        *_check_links(run.request, observed),
+    ]
 
 
 def _wait_for_links(run: Phase, observed: Cluster) -> Cluster:

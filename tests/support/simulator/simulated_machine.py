@@ -293,6 +293,7 @@ class Machine(FirewallPrograms):
             return 0, "\n".join(map(self._show_unit, arguments[arguments.index("--") + 1 :]))
         if arguments == ["restart", "pve-cluster.service"]:
             self.backend.break_tasks(self.name)
+            self.backend.sim.start_pmxcfs(self.name)
             self.daemon.published = self.daemon.hosts[self.name]
             self.backend.due.add(self.name)
             self.backend.on_restart()
