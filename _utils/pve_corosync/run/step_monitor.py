@@ -6,6 +6,8 @@ timeout a sound link needs half a minute for its membership. So time alone ends 
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from pve_corosync import conf
 from pve_corosync.api.settings import build_facts_call
 from pve_corosync.cluster.busy_daemon import presume_busy_daemons
@@ -13,6 +15,7 @@ from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.networks import new_links, reach
 from pve_corosync.cluster.node import Burst
 from pve_corosync.cluster.run_locks import drop_dead_locks
+from pve_corosync.messages import format_message
 from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.plan.request import Request
@@ -56,6 +59,15 @@ class StepMonitor:
         addresses = {name: addresses[name] for name in self.request.nodes}
         is_new = number in step.add
         lost = self._find_lost_pings(observed, number, addresses) if is_new else {}
+        if suspected := lost:
+            if not all(map(new_links.is_silent, suspected.values())):
+                first = observed
+                self.backend.sleep(new_links.CONFIRM_S)
+                observed, findings = self._gather()
+                lost = new_links.confirm_lost_pings(first, observed, number, addresses, suspected)
+            self._journal_pings(step, number, observed, suspected, lost)
+            if not self._has_begun(step, observed):
+                return None
         observed = presume_busy_daemons(new_links.record_lost_pings(observed, addresses, lost))
         is_busy = any(observed.node(name).is_unresponsive for name in addresses)
         if is_busy or (not lost and self._carries_packets(observed, network)):
@@ -103,6 +115,26 @@ class StepMonitor:
         lost = new_links.find_lost_pings(observed, number, addresses)
         old = {name for name in addresses if number in self.planned_from.node(name).running}
         return {pair: pings for pair, pings in lost.items() if not old.issuperset(pair)}
+
+    def _journal_pings(
+        self, step: Step, number: int, observed: Cluster, suspected: dict[Pair, Burst], lost: Collection[Pair]
+    ) -> None:
+        """Journal the counts by which a new link was judged.
+
+        :param suspected: the pings of the first reading.
+        :param lost: the pairs whose loss counts.
+        """
+        rows = []
+        texts = []
+        for pair, before in suspected.items():
+            now = new_links.count_shared_loss(observed, number, pair)
+            counts = {"sent": now["sent"], "lost": now["lost"]}
+            counts |= {"sent_before": before["sent"], "lost_before": before["lost"]}
+            rows.append({"nodes": [*pair], "is_failing": pair in lost} | counts)
+            key = "lost-pings" if pair in lost else "lost-pings/unconfirmed"
+            texts.append(format_message(key, link=number, nodes=pair, **counts))
+        event = f"step {step.number} lost pings"
+        self.backend.write_journal(event, tag=step.number, link=number, pings=rows, text="; ".join(texts))
 
     def _carries_packets(self, observed: Cluster, network: str) -> bool:
         view = self._view(observed)

@@ -4,6 +4,7 @@ import pytest
 
 from tests.support.simulator.failback_site import FAILOVER, list_codes, open_site, run
 from tests.support.simulator.orchestration_states import load_states, run_states
+from tests.support.simulator.protected_cluster import open_cluster
 from tests.support.simulator.second_fault import Fault, assert_served, list_name_networks, open_outage
 
 pytestmark = pytest.mark.slow
@@ -50,6 +51,10 @@ def break_substitute(world, kind):
 
 def list_events(world):
     return [data.get("event") for _tag, data in world.events]
+
+
+def list_ping_checks(world):
+    return [data for _tag, data in world.events if data.get("event") == "step 1 lost pings"]
 
 
 @pytest.mark.parametrize(
@@ -138,6 +143,30 @@ def test_a_slow_step_on_a_sound_network_is_not_given_up(name):
         run(world, FAILOVER)
         assert fault.has_struck and GIVE_UP not in world.called
         assert list_events(world).count("planned") == 1
+
+
+@pytest.mark.parametrize("lost", [4, 10])
+def test_a_failover_stays_on_a_link_that_has_lost_only_its_first_pings(lost):
+    """Giving the step up would return Corosync to the slow network."""
+    with open_cluster("guide/2", protect=False) as world:
+        world.nodes.lost_first_pings, world.nodes.membership_s = lost, 12
+        world.sim.delay("private", 1400)
+        world.settle()
+        carriers = set()
+        world.on_change = lambda: carriers.update(world.sim.rank_connected("pve1", "pve2")[:1])
+        assert run(world, FAILOVER)["retcode"] == 0
+        assert carriers == {"public"} and GIVE_UP not in world.called
+        (pair,) = list_ping_checks(world)[0]["pings"]
+        assert pair["lost"] == lost < pair["sent"] and not pair["is_failing"]
+
+
+def test_the_journal_has_the_pings_for_which_a_step_was_given_up():
+    with open_outage() as world:
+        break_substitute(world, "loss that only knet sees")
+        run(world, FAILOVER)
+        (check,) = list_ping_checks(world)
+        assert len(check["pings"]) == 3
+        assert all(pair["is_failing"] and pair["lost"] > pair["lost_before"] for pair in check["pings"])
 
 
 def test_a_node_with_an_earlier_release_waits_for_the_deadline_and_the_run_goes_on():

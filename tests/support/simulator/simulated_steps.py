@@ -23,6 +23,8 @@ class HangingSteps:
 
     #: the seconds that a sound new link needs for its membership.
     membership_s = 0
+    #: the pings that each end of a new link loses at its start, whatever its network does.
+    lost_first_pings = 0
 
     def __init__(self, *args):
         super().__init__(*args)
@@ -92,7 +94,10 @@ class HangingSteps:
             for number in links.keys() & hanging.step["add"]:
                 network = self.sim.nets[self.sim.daemons[name].links[number][name]]
                 pings = round(FAST_PINGS * (self.clock - hanging.began))
-                answered = pings * (1 - self.sim.loss(network, name, peer) / 100) ** 2
+                answered = (
+                    max(0, pings - self.lost_first_pings)
+                    * (1 - self.sim.loss(network, name, peer) / 100) ** 2
+                )
                 pongs = round(answered) if number in self.sim.list_answering(name, peer) else 0
                 links[number] |= {"pings": pings, "pongs": pongs}
         return facts
