@@ -8,12 +8,14 @@ fails then (``cfs_write_file`` in PVE/Cluster.pm), so a planned move waits for a
 - A disk move frees the volume to which the VM has just switched (``move_vm_disk`` in PVE/API2/Qemu.pm).
 - The start of a node's guests dies, and the remaining ones stay off (``startall`` in PVE/API2/Nodes.pm).
 - The scripts of Proxmox VE's packages write there too, and restart the same services.
+
+Any other move names the tasks that it has not waited for.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import TypedDict
 
 from pve_corosync.cluster.cluster import Cluster
@@ -21,9 +23,9 @@ from pve_corosync.cluster.layouts.active_layout import list_regained_networks
 from pve_corosync.cluster.layouts.layout_record import ASKED
 from pve_corosync.cluster.networks.load import can_failback_wait
 from pve_corosync.cluster.networks.reach import view_networks
-from pve_corosync.findings import Finding, found
+from pve_corosync.findings import TASK_AT_RISK, Finding, found
 from pve_corosync.messages import format_message
-from pve_corosync.tools.tasks import START_ALL, read_node_and_type
+from pve_corosync.tools.tasks import MOVE_DISK, START_ALL, read_guest, read_node_and_type
 
 #: the kinds of work besides ``START_ALL``. A master of 0.11.0 accepts no others than that and the first.
 MIGRATION, OTHER_TASK, PACKAGES = "migration", "task", "packages"
@@ -99,3 +101,27 @@ def report_overdue(work: Work, seconds: float, is_planned: bool) -> Finding:
         tasks=[*dict.fromkeys(ids)],
         seconds=round(seconds),
     )
+
+
+def report_tasks_at_risk(upids: Iterable[str]) -> list[Finding]:
+    """Return a warning on each task that was running during a restart of pve-cluster."""
+    findings = []
+    for upid in upids:
+        node, task_type = read_node_and_type(upid)
+        guest = read_guest(upid)
+        what = format_message(
+            "task-at-risk/guest" if guest else "task-at-risk/task", type=task_type, guest=guest
+        )
+        variant = "disk-move" if task_type == MOVE_DISK else ""
+        findings.append(
+            found(
+                TASK_AT_RISK, variant, words={"what": what}, node=node, task=upid, type=task_type, guest=guest
+            )
+        )
+    return findings
+
+
+def list_migration_tasks(cluster: Cluster) -> list[str]:
+    """Return the ids of the running migrations, as their source nodes report them."""
+    transfers = [row for node in cluster.answered.values() for row in node.transfers]
+    return [row["task"] for row in transfers if row["kind"] == MIGRATION and row["task"]]

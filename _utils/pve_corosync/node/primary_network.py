@@ -22,6 +22,7 @@ from pve_corosync.node import (
     ping,
     services,
     subprocesses,
+    tasks,
     write_guard,
 )
 from pve_corosync.node.wait import poll_until
@@ -215,6 +216,7 @@ def restart(address: str, timeout: float, always: bool, force: Collection[str] =
         result["seen"], missing = _compare_members(wanted)
         return "; ".join(missing)
 
+    running = tasks.list_work_ids()
     try:
         subprocesses.output(["systemctl", "restart", "pve-cluster.service"], timeout)
         seconds["restart"] = _seconds_since(start)
@@ -222,12 +224,13 @@ def restart(address: str, timeout: float, always: bool, force: Collection[str] =
     except files.Failed as exc:
         command = ["journalctl", "-u", "pve-cluster", "-n", "5", "-o", "cat", "--no-pager"]
         journal = subprocesses.run(command, timeout=5.0).out.strip().replace("\n", " | ")
-        raise files.Failed(
-            f"pve-cluster is not whole again after its restart: {exc}; its journal ends with: {journal}"
-        ) from exc
+        text = f"pve-cluster is not whole again after its restart: {exc}; its journal ends with: {journal}"
+        if running:
+            text += "; " + format_message("task-at-risk/list", tasks=running)
+        raise files.Failed(text) from exc
     seconds["members"] = _seconds_since(start)
     log.info("pve-cluster restarted, %s is at %s in .members", name, wanted[name])
-    return result | {"changed": True}
+    return result | {"changed": True, "tasks": running}
 
 
 def read_interfaces(up: bool = False) -> dict[str, list[str]]:

@@ -24,6 +24,11 @@ def list_work(table: ProcessTable) -> list[Task]:
     return [task for task in list_running(table) if tasks.is_work(task.upid)]
 
 
+def list_work_ids() -> list[str]:
+    """Return the UPIDs of all tasks but the consoles. It starts no program, and waits for nothing."""
+    return [task.upid for task in list_work(ProcessTable())]
+
+
 def has_work(table: ProcessTable) -> bool:
     """Return whether dpkg or any task but a console runs, even one that hangs. It starts no program."""
     return bool(list_work(table) or packages.list_lock_holders())

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 
 from pve_corosync import commands
-from pve_corosync.findings import SEVERITIES, VERDICTS, Finding, errors, refusal
+from pve_corosync.findings import SEVERITIES, TASK_AT_RISK, VERDICTS, Finding, errors, refusal
 from pve_corosync.render.merged_findings import merge_findings
 from pve_corosync.render.progress import format_overrides
 from pve_corosync.render.status_tables import format_matrix_table, format_state_table
@@ -117,7 +117,8 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
     lines = []
     for item in merge_findings(report.get("findings", []), [row["node"] for row in report.get("state", ())]):
         is_error = item["severity"] == "error"
-        if item["severity"] not in severities or (item["code"] in covered and not is_error):
+        is_task = item["code"] == TASK_AT_RISK  # the run's next try will not know of it
+        if not (is_task or item["severity"] in severities) or (item["code"] in covered and not is_error):
             continue
         if item["code"] == "run-busy" and is_waiting:
             continue
@@ -125,7 +126,7 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
         kind = item["severity"].upper() + (" (forced)" if forced else "")
         if not _is_only_in_head(report):
             lines += wrap_text(f"{kind} {item['code']}: {item['text']}", "    ")
-        if has_only_verdict(report):
+        if has_only_verdict(report) and not is_task:
             continue
         remedy = format_remedy(item, report)
         if item.get("command") and remedy == item["remedy"]:

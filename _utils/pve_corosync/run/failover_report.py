@@ -14,7 +14,7 @@ from pve_corosync.cluster.layouts.corrected_layouts import correct_layout
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
-from pve_corosync.findings import ordered
+from pve_corosync.findings import ordered, select_tasks_at_risk
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
@@ -49,7 +49,9 @@ def build_report(outcomes: Sequence[PhaseOutcome], command: str) -> Report:
     if changed and decisive["result"] == "refused":  # its own summary says that nothing changed
         report["summary"] = format_message("refused-later", phases=changed)
     result = results.combine_phases([(row["phase"], row["result"]) for row in rows])
-    findings = chain.from_iterable(report["findings"] for report in reports.values())
+    # a phase that has run again has a newer report, without the tasks of its first restarts
+    findings = select_tasks_at_risk(chain.from_iterable(outcome.report["findings"] for outcome in outcomes))
+    findings += chain.from_iterable(report["findings"] for report in reports.values())
     return report | {
         "phases": rows,
         "result": "failed" if result == "not true" else result,  # only verify returns "not true"
@@ -119,6 +121,7 @@ def add_rollback(
     :param undone: the reports of the rollback's phases, up to the first that failed.
     """
     findings = [item for item in failed["findings"] if item["code"] not in ("went-back", "back-failed")]
+    findings += select_tasks_at_risk(chain.from_iterable(report["findings"] for report in undone))
     failed = failed | {"result": "failed", "summary": cause, "findings": findings}
     failed.pop("verdict", None)
     decisive = undone[-1] if undone[-1]["retcode"] else undone[0]

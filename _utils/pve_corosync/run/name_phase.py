@@ -234,6 +234,7 @@ def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str], t
             good, bad = restart(node, call | {"after": {}})
         if bad:
             return node
+        tasks.report_restart(good[node])
         if has_own_gates and _report_closed_gates(run, node, {node: good[node]["gate"]}):
             return node
         moved[node] = address

@@ -123,6 +123,23 @@ class TaskWait:
         run.add_findings(*problems)
         return not errors(problems)
 
+    def report_restart(self, result: Mapping[str, object]) -> None:
+        """Warn of the tasks that were running during one node's restart, each once.
+
+        A migration also needs ``/etc/pve`` on its target, where it has no task. So the facts of its source
+        count, too. A node of an earlier release reports no tasks.
+
+        :param result: what ``pve_node.restart_pve_cluster`` has returned.
+        """
+        if not result.get("changed"):
+            return
+        upids = response_schemas.checked(result.get("tasks"), [response_schemas.text])[0] or []
+        if not self.is_planned:
+            upids = [*upids, *task_wait.list_migration_tasks(self.observed)]
+        for item in task_wait.report_tasks_at_risk(upids):
+            if item not in self.run.report["findings"]:
+                self.run.add_findings(item)
+
     def _find_work(self, nodes: Sequence[str], answers: Mapping[str, object] | None) -> Work:
         return _select_tasks(answers or _ask_for_tasks(self.run.backend, nodes, self.kinds), self.kinds)
 

@@ -14,6 +14,8 @@ INDEX = f"{FOLDER}/index"
 START_ALL = "startall"
 #: copies a volume to another node with the import of a migration (``copy`` in PVE/API2/Storage/Content.pm).
 COPY_VOLUME = "imgcopy"
+#: moves the disk of a VM to another storage (``move_vm_disk`` in PVE/API2/Qemu.pm).
+MOVE_DISK = "qmmove"
 #: these last as long as a console is open, and write nothing. Any other task is work.
 CONSOLES = ("vncproxy", "vncshell", "spiceproxy", "spiceshell", "termproxy")
 
@@ -49,6 +51,12 @@ def read_node_and_type(upid: str) -> tuple[str, str]:
     """Return these fields of a task's id; both are "" for any other text."""
     fields = upid.split(":")
     return (fields[1], fields[5]) if len(fields) > 5 else ("", "")
+
+
+def read_guest(upid: str) -> str:
+    """Return the VMID in a task's id; "" if the task does not work on one guest."""
+    fields = upid.split(":")
+    return fields[6] if len(fields) > 6 and fields[6].isdigit() else ""
 
 
 def is_work(upid: str) -> bool:

@@ -19,7 +19,7 @@ from pve_corosync.cluster.task_wait import TASKS_RUNNING
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import summarize_findings
 from pve_corosync.diagnosis.failover_search import search_failover
-from pve_corosync.findings import Finding, errors, found
+from pve_corosync.findings import Finding, errors, found, select_tasks_at_risk
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.request import Request, build_request
@@ -145,7 +145,9 @@ class WatchAction:
             words = {"layout": layout, "why": moved.get("summary") or "see the journal"}
             words["command"] = commands.to_layout(layout, self.home)
             findings = [*refused, found("watch-refused", "" if state.goal else "by-hand", words=words)]
-        findings = findings + mails.report_certificates(moved)
+        findings = (
+            findings + select_tasks_at_risk(moved.get("findings", ())) + mails.report_certificates(moved)
+        )
         if goal:
             self.kept.save(mails.note_move(state, goal, findings))
         return layout, {

@@ -15,7 +15,7 @@ from pve_corosync.adapters.managed_cluster import ManagedCluster
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.network_failure import find_faulty_networks
-from pve_corosync.findings import Finding, found
+from pve_corosync.findings import TASK_AT_RISK, Finding, found, select_tasks_at_risk
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.plan import phases
@@ -34,6 +34,8 @@ log = logging.getLogger(__name__)
 SEND_S = 25
 #: two masters report one move, outage or repair within so many seconds.
 SAME_NEWS_S = 120
+#: the findings on side effects of a try. They wait for the mail on its move, even through further tries.
+SIDE_EFFECTS = ("watch-certificates", TASK_AT_RISK)
 
 
 def note_senders(state: State, policy: WatchPolicy, observed: Cluster) -> State:
@@ -58,24 +60,29 @@ def note_move(state: State, goal: Goal, findings: list[Finding]) -> State:
     :param findings: those of the event on its end.
     """
     earlier = state.move_notes if goal.links is not None else []
-    certificates = [_format(item) for item in findings if item["code"] == "watch-certificates"]
-    notes = [*dict.fromkeys([format_message("mail/report"), *earlier, *certificates])]
+    side_effects = [_format(item) for item in findings if item["code"] in SIDE_EFFECTS]
+    notes = [*dict.fromkeys([format_message("mail/report"), *earlier, *side_effects])]
     state = replace(state, move_notes=notes if state.goal else [])
-    outcome = _classify_try(goal, state)
-    # a skipped node is back: its failover has had a mail, and only new certificates are worth another
-    is_told = outcome == "failover" and goal.links and not earlier and not certificates
+    outcome = _classify_try(goal, state, has_tasks=bool(select_tasks_at_risk(findings)))
+    # a skipped node is back: its failover has had a mail, and only new side effects are worth another
+    is_told = outcome == "failover" and goal.links and not earlier and not side_effects
     if not outcome or is_told or not state.senders:
         return state
-    problems = [_format(item) for item in findings if item["code"] != "watch-certificates"]
+    problems = [_format(item) for item in findings if item["code"] not in SIDE_EFFECTS]
     notes = [format_message(f"mail-move/{outcome}", layout=goal.layout), *problems, *notes, *state.mail.notes]
     key = f"{outcome} {goal.layout} {goal.version}"
     return replace(state, mail=replace(state.mail, move=key, notes=notes))
 
 
-def _classify_try(goal: Goal, state: State) -> str | None:
-    """Return the kind of mail that a try calls for. A repeat only completes a move that has had its mail."""
+def _classify_try(goal: Goal, state: State, has_tasks: bool) -> str | None:
+    """Return the kind of mail that a try calls for. A repeat only completes a move that has had its mail.
+
+    :param has_tasks: the try has restarted pve-cluster under a task, which is news even after a repeat.
+    """
     if state.last and state.last["ok"]:
-        return None if goal.kind == "repeat" else goal.kind
+        if goal.kind == "repeat":
+            return "failover" if has_tasks else None
+        return goal.kind
     if not state.goal:
         return "given-up"
     if goal.tries < state.goal.tries == REST_TRIES:  # it never gives up the links

@@ -173,6 +173,21 @@ def test_restart_waits_for_the_new_address(node):
     assert len(node.calls("systemctl restart")) == 2
 
 
+def test_restart_names_the_tasks_that_were_running_even_if_it_fails(node):
+    moved(node)
+    backup, console = (
+        f"UPID:pve1:{pid:08X}:0000AAAA:6B000000:{kind}:100:root@pam:"
+        for pid, kind in ((4711, "vzdump"), (4712, "vncproxy"))
+    )
+    add_process(node.root, 4711, [f"task {backup}"])
+    add_process(node.root, 4712, [f"task {console}"])
+    restart = node.salt["pve_node.restart_pve_cluster"]
+    assert restart("198.51.100.10", timeout=10)["tasks"] == [backup]
+    (node.path / "restart-fails").write_text("Job for pve-cluster.service failed.")
+    with pytest.raises(CommandExecutionError, match=backup):
+        restart("198.51.100.10", always=True, timeout=5)
+
+
 def test_restart_waits_for_the_nodes_before_it_and_ends_with_a_write(node, monkeypatch):
     moved(node)
     restart = node.salt["pve_node.restart_pve_cluster"]

@@ -117,13 +117,14 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
             return refusal
         if refusal := self.run_on_node(name, write_guard.check_address, address):
             return refusal
+        result = {"changed": True, "tasks": self.list_task_ids(name)}
         self.break_tasks(name)
         self.sim.start_pmxcfs(name)
         self.sim.daemons[name].published = address
         self.due.add(name)
         if after is None:
-            return {"changed": True}
-        return {"changed": True, "gate": self.corosync_primary_gate(name, {name: address}, timeout)}
+            return result
+        return result | {"gate": self.corosync_primary_gate(name, {name: address}, timeout)}
 
     def corosync_secure_authkey(self, name, path, test=False):
         return {"changes": {}} if self.sim.daemons[name].key else f"{path}: No such file or directory"

@@ -29,6 +29,7 @@ from pve_corosync.node import (
     ping,
     runs,
     subprocesses,
+    tasks,
     watch_timer,
 )
 
@@ -77,6 +78,7 @@ def on_node(backend, name):
         )
 
     changes.append((awaited_tasks, "list_awaited_tasks", list_tasks))
+    changes.append((tasks, "list_work_ids", lambda: backend.list_task_ids(name)))
     with replaced(changes):
         yield machine
 

@@ -65,6 +65,9 @@ class TaskFunctions:
         ended = [row for row in stalls if row["job"]]
         return {"ended": ended, "left": [row for row in stalls if row not in ended], "retried": []}
 
+    def list_task_ids(self, name):
+        return [task.upid for task in self.list_running_tasks(name) if task.type != REPLICATION]
+
     def break_tasks(self, name):
         """Call this right before a node's pve-cluster restarts."""
         for task in self.list_running_tasks(name):
