@@ -109,9 +109,7 @@ def report_tasks_at_risk(upids: Iterable[str]) -> list[Finding]:
     for upid in upids:
         node, task_type = read_node_and_type(upid)
         guest = read_guest(upid)
-        what = format_message(
-            "task-at-risk/guest" if guest else "task-at-risk/task", type=task_type, guest=guest
-        )
+        what = format_message("task-name/guest" if guest else "task-name", type=task_type, guest=guest)
         variant = "disk-move" if task_type == MOVE_DISK else ""
         findings.append(
             found(

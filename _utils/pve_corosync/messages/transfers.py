@@ -53,9 +53,9 @@ task-at-risk | {what} on {node} was running when pve-cluster restarted, and may 
     -> when it has ended, read its log on {node}: pvenode task log '{task}'. After an error or a warning, look for guests that are still locked, paused or off; {salt-run:corosync.verify} names the locks
 task-at-risk/disk-move |
     -> read its log on {node}: pvenode task log '{task}'. If it has failed, VM {guest} may be writing to a deleted disk. Then save its data from inside the VM before you stop or migrate it
-task-at-risk/task | the task {type}
-task-at-risk/guest | the task {type} of guest {guest}
-task-at-risk/list | these tasks were running, and may have failed: {tasks}
+task-name | the task {type}
+task-name/guest | the task {type} of guest {guest}
+tasks-at-restart | these tasks were running, and may have failed: {tasks}
 
 # a job between two tries
 replication-waiting | job {job} on {node} waits for its next try {when}

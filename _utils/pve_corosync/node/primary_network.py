@@ -226,7 +226,7 @@ def restart(address: str, timeout: float, always: bool, force: Collection[str] =
         journal = subprocesses.run(command, timeout=5.0).out.strip().replace("\n", " | ")
         text = f"pve-cluster is not whole again after its restart: {exc}; its journal ends with: {journal}"
         if running:
-            text += "; " + format_message("task-at-risk/list", tasks=running)
+            text += "; " + format_message("tasks-at-restart", tasks=running)
         raise files.Failed(text) from exc
     seconds["members"] = _seconds_since(start)
     log.info("pve-cluster restarted, %s is at %s in .members", name, wanted[name])
