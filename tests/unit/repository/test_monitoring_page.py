@@ -22,6 +22,8 @@ def name_of(node):
         return node.value
     if isinstance(node, ast.Name) and node.id == "OUTAGE":
         return journal.OUTAGE
+    if isinstance(node, ast.Attribute) and node.attr == "INCONCLUSIVE":
+        return journal.INCONCLUSIVE
     if isinstance(node, ast.Name) and node.id in ("REBOOT_BEGINS", "REBOOTED"):
         return getattr(leftovers, node.id)
     if isinstance(node, ast.JoinedStr):
