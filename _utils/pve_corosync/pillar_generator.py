@@ -14,7 +14,7 @@ from pve_corosync import addresses as ip
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.grouping import get_cluster_name, group_minions
+from pve_corosync.cluster.grouping import get_cluster_name, group_minions, is_stopped_clone
 from pve_corosync.cluster.networks import reach, substitutes
 from pve_corosync.cluster.networks.network_usage import find_usage, list_used_addresses
 from pve_corosync.cluster.node import Node
@@ -280,6 +280,8 @@ def _clusters(nodes: dict[str, Node]) -> list[Finding]:
             same = [minion for minion in group if nodes[minion].name == name]
             if len(same) > 1:
                 findings.append(found("adopt-twice", node=name, words={"minions": same}))
+            elif is_stopped_clone(nodes[same[0]], [nodes[minion] for minion in group]):
+                findings.append(found("adopt-twice", "stopped", node=name, words={"minion": same[0]}))
     if len(groups) < 2:
         return findings
     names = [max(get_cluster_name(nodes[minion]) or "" for minion in group) for group in groups]

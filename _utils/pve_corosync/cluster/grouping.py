@@ -23,6 +23,14 @@ def group_minions(nodes: dict[str, Node]) -> list[list[str]]:
     return components(sorted(nodes), lambda one, two: are_together(nodes[one], nodes[two]))
 
 
+def is_stopped_clone(node: Node, group: list[Node]) -> bool:
+    """Return whether a machine's Corosync is stopped while its peers are connected to a node of its name.
+
+    A clone has the member's files and key, so only the links tell the two apart.
+    """
+    return node.is_stopped and any(_is_connected(viewer, node) for viewer in group)
+
+
 def get_cluster_name(node: Node) -> str | None:
     return node.cluster_name or node.conf.cluster_name
 
@@ -30,6 +38,11 @@ def get_cluster_name(node: Node) -> str | None:
 def _list_addresses(viewer: Node, name: str) -> set[str]:
     """Return the addresses of a node's links, as the viewer's daemon has them, or else its file."""
     return {link[name] for link in (viewer.running or viewer.configured).values() if name in link}
+
+
+def _is_connected(viewer: Node, node: Node) -> bool:
+    """Return whether the viewer has a link up to the member of this node's name."""
+    return any(viewer.links.get(node.name, {}).values())
 
 
 def _knows(viewer: Node, node: Node) -> bool:
@@ -45,6 +58,6 @@ def _share_key(one: Node, two: Node) -> bool:
 def _is_missing(viewer: Node, node: Node) -> bool:
     """Return whether the viewer lacks a member of this node's name, and the node has its key or address."""
     listed = _list_addresses(viewer, node.name)
-    if not listed or any(viewer.links.get(node.name, {}).values()):
+    if not listed or _is_connected(viewer, node):
         return False
     return _share_key(viewer, node) or _knows(viewer, node) or not listed.isdisjoint(node.own)

@@ -31,7 +31,7 @@ def follow_renumbering(pillar: dict, cluster: Cluster, call: Callable[..., dict[
         new = _find_network_of_names(cluster)
         is_taken = any(row["network"] == new for row in layout["links"].values())
         old = [*link.addresses.values()]
-        if not new or is_taken or None in configured.values():
+        if not new or is_taken or None in configured.values() or _would_go_public(cluster, old, new):
             findings.append(found("adopt-renumbered", "unsure", link=number, network=link.network, old=old))
             continue
         layout["links"][number]["network"] = layout["primary"] = new
@@ -42,12 +42,27 @@ def follow_renumbering(pillar: dict, cluster: Cluster, call: Callable[..., dict[
 
 
 def _find_network_of_names(cluster: Cluster) -> str | None:
-    """Return the network in which each node resolves its own name, if that is one subnet."""
+    """Return the network in which the nodes resolve their own names, if all nodes have it as one subnet.
+
+    A name whose address its node lacks is out of date, and does not count.
+    """
     nodes = cluster.members
     resolved = {name: next(iter(node.resolved(name)), "") for name, node in nodes.items()}
-    if any(nodes[name].lacks(at) for name, at in resolved.items()) or not is_one_subnet(cluster, resolved):
-        return None
-    return next((name for name, addresses in cluster.layout.networks.items() if addresses == resolved), None)
+    current = {name: address for name, address in resolved.items() if address in nodes[name].own}
+    for network, addresses in cluster.layout.networks.items():
+        holds_names = current and current.items() <= addresses.items()
+        is_on_all = all(addresses.get(name) in node.own for name, node in nodes.items())
+        if holds_names and is_on_all and is_one_subnet(cluster, addresses):
+            return network
+    return None
+
+
+def _would_go_public(cluster: Cluster, old: list[str], network: str) -> bool:
+    """Return whether a link would move from private addresses to a public network.
+
+    The old addresses are then likely to come from a tunnel, DHCP or a routing daemon that is down.
+    """
+    return all(map(ip.private, old)) and not all(map(ip.private, cluster.layout.networks[network].values()))
 
 
 def is_one_subnet(cluster: Cluster, addresses: dict[str, str]) -> bool:

@@ -27,6 +27,8 @@ adopt-unlisted | {older:and} {older:runs|run} an older corosync.conf than {node}
     -> if {node} is no member, leave it out of the pattern. Otherwise stop Corosync on {older:and}, which ends any quorum there, and repeat the command
 adopt-twice | {minions:and} both are node {node}
     -> repeat the command with a pattern that matches only the real one. Do not start Corosync on a clone
+adopt-twice/stopped | {minion} answers as node {node}, but its Corosync is stopped while the other nodes are connected to {node}: it is another machine, such as a clone
+    -> start salt-minion on the real {node}, accept its key, and repeat the command without the clone. Do not start Corosync on a clone. If you have only just stopped Corosync, repeat the command
 adopt-several | several clusters: {which:;}
     -> name the minions of one: salt-run corosync.pillar '{minions}' tgt_type=list
 adopt-several/alike | several clusters: {which:;}
@@ -36,7 +38,7 @@ conf-none/adopt | no node has a copy of corosync.conf that parses
 adopt-renumbered | no node has or configures its address of link {link} any more ({old}). The pillar moves that link to {network}, where the node names are
     -> if the link belongs on another network, correct the pillar before you apply it
 adopt-renumbered/unsure | no node has its address of link {link} ({old}), and the pillar keeps these as network {network}
-    -> repair that network. If it has a new subnet instead, the pillar lists that as another network: put its name in place of {network} below corosync:layouts, and keep only one link on it
+    -> repair that network. If it has a new subnet instead, the pillar lists that as another network: put its name in place of {network} below corosync:layouts, and keep only one link on it. Then delete the addresses on {network} below corosync:nodes
 adopt-edit | corosync.conf ({where}) differs from this pillar, which describes what the cluster runs. If that is an edit by hand, a highstate would undo it
     -> to keep a change of the links, make it in the pillar first. Repeat any other change in /etc/pve/corosync.conf afterwards
 adopt-cluster | {cluster}: {minions}

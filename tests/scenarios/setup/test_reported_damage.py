@@ -1,5 +1,6 @@
 """Setup on clusters as public reports describe them, with made-up names and addresses."""
 
+import copy
 import re
 
 import pytest
@@ -122,11 +123,66 @@ def test_old_addresses_that_a_node_may_still_configure_stay(newcomer, answer, as
     report = newcomer.install()
     assert newcomer.premises.pillar["layouts"]["nominal"]["links"][0] == {"network": "net0"}
     assert ("adopt-renumbered" in list_codes(report)) == asks
-    if asks:  # the remedy: the new subnet's name in place of the old one, with one link
-        for layout in newcomer.premises.pillar["layouts"].values():
-            layout["links"] = {0: {"network": "private"}}
-        assert newcomer.obey_status()["ok"]
-        assert OLD_SUBNET not in read_conf(newcomer)
+    if asks:
+        answer_with_new_subnet(newcomer, report)
+
+
+def answer_with_new_subnet(newcomer, report):
+    """Follow the remedy: the new subnet's name in place of the old one, one link, and no old address."""
+    remedy = get_finding(report, "adopt-renumbered")["remedy"]
+    assert "corosync:layouts" in remedy and "corosync:nodes" in remedy
+    pillar = newcomer.premises.pillar
+    for layout in pillar["layouts"].values():
+        layout.update(links={0: {"network": "private"}}, primary="private")
+    for row in pillar["nodes"].values():
+        del row["addresses"]["net0"]
+    assert newcomer.obey_status()["ok"]
+    assert OLD_SUBNET not in read_conf(newcomer) + str(pillar)
+
+
+@pytest.mark.parametrize("outdated", [["pve2"], ["pve1", "pve2", "pve3", "pve4"]], ids=["one", "all"])
+def test_a_name_on_the_old_subnet_is_ignored_while_another_name_shows_the_new_one(newcomer, outdated):
+    damages.change_subnet(newcomer.premises, None)
+    for name in outdated:
+        daemon = newcomer.sim.daemons[name]
+        daemon.hosts[name] = daemon.published = f"{OLD_SUBNET}{daemon.number}"
+    report = newcomer.install(protect=False)
+    if len(outdated) == len(newcomer.remaining):
+        assert OLD_SUBNET in str(newcomer.premises.pillar)
+        answer_with_new_subnet(newcomer, report)
+    else:
+        assert OLD_SUBNET not in str(newcomer.premises.pillar)
+        newcomer.finish(report)
+    assert OLD_SUBNET not in read_conf(newcomer) + str(newcomer.premises.world.nodes.published())
+
+
+def test_a_tunnel_that_is_down_on_all_nodes_is_not_replaced_by_the_public_network():
+    with open_newcomer(2, "rented") as newcomer:
+        sim = newcomer.sim
+        for name in newcomer.remaining:
+            sim.remove_address("private", name)
+        addresses = sim.addresses  # the hoster has put both servers into one subnet
+        sim.addresses = lambda name: {
+            card: [row.replace("/24", "/0") for row in rows] for card, rows in addresses(name).items()
+        }
+        report = newcomer.install()
+        assert get_finding(report, "adopt-renumbered")["data"]["network"] == "net0"
+        newcomer.finish(report)
+        assert newcomer.premises.list_links() == ["private", "public"]
+
+
+def test_a_stopped_clone_is_not_taken_for_the_member_that_runs_without_a_minion(newcomer, monkeypatch):
+    nodes, member = newcomer.premises.world.nodes, newcomer.sim.daemons["pve3"]
+    report_facts = nodes.report_facts
+    with monkeypatch.context() as patch:
+        patch.setattr(member, "runs", False)
+        clone = copy.deepcopy(report_facts("pve3"))
+    with monkeypatch.context() as patch:
+        patch.setattr(nodes, "report_facts", lambda name: clone if name == "pve3" else report_facts(name))
+        (error,) = newcomer.master.type()["findings"]
+    assert (error["code"], error["data"]) == ("adopt-twice", {"node": "pve3"})
+    assert not newcomer.master.read_pillar(simulation.minion("pve1"))
+    assert newcomer.install()["verdicts"] == {}  # the member's own minion answers
 
 
 def test_failed_cards_remain_a_network_although_the_names_are_on_another():

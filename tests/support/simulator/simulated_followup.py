@@ -14,7 +14,6 @@ from tests.support.builders.checklist_facts import exit_facts
 from tests.support.simulator.simulated_machine import on_node
 from tests.support.simulator.simulated_tasks import TaskFunctions
 from tests.support.simulator.simulated_waits import WaitFunctions
-from tests.support.simulator.simulation import NETS
 
 NOT_MOUNTED = "/etc/pve is not mounted"
 _find_open_subnet = functools.cache(find_open_subnet)
@@ -102,7 +101,7 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
 
     def pve_node_configured_addresses(self, name):
         """An address that is gone with its card is still in the file."""
-        return [self.sim.address(network, name) for network in NETS]
+        return self.sim.list_configured(name)
 
     def pve_node_migration_network(self, name):
         return self.datacenter.get(name, {"set": {}, "networks": {}, "problems": []})

@@ -160,6 +160,8 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
     muted: frozenset = frozenset()
     #: as ``muted``, by the node's guard.
     shunned: frozenset = frozenset()
+    #: ``(network, node)`` whose address is not in the node's interfaces file.
+    unconfigured: frozenset = frozenset()
 
     def __init__(self, links, nodes, dead=(), version=5, options=None, silent=(), votes=None):
         text = conf(links, nodes, version, options, votes)
@@ -273,6 +275,15 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
         self.nets = self.nets | {self.address(net, name): f"old {net}", new: net}
         self.dead = self.dead | {f"old {net}"}
         self.renumbered = self.renumbered | {(net, name): new}
+
+    def remove_address(self, net, name):
+        """Take a node's address away, also from its interfaces file, which ``gone`` alone does not."""
+        self.gone.add((net, name))
+        self.unconfigured = self.unconfigured | {(net, name)}
+
+    def list_configured(self, name):
+        """The addresses in a node's interfaces file."""
+        return [self.address(net, name) for net in NETS if (net, name) not in self.unconfigured]
 
     def interface(self, net):
         return self.interfaces.get(net) or f"eth{[*NETS].index(net)}"
@@ -574,6 +585,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
         nets = {k: self.nets.get(a.get(name)) for k, a in me.links.items()}
         flaps = {peer: self.count_link_failures(name, peer) for peer in me.votes if peer != name}
         token = 3000 + 650 * max(0, count - 2)
+        missing = [self.address(net, name) for net in NETS if (net, name) in self.gone - self.unconfigured]
         return {
             "node": name,
             "minion": minion(name),
@@ -623,6 +635,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
                 "votes": {self.daemons[n].nodeid: me.votes.get(n, 0) for n in group},
             },
             "addresses": self.addresses(name),
+            **({"missing_addresses": missing} if missing else {}),
             "guards_moves": True,
             "flaps": {peer: counts for peer, counts in flaps.items() if counts and quorate},
             "bursts": {
