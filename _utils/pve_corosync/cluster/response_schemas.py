@@ -389,7 +389,7 @@ FACT_FORMS = {
     "receiving_guests": [VMID],
     "transfers": [TRANSFER],
     "stalls": [STALL],
-    "interrupted_jobs partial_volumes": TEXTS,
+    "interrupted_jobs partial_volumes missing_addresses": TEXTS,
     "has_work is_starting_guests spares_tasks": flag,
     "hosts_changed": number,
     "problems portless dummies in_vrf no_carrier noout stopped_services": TEXTS,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pve_corosync import commands
 from pve_corosync.cluster.networks.paths import is_unplugged
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis.diagnosis import Command, Diagnosis
@@ -10,24 +9,16 @@ from pve_corosync.messages import format_message
 
 
 def advise_new_addresses(diagnosis: Diagnosis) -> tuple[str, Command] | None:
-    """Return the advice if detached nodes lack addresses that the pillar still has."""
-    lost = [
-        (name, network, addresses[name])
-        for name, node in _find_detached(diagnosis).items()
-        for network, addresses in diagnosis.layout.networks.items()
-        if addresses.get(name) in _list_link_addresses(node) and node.lacks(addresses[name])
-    ]
-    if not lost:
-        return None
-    nodes = sorted({name for name, _network, _address in lost})
-    notes = [
-        format_message("detached/key", node=name, network=network, old=old) for name, network, old in lost
-    ]
-    if diagnosis.on_node:
-        notes.append(format_message("detached/on-console"))
-    else:
-        notes += Command(commands.command("status")).format_note("detached/then")
-    return format_message("detached/address", nodes=nodes), Command(notes=notes)
+    """Return the advice if detached nodes lack addresses that the pillar still has.
+
+    ``lost_addresses`` adds the edit of the pillar, unless the cards have failed.
+    """
+    nodes = []
+    for name, node in sorted(_find_detached(diagnosis).items()):
+        in_pillar = {addresses.get(name) for addresses in diagnosis.layout.networks.values()}
+        if any(map(node.lacks, in_pillar.intersection(_list_link_addresses(node)))):
+            nodes.append(name)
+    return (format_message("detached/address", nodes=nodes), Command()) if nodes else None
 
 
 def advise_cable_check(diagnosis: Diagnosis) -> tuple[str, Command] | None:

@@ -22,6 +22,7 @@ from pve_corosync.diagnosis import (
     firewall_rules,
     ha_notes,
     health,
+    lost_addresses,
     manual_work,
     missed_failover,
     moved_names,
@@ -66,7 +67,7 @@ DIRE = (
 READ_ONLY = "read-only"
 
 #: alarms that an edit of the pillar causes or cures.
-EDIT_CAUSES = ("redundancy-lost", "name-not-primary")
+EDIT_CAUSES = ("redundancy-lost", "name-not-primary", "name-astray")
 
 #: the pillar means other nodes than there are; what reports most stands first.
 IDENTITY = (
@@ -93,7 +94,7 @@ def judge(case: Diagnosis) -> Verdict:
     conclusion = next(filter(None, (rule(case) for rule in RULES)), None) or health.conclude(case)
     kind, command = conclusion.kind, conclusion.command
     notes = ha_notes.describe_reset(case.nodes, case.now) or ha_notes.describe_stall(case.observed)
-    notes += [*command.notes, *conclusion.notes]
+    notes += [*command.notes, *conclusion.notes, *lost_addresses.describe_pillar_edits(case)]
     faults = [fact for fact, is_fault in health.list_objections(case) if is_fault] if kind in WELL else []
     notes += [format_message("besides", what=fact) for fact in faults if case.active_layouts]
     answer: Verdict = {
@@ -401,7 +402,8 @@ def unapplied_edit(case: Diagnosis) -> Conclusion | None:
         return None
     needed = case.list_networks(edit.layout)
     down = {network: pairs for network, pairs in case.networks.down.items() if network in needed}
-    if {*case.down_networks}.intersection(needed) or (down and case.failed_networks):
+    failed = case.failed_networks.keys() - {change.old for change in edit.changes if change.action == "move"}
+    if {*case.down_networks}.intersection(needed) or (down and failed):
         return None
     if any(item["code"] not in EDIT_CAUSES for item in alarms(case.findings)):
         return None

@@ -125,15 +125,21 @@ blocked/runs-all | If all nodes run, check this node's own cables and firewall. 
 blocked/qdevice | The QDevice's vote is missing. Start corosync-qdevice on {nodes:and}:
 blocked/arbiter | The QDevice's vote is missing: {remedy}
 blocked/skipped | The {nodes:vote|votes} of {nodes:and} {nodes:is|are} missing. Bring {nodes:it|them} back, and remove {nodes:it|them} from skip.
-detached/address | {nodes:and} {nodes:has|have} lost the addresses of {nodes:its|their} links. Restore them, or put the new ones into the pillar:
-detached/key |   corosync:nodes:{node}:addresses:{network} (still {old})
-detached/then | Then status names the command that moves the links and names:
-detached/on-console | Then see "Addresses have changed" in runbook.md in the manual.
+detached/address | {nodes:and} {nodes:has|have} lost the addresses of {nodes:its|their} links.
 detached/carrier | {places:and} {places:has|have} no carrier. Check the cable, and the switch or node at its other end.
 detached/interface | {interface} of {node}
 repair | No failover can help now: repair {networks:and}.
 repair/one | No failover can help now: repair {networks:or}. One of them is enough.
 repair/votes | No failover can help now.
+
+# an address that a node has lost
+lost-address | Restore the lost {count:address|addresses}. If {count:it|one} has changed for good, put the new address into the pillar:
+lost-address/key | corosync:nodes:{node}:addresses:{network} is still {old}. Addresses of {node} that the pillar lacks: {unlisted}.
+lost-address/key-alone | corosync:nodes:{node}:addresses:{network} is still {old}. {node} has no address yet that the pillar lacks.
+lost-address/unlisted | {address} (on {interface})
+lost-address/network | No node has its address on {network} any more. If that network is gone for good, take it out of corosync:layouts and corosync:nodes instead.
+lost-address/then | After that edit, status names the command that moves the links and names:
+lost-address/on-console | After that edit, see "Addresses have changed" in runbook.md in the manual.
 
 # why a failover is named
 advice/down | {networks:and} {networks:is|are} down

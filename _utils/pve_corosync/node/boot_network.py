@@ -71,6 +71,23 @@ def list_configured(timeout: float) -> list[str]:
     return sorted({address for row in config.interfaces.values() for address in row.addresses})
 
 
+def scan_configured() -> list[str]:
+    """Return the addresses on the ``address`` lines of ``/etc/network/interfaces`` and its sources.
+
+    An outage leaves no time for ``ifquery``. The scan misses templates and unreadable files, so it only
+    serves advice; a decision needs :func:`list_configured`.
+    """
+    addresses: set[str] = set()
+    paths = [files.path(INTERFACES)]
+    for path in paths:
+        with contextlib.suppress(Unreadable, ValueError):  # glob refuses a null byte
+            text = os.fsdecode(_read_regular_file(path))
+            addresses.update(interfaces.scan_addresses(text))
+            sources = map(os.path.realpath, _expand_sources(path, interfaces.scan_sources(text)))
+            paths += set(sources).difference(paths)
+    return sorted(addresses)
+
+
 def _load_config(path: str, links: list[NetDevice], may_query: bool, timeout: float) -> Config:
     """Return the cached answer if it is current, or else a new one."""
     if not os.path.isfile(path):

@@ -96,6 +96,8 @@ def gather_facts(
     report["package"] = files.package("corosync")
     routes = _read_file_row("/proc/net/route").text
     node = Node(report["node"], report)
+    if missing := [*filter(node.lacks, boot_network.scan_configured())]:
+        report["missing_addresses"] = missing
     report["gateway"] = system.default_interface(routes)
     report["servers"] = _describe_servers(node, rows, routes) if node.mounted else None
     report["refused"] = _find_refusal(node)

@@ -100,6 +100,17 @@ def parse_sources(log: str) -> list[str]:
     return sorted({*opened, *patterns, *(f"{folder}/*" for folder in folders)})
 
 
+def scan_addresses(text: str) -> list[str]:
+    """Return the addresses on the ``address`` lines of an interfaces file, without their prefixes."""
+    return [canonical(host) for host in re.findall(r"(?m)^[ \t]*address[ \t]+([^\s/]+)", text)]
+
+
+def scan_sources(text: str) -> list[str]:
+    """Return the patterns of the files that an interfaces file includes."""
+    rows = re.findall(r"(?m)^[ \t]*source(-directory)?[ \t]+(\S+)", text)
+    return [f"{name}/*" if is_folder else name for is_folder, name in rows]
+
+
 def parse_refusal(log: str) -> str | None:
     """Return the error with which ifupdown2 rejected a file that it had opened.
 

@@ -142,6 +142,20 @@ def test_the_configured_addresses_include_that_of_a_missing_card(node, network):
         node.salt["pve_node.configured_addresses"]()
 
 
+def test_a_configured_address_that_is_missing_is_reported_without_ifquery(node, network):
+    assert "missing_addresses" not in node.salt["corosync.facts"](quick=True)
+    (network / "more").mkdir()
+    (network / "more/six").write_text("iface eno8 inet6 static\r\n\taddress FD00:0::1/64\r\n")
+    (network / "loop.cfg").write_text("source interfaces\niface eno7\n address 10.7.0.1\n netmask 24\n")
+    (network / "interfaces").write_text(
+        "iface eth0\n address 10.66.0.1/24\n"
+        "iface eno9\n address 10.9.0.1/24\n# address 10.8.0.1/24\n gateway 10.9.0.254\n address\n"
+        f"source {network}/*.cfg\nsource-directory more\nsource absent\n"
+    )
+    missing = node.salt["corosync.facts"](quick=True)["missing_addresses"]
+    assert missing == ["10.7.0.1", "10.9.0.1", "fd00::1"] and not node.calls("ifquery")
+
+
 @pytest.mark.parametrize("kind", ["pipe", "huge"])
 def test_only_a_regular_file_of_a_sane_size_is_read(node, network, kind):
     (network / "interfaces").unlink()

@@ -81,6 +81,14 @@ class Premises:
         reinstallation.reinstall(self.world, name)
         self.gone.discard(name)
 
+    def swap_server(self, name, network, address):
+        """Move a node's disks into a machine that has another address on a network."""
+        self.world.power_off(name)
+        self.sim.renumber(network, name, address)
+        self.world.boot(name)
+        self.world.settle()
+        self.world.nodes.sleep(60)
+
     def install(self, name, is_synced=False):
         """Install a new machine with its minion, and add it to the pillar."""
         number = int(name.removeprefix("pve"))

@@ -366,7 +366,9 @@ class NetworkView:
             for name, usage in self.usage.items():
                 if all(node in addresses and usage.addresses.get(node) == addresses[node] for node in pair):
                     linked[name][pair] = linked[name].get(pair) or number in self.topology.connected[pair]
-                    if link_name not in self.usage:
+                    # a link with a node's former address says nothing about that node's new one
+                    is_outdated = any(usage.addresses.get(node, at) != at for node, at in addresses.items())
+                    if link_name not in self.usage and not is_outdated:
                         self._subnets[link_name] = name
         return linked
 
