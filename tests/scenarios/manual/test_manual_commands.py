@@ -392,6 +392,18 @@ def play_failed_card(operator):
     assert operator.read_links() == ["private"]
 
 
+@situation(RUNBOOK, "The server has another address")
+def play_swapped_server(operator):
+    world = operator.start("guide/2/generated")
+    world.sim.renumber("private", "pve2", "10.66.0.23")
+    world.settle()
+    assert "10.66.0.23" in str(operator.type("salt-run corosync.status", "errors")["verdict"]["also"])
+    world.pillar["nodes"]["pve2"]["addresses"]["private"] = "10.66.0.23"
+    command = operator.type("salt-run corosync.status", "errors")["verdict"]["command"]
+    assert operator.run(command)["result"] == "reached"
+    assert world.nodes.published()["pve2"] == "10.66.0.23"
+
+
 @situation(RUNBOOK, "Addresses have changed")
 def play_new_addresses(operator):
     for line in ("salt-run corosync.failback", "salt-call --local corosync.apply nominal degraded=True"):

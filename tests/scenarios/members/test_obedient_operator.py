@@ -15,6 +15,8 @@ IN_CI = [
     "recover_guests/3",
     "reinstall_arbiter/2Q",
     "move_ring/2/plain/ha/down",
+    "rename_card/2/plain",
+    "swap_server/2/protect/ha/down",
 ]
 
 

@@ -195,6 +195,11 @@ class Operator:
     def set_device(self):
         self.pillar["device"] = self._removed_device or dict(self.premises.device)
 
+    def enter_address(self, name, network, text):
+        """He knows which address the hoster has given a node, and enters it if the text has it too."""
+        if (address := self.world.sim.address(network, name)) in text:
+            self.pillar["nodes"][name]["addresses"][network] = address
+
     def skip(self, name):
         if name in self.premises.list_quorate():
             self.terminal.harm.append(f"{name} is sound, and is skipped")

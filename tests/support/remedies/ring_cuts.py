@@ -49,7 +49,8 @@ def _report_cut(premises, writer):
 def _cut_ring(premises):
     world, sim = premises.world, premises.sim
     nodes = [name for name in premises.list_quorate() if name in world.present]
-    if len(nodes) < 2 or sim.dead:  # the guide's cluster has two networks
+    has_lost_card = any(network in world.pillar["nodes"]["pve1"]["addresses"] for network, _node in sim.gone)
+    if len(nodes) < 2 or sim.dead or has_lost_card:  # the guide's cluster has two networks
         return ""
     ring = sim.rank_connected(*nodes[:2])[0]
     premises.set_dead(ring)

@@ -1,6 +1,7 @@
 """The tasks, step by step as the manual gives them. Each returns a function that says whether it is done."""
 
 import copy
+import re
 from collections.abc import Callable
 from typing import NamedTuple
 
@@ -9,6 +10,8 @@ from tests.support.remedies.premises import RING
 from tests.support.remedies.terminal import UNINSTALL
 
 NEW_NODE = "pve6"
+NEW_ADDRESS = "198.51.177.23"
+ADDRESS_KEY = re.compile(r"corosync:nodes:(pve\d):addresses:(\w+)")
 
 
 class Task(NamedTuple):
@@ -297,6 +300,38 @@ def renumber(operator):
         del row["addresses"][RING]
         premises.sim.gone.add((RING, name))
     return lambda: premises.list_links()[0] == "new"
+
+
+# ---- hardware
+
+
+@task(takes_last=True)
+def rename_card(operator):
+    """runbook.md, "Network card failed": the node boots with another name for the card of link 0."""
+    premises, name = operator.premises, get_last_node(operator)
+    failover, failback, _status = commands("Network card failed")
+    pillar = copy.deepcopy(operator.pillar)
+    premises.sim.gone.add((RING, name))
+    operator.world.settle()
+    operator.obey(failover)
+    premises.sim.gone.clear()  # he corrects the interfaces file
+    operator.world.settle()
+    operator.world.nodes.sleep(60)
+    operator.obey(failback)
+    return lambda: premises.list_links()[0] == RING and operator.pillar == pillar
+
+
+@task(takes_last=True)
+def swap_server(operator):
+    """runbook.md, "Network card failed": the new server has another public address."""
+    premises, name = operator.premises, get_last_node(operator)
+    premises.swap_server(name, "public", NEW_ADDRESS)
+    status = commands("Network card failed")[-1]
+    for note in filter(ADDRESS_KEY.search, operator.type(status)["verdict"]["also"]):
+        operator.enter_address(*ADDRESS_KEY.search(note).groups(), note)
+    operator.obey(status)
+    addresses = operator.pillar["nodes"][name]["addresses"]
+    return lambda: addresses["public"] == NEW_ADDRESS and name in premises.list_quorate()
 
 
 @task()
