@@ -1,4 +1,4 @@
-"""The types of the arguments of public functions. Each parses a value, and describes the allowed ones."""
+"""The argument types of public functions. Each type parses a value, and describes the allowed values."""
 
 from __future__ import annotations
 
@@ -117,7 +117,7 @@ Count = Annotated[int, ArgumentType(_make_integer_parser(1), "a number, 1 or mor
 Name = Annotated[str, ArgumentType(parse_name, "a name, one line of text")]
 _NAMES = ArgumentType(parse_names, "a list of names, or names with commas between")
 Names = Annotated[list[str], _NAMES]
-#: scripts pass an empty string or False for an empty list.
+#: like ``Names``, but "" and False also mean an empty list, because scripts pass these values.
 SomeNames = Annotated[
     list[str],
     ArgumentType(lambda value: [] if value == "" or value is False else parse_names(value), _NAMES.allowed),
@@ -149,7 +149,8 @@ Strategy = Annotated[str, one_of("live", "restart")]
 def get_argument_type(annotation: Any) -> tuple[ArgumentType, bool]:
     """Return the argument type in a parameter's annotation, and whether None is allowed.
 
-    :raises TypeError: it has none, so a public function with unchecked arguments cannot be loaded.
+    :raises TypeError: The annotation has no argument type. This keeps a public function with unchecked
+        arguments from being loaded.
     """
     alternatives = (annotation,) if hasattr(annotation, "__metadata__") else typing.get_args(annotation)
     for alternative in alternatives:

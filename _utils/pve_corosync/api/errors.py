@@ -1,4 +1,4 @@
-"""The error that ends a public function, and its findings on bad arguments."""
+"""The exception that ends a public function, and the findings on invalid or unknown arguments."""
 
 from __future__ import annotations
 

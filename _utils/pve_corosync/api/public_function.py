@@ -16,7 +16,7 @@ from typing import Any
 from pve_corosync.api.arguments import ArgumentType, get_argument_type
 from pve_corosync.api.errors import RunError, bad_argument
 
-#: the whole help of functions that are not promised.
+#: the help text that replaces the docstring of an ``@internal`` function.
 INTERNAL = "Internal: this project's own commands call it."
 
 
@@ -34,7 +34,10 @@ class PublicFunction:
         }
 
     def translate_order(self, args: tuple, kwargs: dict) -> tuple[tuple, dict]:
-        """Return the arguments of a call in the signature's order; see :func:`inserted_argument`."""
+        """Return ``(args, kwargs)`` of a call, adapted if the caller uses the order of another release.
+
+        Only calls of a function marked with :func:`inserted_argument` are changed.
+        """
         inserted = getattr(self.function, "inserted_argument", None)
         if inserted is None:
             return args, kwargs
@@ -55,9 +58,9 @@ class PublicFunction:
         """
         bound = self.signature.bind(*args, **kwargs)
         problems = []
-        bound.apply_defaults()  # required arguments default to None too
+        bound.apply_defaults()  # so that None, the default of a required argument, is rejected below
         for name, value in bound.arguments.items():
-            argument_type, optional = self.argument_types.get(name, (None, True))  # none: **kwargs
+            argument_type, optional = self.argument_types.get(name, (None, True))  # **kwargs has no type
             if argument_type is None or (value is None and optional):
                 continue
             is_list = self.signature.parameters[name].kind is inspect.Parameter.VAR_POSITIONAL
@@ -74,13 +77,15 @@ class PublicFunction:
     def wrap(self, handler: Callable, accepts_unknown: bool = False) -> Callable:
         """Return the wrapper that Salt loads in place of the function; it calls ``handler``.
 
-        :param accepts_unknown: make Salt pass unknown arguments too.
+        :param accepts_unknown: Whether to add ``**kwargs`` to the signature, so that Salt also passes unknown
+            arguments to the handler.
         """
 
         def call(*args: Any, **kwargs: Any) -> Any:
             return handler(*args, **kwargs)
 
-        # Salt writes __jid__, __user__ and __low__ into the globals of what it calls
+        # Salt writes __jid__, __user__ and __low__ into the globals of the function that it calls. The
+        # wrapper must therefore share the globals of the original function.
         function = types.FunctionType(call.__code__, self.function.__globals__, closure=call.__closure__)
         functools.update_wrapper(function, self.function)
         del function.__wrapped__  # type: ignore[attr-defined]  # Salt would inspect the wrapped signature
@@ -94,9 +99,11 @@ class PublicFunction:
 
 
 def inserted_argument(name: str) -> Callable[[Callable], Callable]:
-    """Mark a runner function that was released both with and without an argument in the middle of the others.
+    """Mark a parameter that some releases of a runner function have, and others lack.
 
-    If the value in that position is invalid for the argument, it and all later values shift by one parameter.
+    The parameter is not the last, so positional calls exist in two orders. If the value in its position is
+    invalid for the parameter, the caller is taken to have omitted the parameter. That value and all later
+    values then go to the following parameters.
     """
 
     def mark(function: Callable) -> Callable:
@@ -120,8 +127,8 @@ def internal(function: Callable) -> Callable:
     Its help becomes one line, so that ``sys.doc`` shows the operator's functions. The docstring remains in
     the source and in the reference (scripts/make_reference.py).
 
-    All other functions are promised (docs/programs.md). If a run needs more of a node, prefer a new argument
-    of an existing function to a new function.
+    All other functions belong to the stable interface (docs/programs.md). If a run needs something new from a
+    node, prefer a new argument of an existing function to a new function.
     """
     function.__doc__ = INTERNAL
     return function

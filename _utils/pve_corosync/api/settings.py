@@ -9,27 +9,33 @@ from pve_corosync import timespec
 from pve_corosync.api.errors import RunError
 from pve_corosync.findings import found
 
-#: Master config ``pve_corosync`` with its defaults. All times are seconds, or durations.
+#: The keys of ``pve_corosync`` in the master's configuration, with their defaults. Times are in seconds; the
+#: operator may also write them as durations with a unit.
 SETTINGS = {
-    "minions": "*",  # glob over the accepted keys that can be nodes of a cluster
+    "minions": "*",  # glob that selects the accepted minions which may be cluster nodes
     "gather_timeout": 5,  # how long each check waits for an unresponsive node
     "stage_timeout": 15,  # how long the nodes may take to check the files of all steps
-    "step_margin": 3,  # how long an answer may take beyond the deadline of its step
-    "answer_grace": 5,  # how long a step waits for the last answers after the others, before it asks again
-    "outcome_patience": 30,  # how long a node that lost the master in a step is asked for its outcome
+    "step_margin": 3,  # how long the master waits for a node's answer after the step's deadline
+    # how long a poll for a step's outcome waits for the remaining nodes once the others have answered
+    "answer_grace": 5,
+    # how much longer the master polls for a step's outcome if a node's answer has not arrived
+    "outcome_patience": 30,
     "verify_timeout": 10,  # how long the exit checklist may take to pass
-    "exit_timeout": 45,  # how long the nodes may gather the rest of the exit checklist, including SSH
+    # how long the nodes may take to gather the facts for the full exit checklist, including SSH tests
+    "exit_timeout": 45,
     "phase_timeout": 20,  # how long the nodes may take for one call in the phases after the links
-    "task_timeout": 300,  # how long a move of the names waits for the nodes' tasks and for dpkg
+    "task_timeout": 300,  # how long the move of the node names waits for running tasks and for dpkg
     "certs_timeout": 100,  # how long the nodes may take to make certificates
     "services_timeout": 120,  # how long the nodes may take to reload their services
-    "replication_timeout": 150,  # how long one replication job is waited for; it is left running then
+    # how long a run waits for one replication job; after that, the job continues in the background
+    "replication_timeout": 150,
     "replication_budget": 580,  # how long all replication jobs of a node together may take
-    "ha_timeout": 200,  # how long HA may take to be released, or to be in service again
+    "ha_timeout": 200,  # how long HA may take to be disarmed or stopped, or to be back in service
 }
 
-#: how long a node's tools may take to report its facts, in seconds, and the margin to gather_timeout: Salt
-#: must start a process for the call, and the response must reach the master.
+#: FACTS_S: seconds that the programs on a node may take to report its facts.
+#: FACTS_MARGIN_S: seconds of ``gather_timeout`` that are reserved for Salt, which must start a process for
+#: the call and deliver the response to the master.
 FACTS_S = 3.0
 FACTS_MARGIN_S = 2.0
 #: how long a node that takes over a dead run's lock waits for a step of that run to end, in seconds.
