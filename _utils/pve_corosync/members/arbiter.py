@@ -72,16 +72,21 @@ class Arbiter:
         run.note_act(run.add_row(text, [self.minion], {}, begun))
 
     def check(self, cluster: str, services: dict[str, dict]) -> list[Finding]:
-        """Return why this arbiter cannot serve the cluster.
+        """Return an error if a node cannot reach the arbiter, or the arbiter has a cluster of this name.
 
-        If no node uses this arbiter, a client with the cluster's name is foreign, whatever its address.
+        If none of our nodes uses this arbiter, a client with our cluster's name must belong to another
+        cluster, whatever its address.
+
+        :param cluster: The cluster's name.
+        :param services: ``{node: result of corosync.device}``.
         """
         kwargs = {"host": self.host, "port": PORT, "timeout": CONNECT_S}
         responses, failures = self.run.ask(self.run.request.nodes, "network.connect", kwargs, CONNECT_S + 10)
         unreachable = sorted([*failures, *(name for name, row in responses.items() if not row["result"])])
         if unreachable:
             params = {"host": self.host, "port": PORT, "minion": self.minion, "service": QNETD}
-            return [found("device-arbiter", nodes=unreachable, words=params)]  # its tool may fail, too
+            # Return early, because corosync-qnetd-tool may fail too if the daemon is unreachable.
+            return [found("device-arbiter", nodes=unreachable, words=params)]
         clients = self._run_program("corosync-qnetd-tool", "-l", "-c", cluster)
         active_services = [row for row in services.values() if row["active"]]
         if qdevice.has_clients(clients) and not any(
@@ -92,7 +97,10 @@ class Arbiter:
         return []
 
     def list_clients(self, cluster: str) -> list[int]:
-        """Return the nodeids that are connected. The wait is short, because the cluster may lack quorum."""
+        """Return the nodeids of the cluster's nodes that are connected to the arbiter.
+
+        The timeout is short, because the cluster may be without quorum meanwhile.
+        """
         wait = self.run.settings["gather_timeout"]
         text = self._run_program("corosync-qnetd-tool", "-l", "-c", cluster, wait=wait)
         return qdevice.list_client_ids(text)
@@ -115,7 +123,10 @@ class Arbiter:
 
 
 def check_leaving_node(run: Procedure, node: str, cluster: Cluster) -> Finding:
-    """Return an error if the arbiter still sees the node, and else the warning that it must stay off."""
+    """Return an error if a node that is being removed is still connected to the arbiter.
+
+    Otherwise, or if the arbiter cannot be asked, return a warning that the node must stay off.
+    """
     host = cluster.view.device.get("net.host", "")
     name = run.request.layout.cluster_name
     try:
@@ -128,7 +139,12 @@ def check_leaving_node(run: Procedure, node: str, cluster: Cluster) -> Finding:
 
 
 def _find_arbiter(run: Procedure, host: str) -> Arbiter:
-    """Return the arbiter in use by its address: with ``device: false``, the pillar names no minion."""
+    """Return the arbiter whose minion has the address ``host``.
+
+    The minion is searched by address, because a pillar with ``device: false`` names no minion.
+
+    :raises Stopped: No minion has that address, or several have.
+    """
     minions = run.backend.find_minions_at(host) if addresses.parse(host) else set()
     if len(minions) != 1:
         raise Stopped(format_message("arbiter-unknown", host=host, count=len(minions)))

@@ -1,6 +1,7 @@
-"""What works in a cluster before a node is rebooted, and what of that is missing later. Pure.
+"""The baseline of a reboot: the resources that worked before, and those that are missing later. Pure.
 
-No list of obstacles is complete, so a run compares instead: whatever it has seen working, it demands again.
+No list of checks can foresee every problem. A reboot therefore also compares: each guest, storage, interface
+and network that the run has seen working must work again before the run continues.
 """
 
 from __future__ import annotations
@@ -15,38 +16,42 @@ from pve_corosync.cluster.networks import reach
 from pve_corosync.cluster.node import Node
 from pve_corosync.tools.corosync import GUESTS
 
-#: ``service`` is a guest of HA, wherever it runs; ``guest`` is any other one that starts with its node.
+#: the kinds of resources. A ``service`` is a guest that HA manages, on any node. A ``guest`` is a guest
+#: outside HA that starts when its node boots.
 Kind = Literal["service", "guest", "storage", "interface", "network"]
 
-#: the states of a service that an operator has asked for.
+#: the HA states of a service that an operator has stopped.
 STOPPED_ON_REQUEST = ("stopped", "request_stop")
-#: the states of a service between two nodes. It must arrive, and then run or be stopped on request.
+#: the HA states of a service that is moving to another node. The baseline counts such a service as working,
+#: so it must arrive, and then either run or be stopped by the operator.
 IN_TRANSIT = ("migrate", "relocate")
-#: a VLAN device, and the bridge that Proxmox VE makes for a tagged guest: the interface below, and the tag.
+#: the names of a VLAN device (``eno1.5``), and of the bridge that Proxmox VE creates for a guest with a VLAN
+#: tag (``vmbr0v5``). The groups are the underlying interface and the tag.
 _VLAN = re.compile(r"(.+)\.(\d+)")
 _TAGGED_BRIDGE = re.compile(r"(.+)v(\d+)")
 
 
 class Resource(NamedTuple):
-    """Something that works or does not. Services and networks belong to no node."""
+    """An HA service, guest, storage, interface or network. ``node`` is "" for services and networks."""
 
     kind: Kind
     name: str
     node: str = ""
 
 
-#: ``{resource: how much of it works}``: the cards of an interface, otherwise 1.
+#: ``{working resource: amount}``. The amount of an interface is the number of its network cards that have a
+#: carrier. For all other resources it is 1.
 Baseline = Mapping[Resource, int]
 
 
 @dataclass(frozen=True)
 class Shortfall:
-    """A resource that works less than it did."""
+    """A resource of the baseline that has failed, has lost network cards, or cannot be checked now."""
 
     resource: Resource
     before: int
-    now: int | None  #: None if it is not known
-    detail: str = ""  #: the state of a service, or why it is not known
+    now: int | None  #: the current amount; None if the resource could not be checked
+    detail: str = ""  #: the HA state of a service, or the error if ``now`` is None
 
     @property
     def is_final(self) -> bool:
@@ -56,14 +61,16 @@ class Shortfall:
 
 @dataclass
 class Survey:
-    """One observation of the resources. It lacks those that were removed, disabled or stopped on request."""
+    """The state of the resources at one moment.
+
+    Resources that were removed, disabled or stopped by the operator are not in ``amounts``.
+    """
 
     amounts: dict[Resource, int] = field(default_factory=dict)
     service_states: dict[str, str] = field(default_factory=dict)
-    errors: dict[tuple[Kind, str], str] = field(
-        default_factory=dict
-    )  #: by kind and node: why it is not known
-    nodes: set[str] = field(default_factory=set)  #: those that have reported their interfaces
+    #: ``{(kind, node): error}`` for the resources that could not be checked
+    errors: dict[tuple[Kind, str], str] = field(default_factory=dict)
+    nodes: set[str] = field(default_factory=set)  #: the nodes that have reported their interfaces
 
     def add_services(self, states: Mapping[str, str]) -> None:
         self.service_states.update(states)
@@ -74,7 +81,11 @@ class Survey:
     def add_guests(
         self, node: str, guests: Mapping[str, Mapping[str, Any]], managed: Collection[str]
     ) -> None:
-        """:param guests: from ``pve_guests.list``. :param managed: the services of HA."""
+        """Add the guests of a node that start at boot and are not managed by HA.
+
+        :param guests: The result of ``pve_guests.list``.
+        :param managed: The ids of HA's services, such as ``vm:100``.
+        """
         for vmid, guest in guests.items():
             if guest["onboot"] and f"{guest['kind']}:{vmid}" not in managed:
                 self.amounts[Resource("guest", vmid, node)] = int(guest["runs"])
@@ -84,7 +95,10 @@ class Survey:
             self.amounts[Resource("storage", name, node)] = int(is_active)
 
     def add_interfaces(self, node: Node) -> None:
-        """Count the cards with a carrier below each bridge, bond and VLAN; a boot may rename a card."""
+        """Add each bridge, bond and VLAN of a node, with the number of its cards that have a carrier.
+
+        The cards are counted instead of named, because a reboot may rename a card.
+        """
         self.nodes.add(node.name)
         for name, cards in node.cards.items():
             if _is_for_guest(node, name):
@@ -95,9 +109,8 @@ class Survey:
                 "interface", f"VLAN {vlan[2]}" if vlan and is_named_after_card else name, node.name
             )
             ports = set(cards) - {name, *node.no_carrier, *node.portless}
-            working = [
-                port for port in ports if not port.startswith("veth")
-            ]  # of a container, such as Docker's
+            # A veth port is not a network card. It belongs to a container, for example a Docker container.
+            working = [port for port in ports if not port.startswith("veth")]
             self.amounts[resource] = self.amounts.get(resource, 0) + len(working)
 
     def add_networks(self, cluster: Cluster) -> None:
@@ -106,7 +119,7 @@ class Survey:
             self.amounts[Resource("network", name)] = int(view.is_up(name))
 
     def list_shortfalls(self, baseline: Baseline) -> list[Shortfall]:
-        """Return what worked in a baseline, and is not seen to work as well now."""
+        """Return the resources of a baseline that work less well in this survey, or could not be checked."""
         shortfalls = []
         for resource, before in sorted(baseline.items()):
             if error := self.errors.get((resource.kind, resource.node)):
@@ -129,7 +142,7 @@ def _is_for_guest(node: Node, name: str) -> bool:
 
 
 def extend_baseline(baseline: Baseline, survey: Survey) -> Baseline:
-    """Return a baseline with all that works in a survey."""
+    """Return a copy of the baseline, extended by the resources that work in the survey."""
     extended = dict(baseline)
     for resource, amount in survey.amounts.items():
         if amount > extended.get(resource, 0):

@@ -1,4 +1,4 @@
-"""The baseline of a rolling reboot: noted before a node is touched, and demanded before the run goes on."""
+"""Recording which resources work before a node's reboot, and waiting until they work again."""
 
 from __future__ import annotations
 
@@ -24,32 +24,36 @@ from pve_corosync.messages import format_message
 from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.tools import salt_errors, storage
 
-#: the event of the journal that holds a baseline, and the code that accepts a shortfall.
+#: NOTED: the journal event that stores a baseline.
+#: LOST: the finding code that the operator can force, to continue although a resource has not recovered.
 NOTED = "baseline"
 LOST = "reboot-lost"
 #: seconds for a node's answer, and between two surveys.
 ASK_S = storage.MAX_STATUS_S + 15
 PAUSE_S = 3.0
-#: seconds for which a shortfall is waited for if the operator accepts it.
+#: seconds that the run still waits for a missing resource if the operator has forced ``reboot-lost``.
 FORCED_S = 60
 EVERYTHING: Collection[Kind] = get_args(Kind)
-#: what guests need on a node before they return to it.
+#: the kinds of resources that must work on a rebooted node before its guests move back.
 INFRASTRUCTURE: Collection[Kind] = ("storage", "interface", "network")
 STATES_SCHEMA = {response_schemas.text: response_schemas.flag}
 
 
 class BaselineGuard:
-    """What one command has seen working.
+    """The baseline of one reboot command: the resources that it has seen working, and requires again.
 
-    :param journal: the lines of its interrupted runs. :param patience: seconds for each wait.
+    :param journal: The journal lines of earlier, interrupted runs of the same command.
+    :param patience: The timeout of each wait, in seconds.
     """
 
     def __init__(self, run: Procedure, journal: Iterable[dict], patience: float) -> None:
         self.run = run
         self.patience = patience
         self.baseline: Baseline = {}
-        self.accepted: set[Resource] = set()  #: lost, and the operator has forced the run to go on
-        self.unchecked: set[str] = set()  #: the nodes that were rebooted with a part not known
+        #: resources that have not recovered, and that the operator has accepted with ``force``
+        self.accepted: set[Resource] = set()
+        #: nodes that were rebooted although some of their resources could not be checked
+        self.unchecked: set[str] = set()
         for row in journal:
             if row["event"] == NOTED:
                 self.baseline = load_baseline(row["working"])
@@ -59,13 +63,16 @@ class BaselineGuard:
                 self.baseline = {**storages, **self.baseline}
 
     def note(self, node: str) -> None:
-        """Add what works now to the baseline, before a node is touched; what was noted earlier must work.
+        """Add the resources that work now to the baseline, before a node is evacuated or rebooted.
 
-        :raises Stopped: it does not, or a part is not known.
+        The resources that are already in the baseline must still work.
+
+        :raises Stopped: Such a resource does not recover, or some resources cannot be checked.
         """
         survey = self._survey(node, EVERYTHING)
         self.unchecked.discard(node)
-        # A guest outside HA counts only for one reboot of its node: nothing shows who has stopped it.
+        # Guests outside HA stay in the baseline only for the reboot of their own node. If such a guest is
+        # stopped later, the run cannot know whether the operator has stopped it.
         self.baseline = {row: amount for row, amount in self.baseline.items() if row.kind != "guest"}
         for (kind, name), error in survey.errors.items():
             if name in (node, ""):
@@ -78,13 +85,13 @@ class BaselineGuard:
         )
 
     def list_storages(self, node: str) -> list[str]:
-        """Return the storages of a node that were active."""
+        """Return the names of a node's storages that are active in the baseline."""
         return sorted(row.name for row in self.baseline if (row.kind, row.node) == ("storage", node))
 
     def demand(self, node: str, kinds: Collection[Kind] = EVERYTHING) -> None:
-        """Wait until the resources of some kinds work as they did.
+        """Wait until the baseline's resources of the given kinds work again.
 
-        :raises Stopped: it stays so, and that is not forced.
+        :raises Stopped: A resource does not recover in time, and ``reboot-lost`` is not forced.
         """
         is_forced = LOST in self.run.request.force
         deadline = self.run.backend.elapsed() + (min(FORCED_S, self.patience) if is_forced else self.patience)
@@ -130,7 +137,11 @@ class BaselineGuard:
         self.run.add_findings(finding)
 
     def _report_unknown(self, kind: Kind, node: str, error: str) -> None:
-        """Stop for a part that cannot be read, unless that is forced or the node has an earlier release."""
+        """Raise :class:`Stopped` because one kind of resource could not be checked.
+
+        If ``reboot-unread`` is forced, or the node's release lacks the function, only mark the node as
+        unchecked and print a progress line.
+        """
         text = format_message(f"reboot/unknown-{kind}", node=node, error=error)
         if (
             salt_errors.classify_error(error) != "unavailable"
@@ -141,7 +152,10 @@ class BaselineGuard:
         self.run.backend.report_progress(text)
 
     def _survey(self, node: str, kinds: Collection[Kind]) -> Survey:
-        """Observe the cluster, and the guests of one node."""
+        """Return the state of all networks, interfaces and storages, and optionally of the guests.
+
+        If ``kinds`` includes ``service``, the survey also has HA's services and the guests of ``node``.
+        """
         run = self.run
         survey = Survey()
         cluster = self._observe_networks()
@@ -164,13 +178,19 @@ class BaselineGuard:
         return survey
 
     def _observe_networks(self) -> Cluster:
-        """Return the cluster with pings on every network: status omits the unused ones while all is well."""
+        """Return the cluster with pings on every network.
+
+        The usual check does not ping unused networks while the cluster is healthy.
+        """
         run = self.run
         observed = run.observe_active_layout()
         return run.request.view(complete_facts(run.request, run.backend, observed, Purpose.INVENTORY))
 
     def _collect_states(self, nodes: Sequence[str]) -> dict[str, str]:
-        """Return the states of HA's services from all nodes: an earlier release reports only its own."""
+        """Return ``{HA service: state}`` for the whole cluster.
+
+        All nodes are asked, because a node with an earlier release reports only the services that it runs.
+        """
         own: dict[str, str] = {}
         for report in self._ask(nodes, "ha_manager.at_reboot", HA_SCHEMA)[0].values():
             if report.get("states") is not None:
@@ -182,7 +202,8 @@ class BaselineGuard:
         reports, errors = self._ask([node], "ha_manager.at_reboot", HA_SCHEMA)
         if errors and ha_facts.get("configured") is not False:
             survey.errors["service", ""] = errors[node]
-        elif not errors and not reports[node].get("disarmed"):  # disarmed, HA does not know what runs
+        elif not errors and not reports[node].get("disarmed"):
+            # HA's service states show which guests run only while HA is armed.
             states = reports[node].get("states")
             survey.add_services(self._collect_states(sorted(survey.nodes)) if states is None else states)
         guests, errors = self._ask([node], "pve_guests.list", GUESTS_SCHEMA)

@@ -16,14 +16,16 @@ SURVEY_SCHEMA = {
     "osds noout up refusals unanswered lagging": [response_schemas.text],
     "steady_s": response_schemas.number,
 }
-#: seconds after an OSD went up or down during which an ok-to-stop is not trusted. Up to 20 were measured.
+#: seconds after an OSD went up or down during which the answer of Ceph's ``ok-to-stop`` is not trusted. The
+#: answer was measured to be unreliable for up to 20 s.
 SETTLE_S = 30
 
 
 def check_ceph(node: str, survey: Mapping[str, Any] | None, error: str = "") -> Check | None:
-    """Return the check of one node, None on a cluster without Ceph.
+    """Check whether Ceph tolerates the reboot of a node. Return None if Ceph is not configured.
 
-    :param error: why there is no survey.
+    :param survey: The node's report on Ceph, or None if Ceph could not be queried.
+    :param error: The reason why ``survey`` is None.
     """
     if survey is None:
         finding = found("reboot-unread", "ceph", node=node, part="Ceph", error=error)

@@ -1,6 +1,7 @@
-"""Ceph around the reboot of a node: ``noout`` on its OSDs meanwhile, and the waits before and after.
+"""Ceph during a node's reboot: the flag ``noout`` on the node's OSDs, and the waits before and after.
 
-The node records where the flag was set, so any later run can remove it. A flag that was already set stays.
+The node records on which OSDs a run has set the flag, so that any later run can remove the flag. A flag that
+was set before the run is left in place.
 """
 
 from __future__ import annotations
@@ -19,10 +20,10 @@ from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.run.backend import MasterBackend
 
-#: seconds for a survey, and between two of them.
+#: seconds for a node to report the state of Ceph, and between two such queries.
 SURVEY_S = 45
 PAUSE_S = 3.0
-#: seconds that the run waits for Ceph although the operator has forced its finding.
+#: seconds that the run still waits for Ceph to recover if the operator has forced the Ceph finding.
 FORCED_S = 120
 #: the survey of a node without Ceph.
 NO_CEPH = {"configured": False}
@@ -31,10 +32,12 @@ NO_CEPH = {"configured": False}
 def mark_unchecked(
     request: Request, backend: MasterBackend, nodes: Sequence[str], returned: dict[str, Any]
 ) -> dict[str, Any]:
-    """Return answers to ``corosync.ready_facts``, with Ceph as not known on each node of an earlier release
-    if another node has Ceph.
+    """Return the nodes' reboot facts, with Ceph marked as unknown on nodes with an earlier release.
 
-    :param nodes: all reachable members.
+    An earlier release does not report Ceph. Such nodes are marked only if another node has Ceph.
+
+    :param nodes: All reachable members.
+    :param returned: ``{node: result of corosync.ready_facts}``.
     """
     outdated = {name: row for name, row in returned.items() if isinstance(row, dict) and "ceph" not in row}
     if not outdated:
@@ -53,12 +56,15 @@ def mark_unchecked(
 
 
 def _has_ceph(facts: Any) -> bool:
-    """Return whether a node reports Ceph, or an error from it."""
+    """Return whether a node's reboot facts show that it has Ceph, even if the query of Ceph failed."""
     return isinstance(facts, dict) and facts.get("ceph", NO_CEPH) != NO_CEPH
 
 
 def wait_until_stoppable(run: Procedure, node: str, patience: float) -> None:
-    """Wait until Ceph has recovered from the last reboot. The check that follows refuses if it has not."""
+    """Wait until Ceph has recovered from the previous node's reboot, and tolerates losing this node.
+
+    A timeout raises no error, because the readiness check that follows refuses the reboot.
+    """
     started = run.backend.elapsed()
     announced = ""
     while True:
@@ -75,9 +81,9 @@ def wait_until_stoppable(run: Procedure, node: str, patience: float) -> None:
 
 
 def list_daemons(run: Procedure, node: str) -> tuple[list[str], list[str]]:
-    """Return a node's daemons that are up, and its OSDs that lack the flag ``noout``.
+    """Return a node's Ceph daemons that are up, and its OSDs that lack the flag ``noout``.
 
-    :raises Stopped: Ceph does not answer, and that is not forced.
+    :raises Stopped: Ceph could not be queried, and ``reboot-unread`` is not forced.
     """
     survey, error = _fetch_survey(run, node)
     if survey is None:
@@ -116,12 +122,15 @@ def wait_for_daemons(run: Procedure, node: str, daemons: Sequence[str], patience
 
 
 def unset_noout(run: Procedure, node: str, osds: Sequence[str]) -> None:
-    """Remove the flag from the OSDs that a node has in its note."""
+    """Remove ``noout`` from the OSDs that the node has recorded as flagged by a run.
+
+    :param osds: Used only in the text of the report.
+    """
     run.run_on_node(node, format_message("reboot/ceph-unset", osds=osds), "corosync.ceph_noout")
 
 
 def unset_noted_noout(run: Procedure, nodes: Sequence[str]) -> None:
-    """Remove the flags that an interrupted run has set on some nodes."""
+    """Remove the ``noout`` flags that an interrupted run has left on the OSDs of these nodes."""
     facts = run.ask(nodes, "corosync.ready_facts", {"brief": True}, SURVEY_S)[0] if nodes else {}
     for node, row in facts.items():
         if osds := row.get("noout"):
@@ -129,7 +138,10 @@ def unset_noted_noout(run: Procedure, nodes: Sequence[str]) -> None:
 
 
 def describe_noout(run: Procedure, node: str, osds: Sequence[str]) -> Finding:
-    """Return the warning that the flag remains, with a command that works if the node is offline."""
+    """Return the warning that ``noout`` is still set on a node's OSDs.
+
+    The command that removes the flag runs on another node, so it also works while this node is offline.
+    """
     minion = run.request.minions[run.choose_other_node(node)]
     unset = shlex.join(["ceph", "osd", "unset-group", "noout", *osds])
     command = commands.salt([minion], f"cmd.run {shlex.quote(unset)}")
@@ -137,7 +149,10 @@ def describe_noout(run: Procedure, node: str, osds: Sequence[str]) -> Finding:
 
 
 def _fetch_survey(run: Procedure, node: str) -> tuple[dict[str, Any] | None, str]:
-    """Return a node's survey and "", or None and the error. A node with an earlier release reports none."""
+    """Return a node's report on Ceph and "", or None and the error.
+
+    A node with an earlier release does not report Ceph, and counts as a node without Ceph.
+    """
     responses, failures = run.ask([node], "corosync.ready_facts", {}, SURVEY_S)
     if failures:
         return None, failures[node]

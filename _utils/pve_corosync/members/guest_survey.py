@@ -9,12 +9,14 @@ from pve_corosync.members.procedure import WAIT, Procedure, Stopped
 
 
 def read_inventory(run: Procedure, *members: str, **selection: str) -> Inventory:
-    """Return the guests as the member with the most recent release has them in ``/etc/pve``.
+    """Return the inventory of the guests in ``/etc/pve``, from the member with the most complete answer.
 
-    :param members: nodes that share one ``/etc/pve``. The others are asked only if the first fails, or
-        leaves something out.
-    :param selection: the arguments of ``pve_guests.describe``.
-    :raises Stopped: no member reported them.
+    A member with an older release omits some fields.
+
+    :param members: Nodes that share one ``/etc/pve``. The first is asked first. The others are asked only if
+        its answer is missing, invalid or incomplete.
+    :param selection: The arguments of ``pve_guests.describe``.
+    :raises Stopped: No member gave a valid answer.
     """
     errors: dict[str, str] = {}
     inventories: list[Inventory] = []

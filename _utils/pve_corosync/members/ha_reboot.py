@@ -18,16 +18,18 @@ from pve_corosync.run.ha_guard import HaGuard
 
 #: seconds for HA to move all guests of a node, live and with their disks.
 MOVE_S = 3600
-#: seconds for HA to end a maintenance: two rounds, after a new manager has waited 120 s for its lock.
+#: seconds for HA to end a node's maintenance mode. That takes two rounds of the HA manager, and a new manager
+#: may first wait 120 s for its lock.
 END_S = 180
 #: seconds for a node to read the log of a failed migration.
 ERROR_S = 30
 
 
 def list_manual_commands(node: str, member: str, disarms: bool, force: Iterable[str]) -> list[str]:
-    """Return the commands that perform this sequence manually.
+    """Return the commands with which the operator evacuates a node, reboots it, and restores HA by hand.
 
-    :param member: the minion of another node. :param disarms: the others would lose quorum, with HA armed.
+    :param member: The minion id of another node, which runs the HA commands.
+    :param disarms: Whether HA must be disarmed, because it is armed and the other nodes would lose quorum.
     """
     lines = [f"salt {member} ha_manager.maintenance {node}"]
     if disarms:
@@ -66,7 +68,12 @@ def wait_until_empty(run: Procedure, node: str) -> None:
 
 
 def _describe_remaining(report: dict) -> str:
-    """Return what keeps a node from being empty and in maintenance mode, from ``ha_manager.at_reboot``."""
+    """Describe the HA services that are still on a node, or say that it is not in maintenance mode yet.
+
+    Return "" if the node is empty and in maintenance mode.
+
+    :param report: The node's result of ``ha_manager.at_reboot``.
+    """
     if services := report["services"]:
         return ", ".join(f"{name} ({state})" for name, state in services.items())
     return "" if is_in_maintenance(report) else format_message("reboot/not-clear")
@@ -81,9 +88,12 @@ def _explain_failure(run: Procedure, node: str, evacuation: Evacuation) -> str:
 
 
 def disarm_if_needed(run: Procedure, node: str, outage: float, guard: HaGuard) -> None:
-    """Disarm HA if the others lose quorum without the node; each node records that HA must be rearmed.
+    """Disarm HA unless the other nodes are known to keep quorum while this node reboots.
 
-    :param outage: seconds that the node may be offline. :raises Stopped: HA stays armed.
+    Each node records that HA must be armed again.
+
+    :param outage: The seconds for which the node may be offline.
+    :raises Stopped: HA could not be disarmed.
     """
     cluster = run.observe_active_layout()
     loss = predict_loss(cluster, cluster.node(node))
@@ -93,13 +103,13 @@ def disarm_if_needed(run: Procedure, node: str, outage: float, guard: HaGuard) -
 
 
 def wait_until_online(run: Procedure, node: str) -> None:
-    """Wait until HA has ended the maintenance of a node; the command for that is only queued."""
+    """Wait until HA has ended a node's maintenance mode. The command that ends it only queues a request."""
 
     def describe_pending() -> str:
         responses, failures = run.ask([node], "ha_manager.at_reboot")
         if failures:
             return failures[node]
-        state = responses[node].get("state") or "online"  # an earlier release does not report it
+        state = responses[node].get("state") or "online"  # earlier releases report no state
         if responses[node]["maintenance"] or state != "online":
             return format_message("reboot/not-online", node=node)
         return ""
@@ -117,28 +127,34 @@ def describe_unsettled(run: Procedure, node: str) -> str:
 
 
 def wait_for_guests(run: Procedure, node: str) -> None:
-    """Wait for the guests of a node after an evacuation that was given up; the report has the outcome."""
+    """Wait until HA has moved a node's guests back after an aborted evacuation.
+
+    A timeout raises no error. It appears as a failed row in the report.
+    """
     run.backend.report_progress(format_message("reboot/until-guests", node=node))
     text = format_message("reboot/in-service", node=node)
     run.wait_for(node, text, END_S, lambda: describe_unsettled(run, node))
 
 
 def set_maintenance(run: Procedure, node: str, enable: bool) -> bool:
-    """Queue the command that begins or ends the maintenance of a node; return whether it is a change."""
+    """Ask HA to begin or end a node's maintenance mode, without waiting. Return whether that is a change."""
     text = format_message("reboot/clear" if enable else "reboot/back", node=node)
     call = {"node": node, "enable": enable, "timeout": 0}
     return run.run_on_node(run.choose_other_node(node), text, "ha_manager.maintenance", call)["changed"]
 
 
 def describe_maintenance(run: Procedure, node: str) -> Finding:
-    """Return the warning that a node is in maintenance mode, with a command that works if it is offline."""
+    """Return the warning that a node is still in maintenance mode.
+
+    The command that ends the mode runs on another node, so it also works while this node is offline.
+    """
     minion = run.request.minions[run.choose_other_node(node)]
     command = commands.salt([minion], f"ha_manager.maintenance {node} enable=False")
     return found("reboot-maintenance", node=node, command=command)
 
 
 def report_displaced_guests(run: Procedure, node: str) -> None:
-    """Add findings on the guests that stay away from a node after its reboot."""
+    """Add findings if a rebooted node is still in maintenance mode, or HA does not move its guests back."""
     responses = run.ask([node], "ha_manager.at_reboot", {}, run.settings["gather_timeout"])[0]
     report = responses.get(node, {})
     if report.get("maintenance"):

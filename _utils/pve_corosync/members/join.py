@@ -29,7 +29,8 @@ from pve_corosync.plan.plan import Step
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.rules.votes import format_manual_repair
 
-#: resets a node whose data is not needed, so that it can join; pvecm add retires config.db likewise.
+#: the shell command that resets a node whose data is not needed, so that the node can join. It moves
+#: config.db aside, as ``pvecm add`` does.
 RESET_COMMAND = (
     "systemctl stop corosync pve-cluster && rm -f /etc/corosync/corosync.conf /etc/corosync/authkey"
     " && mkdir -p /root/config.db.old && mv /var/lib/pve-cluster/config.db* /root/config.db.old/"
@@ -42,21 +43,22 @@ class Join:
     """The plan for joining one node."""
 
     node: str
-    others: list[str]  #: the members
-    member: str  #: the member that it joins through
+    others: list[str]  #: the nodes that are already members
+    member: str  #: the member through which the node joins
     key: str | None  #: digest of the cluster's authkey
     links: dict[int, str]  #: ``{link: address}`` of the node
-    old_entry: str  #: the action on the old entry, see :func:`choose_entry_action`
+    old_entry: str  #: what to do with the node's old nodelist entry; see :func:`choose_entry_action`
     removal: list[Step]  #: steps that remove the old entry, if pvecm cannot
-    identity: dict[str, int]  #: id and votes, if no old entry keeps them
-    host: str = ""  #: the member's address, once one of :meth:`list_hosts` is chosen
+    #: ``nodeid`` and ``votes`` for ``pvecm add``; empty if the node's old nodelist entry is kept
+    identity: dict[str, int]
+    host: str = ""  #: the member's address for SSH, chosen from :meth:`list_hosts`; "" until then
 
     def matches_layout(self, layout: Layout) -> bool:
-        """Return whether a layout gives the node these links."""
+        """Return whether a layout gives the node the same link numbers and addresses as this plan."""
         return {number: link.addresses[self.node] for number, link in layout.links.items()} == self.links
 
     def list_hosts(self, layout: Layout) -> list[str]:
-        """Return the member's addresses for SSH: on the primary network, then on those of the links."""
+        """Return the member's addresses for SSH: the primary address, then those on the links' networks."""
         linked = [
             row[self.member]
             for address in self.links.values()
@@ -69,7 +71,8 @@ class Join:
 def plan_join(layout: Layout, node: str, others: list[str], fresh: list[str], cluster: Cluster) -> Join:
     """Return the plan for joining a node that has passed :func:`check_join`.
 
-    :param others: the members. :param fresh: as for :func:`check_join`.
+    :param others: The nodes that are already members.
+    :param fresh: Other freshly installed nodes, which join later.
     """
     links = resolve_links(layout, node, cluster)[0]
     member = choose_writer(others, cluster)
@@ -93,9 +96,9 @@ def check_join(
 ) -> list[Finding]:
     """Return all obstacles to a rebuild.
 
-    :param joinable: the node's result of ``pvecm.joinable``, an error message, or None.
-    :param fresh: other nodes that are freshly installed, too: they join later.
-    :param skip: nodes that may be offline, as long as there is quorum, which is all that ``pvecm add`` needs.
+    :param joinable: The node's result of ``pvecm.joinable``, or the call's error message, or None.
+    :param fresh: Other freshly installed nodes, which join later.
+    :param skip: Nodes that may be offline, as long as the members have quorum. ``pvecm add`` needs no more.
     """
     nodes = layout.nodes
     if node not in nodes:
@@ -141,7 +144,11 @@ def check_join(
 
 
 def _check_device(layout: Layout, node: str, cluster: Cluster, others: dict[str, Node]) -> list[Finding]:
-    """Check a join with a quorum device: a new node must wait, a returning one uses the device again."""
+    """Return an error if the cluster's quorum device is an obstacle to the join.
+
+    A new node cannot join while the cluster has a device. A reinstalled node must use the device again, and
+    the run can set that up only if the pillar names the arbiter's minion.
+    """
     current = find_device_users(others)
     if current and not is_listed(cluster, node):
         return [found("add-qdevice", nodes=current)]
@@ -152,7 +159,10 @@ def _check_device(layout: Layout, node: str, cluster: Cluster, others: dict[str,
 
 
 def is_half_joined(node: str, cluster: Cluster, joinable: dict) -> bool:
-    """Return whether an earlier join was interrupted: the node has the cluster's key and is listed."""
+    """Return whether an earlier join of the node was interrupted, and can be resumed.
+
+    The node then has the cluster's authkey, and is in the other nodes' nodelist.
+    """
     joining = cluster.node(node)
     others = get_running_peers(cluster, node)
     key = joining.key
@@ -162,7 +172,7 @@ def is_half_joined(node: str, cluster: Cluster, joinable: dict) -> bool:
         and key
         and {peer.key for peer in others.values()} == {key}
         and is_listed(cluster, node)
-        # never start a daemon with an older file
+        # Corosync must not start with an outdated corosync.conf, so a local file must equal the cluster's.
         and (file.raw is None or {file.sha256} == collect_digests(others, "cluster_file"))
     )
 
@@ -191,13 +201,17 @@ def resolve_links(layout: Layout, node: str, cluster: Cluster) -> tuple[dict[int
 
 
 def choose_entry_action(layout: Layout, node: str, cluster: Cluster, links: dict[int, str]) -> str:
-    """Return the action to take on the node's old entry.
+    """Return how to handle the node's old entry in the nodelist of corosync.conf.
 
-    ``""``: there is no entry. ``keep``: ``pvecm add`` overwrites it and keeps id and votes, since it always
-    passes ``--force 1`` to addnode (pve-cluster ClusterConfig.pm; captures add-linkmismatch). ``delnode``:
-    the id or an address differs, which addnode refuses or corosync does not reload. ``local``: the others
-    have no quorum with the entry, or their files differ. ``publish``: an earlier rebuild removed it from the
-    local files only.
+    * ``""``: There is no old entry.
+    * ``keep``: ``pvecm add`` overwrites the entry and keeps its id and votes, because it always passes
+      ``--force 1`` to addnode (pve-cluster ClusterConfig.pm; captures add-linkmismatch).
+    * ``delnode``: Remove the entry with ``pvecm delnode``. The id or an address differs, and addnode refuses
+      such a change, or Corosync does not reload it.
+    * ``local``: Remove the entry from the other nodes' local files first. These nodes have no quorum with the
+      entry, or their files differ.
+    * ``publish``: Copy the local file to ``/etc/pve``. An earlier rebuild has removed the entry from the
+      local files only.
 
     :param links: ``{link: address}`` of the node.
     """
@@ -216,10 +230,13 @@ def choose_entry_action(layout: Layout, node: str, cluster: Cluster, links: dict
 
 
 def check_vanished_guests(before: Collection[str], after: Collection[str], node: str) -> list[Finding]:
-    """Return a finding if a guest is gone. Backups, snapshots, edits and moves go on during a join.
+    """Return a finding if the configuration file of a guest has disappeared during a join.
 
-    :param before, after: the paths of the configurations below ``/etc/pve/nodes``.
-    :param node: the rebuilt node; the configurations that PVE kept of its old guests count too.
+    Only the file names are compared, because backups, snapshots, edits and migrations continue during a join.
+
+    :param before: The paths of the guests' configurations below ``/etc/pve/nodes``, before the join.
+    :param after: The same paths after the join.
+    :param node: The rebuilt node. The configurations that Proxmox VE kept of its old guests count too.
     """
     remaining = {path.partition("/")[2] for path in after}
     gone = sorted(path for path in before if path.partition("/")[2] not in remaining)

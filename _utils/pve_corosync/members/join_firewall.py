@@ -1,7 +1,7 @@
 """Keeping a node's minion reachable when its join turns on the cluster's firewall there.
 
-The rules for the master must arrive with ``/etc/pve`` itself: afterwards no job gets through for five minutes
-(measured with pve-firewall 6.0.4).
+The rules that admit the master must already be in ``/etc/pve`` when the node receives it. Otherwise no Salt
+job reaches the node for five minutes, so the rules cannot be added later (measured with pve-firewall 6.0.4).
 """
 
 from __future__ import annotations
@@ -17,7 +17,11 @@ from pve_corosync.messages import format_message
 
 @contextlib.contextmanager
 def admit_masters(run: Procedure, node: str, member: str) -> Iterator[None]:
-    """Have the member write the node's host.fw, and undo that if the block fails without adding the node."""
+    """Admit the Salt masters in the joining node's host.fw before the ``with`` block joins the node.
+
+    ``member`` writes the file, and only if the cluster's firewall is on. The rules are removed again if the
+    block fails and the node is not in the nodelist.
+    """
     state = run.ask([member], "pve_firewall.state", {}, WAIT)[0].get(member, {})
     is_on = (state.get("cluster_fw") or {}).get("enabled")
     if is_on:
@@ -25,7 +29,8 @@ def admit_masters(run: Procedure, node: str, member: str) -> Iterator[None]:
             call = run.query_node(node, "pve_firewall.list_masters") | {"node": node}
             text = format_message("admit/masters", node=node)
             run.run_on_node(member, text, "pve_firewall.admit_masters", call)
-        except Stopped as error:  # earlier releases lack both functions, and the file may have the rules
+        except Stopped as error:
+            # Only warn: earlier releases lack both functions, and host.fw may already have the rules.
             run.add_findings(found("rebuild-firewall", node=node, words={"error": error}))
     try:
         yield

@@ -1,4 +1,4 @@
-"""What a join would do to guests, and the addresses that it needs. Pure.
+"""Checks before a join: whether it would harm guests, and whether the node has its addresses. Pure.
 
 Proxmox VE acts on a join within a minute. The node's scheduler carries out the removal of replication jobs,
 and deletes their replicas without checking that the source has the disks (pve-guest-common,
@@ -30,7 +30,8 @@ from pve_corosync.pillar.layout import Layout
 def check_addresses(layout: Layout, node: Node, needed: Collection[str] = ()) -> list[Finding]:
     """Return a finding for each address of the pillar that a node lacks.
 
-    :param needed: the addresses without which ``pvecm add`` fails: those of the links and of the node's name.
+    :param needed: The addresses that ``pvecm add`` requires: those of the links and of the node's name. A
+        missing address is an error if it is one of these, and otherwise a warning.
     """
     findings = []
     for network, addresses in layout.networks.items():
@@ -43,7 +44,7 @@ def check_addresses(layout: Layout, node: Node, needed: Collection[str] = ()) ->
 
 
 def check_marked_jobs(survey: GuestSurvey, node: str) -> Iterator[Finding]:
-    """Yield an error for each job whose removal would delete what may be the only copy of a disk."""
+    """Yield an error for each replication job whose pending removal may delete the only copy of a disk."""
     for loss in survey.list_losses(node):
         for name, job in survey.inventory["guests"][loss.guest]["jobs"].items():
             if job["deletes_replica"]:
@@ -51,7 +52,7 @@ def check_marked_jobs(survey: GuestSurvey, node: str) -> Iterator[Finding]:
 
 
 def check_ha_starts(survey: GuestSurvey, losses: list[DiskLoss]) -> Iterator[Finding]:
-    """Yield a warning if HA would start guests that could be recovered first."""
+    """Yield a warning if HA would start guests that lack disks, but could be recovered before the join."""
     services = {loss.guest: survey.inventory["guests"][loss.guest]["ha"] for loss in losses if loss.holder}
     if guests := [
         vmid for vmid, service in services.items() if service and service["requested"] == "started"
@@ -60,12 +61,13 @@ def check_ha_starts(survey: GuestSurvey, losses: list[DiskLoss]) -> Iterator[Fin
 
 
 def check_failback(survey: GuestSurvey, cluster: Cluster, node: str, online: list[str]) -> Iterator[Finding]:
-    """Yield a finding for each running guest that HA would stop, or fail to move, once a node has joined.
+    """Yield a finding for each running guest that HA would stop, or fail to migrate, after a node's join.
 
-    A container is stopped for its move. That is an error if it is known to stay stopped for long. A VM keeps
-    running, also if its migration fails.
+    HA stops a container in order to move it. The finding is an error if the container is known to stay
+    stopped for long, and otherwise a warning. A VM keeps running even if its migration fails, so it gets only
+    a warning, and only if it cannot run on the node.
 
-    :param online: the other nodes.
+    :param online: The other nodes on which Corosync runs.
     """
     inventory = survey.inventory
     available = [node, *(name for name in online if name not in (inventory.get("in_maintenance") or ()))]
@@ -103,7 +105,10 @@ def check_failback(survey: GuestSurvey, cluster: Cluster, node: str, online: lis
 
 
 def _classify_restart(move: HaMove) -> str:
-    """Return the variant of the finding on a container's move; "" for harm that was seen."""
+    """Return the variant of the finding ``rebuild-failback`` for a container that HA would move.
+
+    The variant is "" (an error) if the container cannot run on the target, or a disk must be sent in full.
+    """
     if move.is_blocked or move.unreplicated:
         return ""
     return "unchecked" if move.unchecked else "quick"

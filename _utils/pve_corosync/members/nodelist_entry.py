@@ -29,9 +29,10 @@ def find_read_only(others: dict[str, Node]) -> list[str]:
 
 
 def check_quorum_without(node: str, cluster: Cluster) -> list[Finding]:
-    """Return a warning if the others lack quorum without a reinstalled node, and how they get it.
+    """Return a warning if the other nodes lack quorum without a reinstalled node.
 
-    Other reinstalled nodes are no obstacle: the removal takes their entries out, too.
+    The remedy is to remove the node's entry, or to start the members that are offline. Other reinstalled
+    nodes do not count as offline, because the removal takes their entries out too.
     """
     others = get_running_peers(cluster, node)
     if cluster.with_quorum or not is_listed(cluster, node) or find_device_users(others):
@@ -49,7 +50,10 @@ def collect_digests(others: dict[str, Node], kind: str) -> set[str | None]:
 
 
 def find_entries(others: dict[str, Node], node: str, *kinds: str) -> list[dict]:
-    """Return the node's entry from each file that lists it."""
+    """Return the node's nodelist entry from each of the other nodes' corosync.conf files that has one.
+
+    :param kinds: The copies to search: ``local``, ``cluster_file`` or both.
+    """
     rows = []
     for kind in kinds:
         for peer in others.values():
@@ -76,11 +80,12 @@ def check_same_config(
 ) -> list[Finding]:
     """Return a finding if the running nodes' configurations differ, ignoring versions and joining nodes.
 
-    Between the two steps of :func:`plan_removal` only the cluster file lists the node. That difference is
-    ignored, because another rebuild can resume from it.
+    Between the two steps of :func:`plan_removal`, only the file in ``/etc/pve`` still lists the node. That
+    difference is ignored, because a repeated rebuild can resume from there.
 
-    :param cluster: seen from a layout, without the node.
-    :param kinds: the files to compare.
+    :param code: The code of the finding.
+    :param cluster: The cluster, viewed against a layout and with ``node`` skipped.
+    :param kinds: The copies of corosync.conf to compare.
     """
     excluded = (node, *fresh)
     configs = set()
@@ -93,7 +98,8 @@ def check_same_config(
     )
     if len(configs) < 2 and not outdated:
         return []
-    if forced := find_forced_quorum(cluster):  # the run that levels the files is refused
+    # ``corosync.apply`` would make the files equal, but is refused while quorum is forced by hand.
+    if forced := find_forced_quorum(cluster):
         return [found(code, remedy=forced["remedy"], nodes=sorted(others))]
     return [found(code, command=commands.command("apply", skip=[node]), nodes=sorted(others))]
 
@@ -110,9 +116,9 @@ def _normalize(text: str | None, excluded: Iterable[str]) -> str | None:
 
 
 def _parse_without(text: str, excluded: Iterable[str]) -> conf.Document:
-    """Return a file without some nodes, and without ``expected_votes``.
+    """Parse a corosync.conf, and remove the excluded nodes and ``expected_votes`` from the result.
 
-    votequorum uses that number instead of the nodelist's votes, and ``pvecm`` does not update it.
+    votequorum uses ``expected_votes`` instead of the nodelist's votes, and ``pvecm`` does not update it.
     """
     doc = conf.parse(text)
     for node in excluded:
@@ -157,9 +163,10 @@ def plan_removal(
     is known to be empty and to run nothing. ``pvecm delnode`` itself needs quorum, and ``pvecm expected``
     would last only until the next reload.
 
-    :param only_publish: the node is already removed from the local files.
-    :param fresh: other empty nodes, whose votes would be missing too.
-    :param with_device: remove the quorum device's section in the same step.
+    :param only_publish: Whether the node is already removed from the local files, so that only ``publish``
+        remains.
+    :param fresh: Other freshly installed nodes. They are removed too, because their votes are also missing.
+    :param with_device: Whether to remove the quorum device's section in the same step.
     """
     peers = get_running_peers(cluster, node)
     text = next(filter(None, (peer.text("local") for peer in peers.values())))
@@ -179,10 +186,14 @@ def plan_removal(
 
 
 def plan_local_change(doc: conf.Document, text: str, nodes: list[str], cluster: Cluster) -> list[Step]:
-    """Return the steps ``local`` and ``publish`` for a file that gives its nodes quorum.
+    """Return two steps that install a corosync.conf with which the nodes regain quorum.
 
-    pmxcfs reloads Corosync only if the writer's local file changes (dcdb.c). So if a member misses the first
-    step, as when its minion is silent, the second is ``cluster``, with another version.
+    The first step, ``local``, writes each node's local file. The second, ``publish``, copies it to
+    ``/etc/pve``. pmxcfs reloads Corosync only if that changes the writing node's local file (dcdb.c). So if a
+    member misses the first step, for example because its minion is unreachable, the second step is a
+    ``cluster`` step with a higher version instead.
+
+    :param text: The description of the first step.
     """
     step = Step(
         "local",

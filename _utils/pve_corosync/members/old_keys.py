@@ -11,7 +11,8 @@ def find_old_keys(run: Procedure, node: str, member: str, joined: bool) -> list[
 
     No key is removed automatically: keys are matched by name, and another machine may have the same name.
 
-    :param member: a node that stores the keys. :param joined: the node is a member; its current keys stay.
+    :param member: A member that is asked for the keys which the cluster trusts.
+    :param joined: Whether the node has joined again. If so, its current keys are not reported.
     """
     request = run.request
     findings = []

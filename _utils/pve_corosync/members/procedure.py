@@ -31,14 +31,14 @@ from pve_corosync.run.run import Displaced, Run, texts_by_node
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
 
-#: seconds for a call that takes no longer than a service restart.
+#: the default timeout of a call to a node, in seconds. It is long enough for the restart of a service.
 WAIT = 100
 
 
 class Stopped(Exception):
     """A procedure cannot continue; the message says where and why.
 
-    :param command: the next command to run, if it is not the same one again.
+    :param command: The command that the operator should run next; "" if that is the command that stopped.
     """
 
     def __init__(self, text: str, command: str = ""):
@@ -47,13 +47,14 @@ class Stopped(Exception):
 
 
 class ProcedureRefused(Exception):
-    """A procedure does not begin; its report has the findings."""
+    """A procedure refuses to start. The reasons are already among the findings of its report."""
 
 
 class Procedure(Run):
-    """A running procedure.
+    """One run of a procedure, such as a reboot or a rebuild.
 
-    :param does: the runner function. :param node: the nodes that the operator named, separated by commas.
+    :param does: The name of the runner function.
+    :param node: The nodes that the operator named, separated by commas.
     """
 
     backend: MasterBackend
@@ -85,7 +86,9 @@ class Procedure(Run):
         """Return the observed cluster, and switch the request to the active layout and the joined nodes."""
         cluster = self.observe_cluster()
         request = select_active_layout(self.request, cluster)
-        pin = find_pin(request.config, cluster)  # the watch sets the links' options once all nodes are back
+        # After a failover by the watch, accept the links' running options. The watch sets them itself once
+        # all nodes are back.
+        pin = find_pin(request.config, cluster)
         request = replace(request, keeps_links=bool(pin and pin.by == WATCH))
         self.request = request.with_effective_layout(cluster)
         return cluster
@@ -93,17 +96,17 @@ class Procedure(Run):
     def take_over_dead_runs(self, test: bool, applies_pillar: bool = True, outsider: str = "") -> Cluster:
         """Return the observed cluster, after waiting for the work of stopped runs and taking their locks.
 
-        :param test: do neither; the real run does that.
-        :param applies_pillar: stop if a node has another pillar, by which highstate would undo the work.
-        :param outsider: a node that joins or leaves, and so may belong to another cluster.
-        :raises ProcedureRefused: any other node does.
-        :raises Stopped: a node did not release its lock.
+        :param test: Whether this is a test run, which neither waits nor takes locks.
+        :param applies_pillar: Whether the procedure changes the cluster according to the pillar. If so, it
+            stops if a node has a conflicting pillar, because that node's highstate would undo the change.
+        :param outsider: A node that joins or leaves, and may therefore belong to another cluster.
+        :raises ProcedureRefused: A node other than ``outsider`` belongs to another cluster.
+        :raises Stopped: A node has a conflicting pillar, or did not release its lock.
         """
         if not test:
             await_leftovers(self.backend, self.request.nodes, self.backend.read_leftovers())
-        observed, findings = (
-            self.backend.gather_unlocked()
-        )  # it already omits dead runs if nobody holds the lock
+        # If nobody holds the cluster's lock, gather_unlocked() already omits the locks of dead runs.
+        observed, findings = self.backend.gather_unlocked()
         if self.refused(check_cluster(self.request.view(observed.without([outsider])))):
             raise ProcedureRefused
         cluster, held, dead = drop_dead_locks(observed, self.backend.finished_runs)
@@ -120,7 +123,10 @@ class Procedure(Run):
         return self.observe_cluster()
 
     def choose_other_node(self, node: str) -> str:
-        """Return the node that acts for another one, which may be offline."""
+        """Return another node on which to run commands about ``node``, which itself may be offline.
+
+        If there is no other node, return ``node``.
+        """
         others = [name for name in self.request.nodes if name != node]
         return choose_writer(others or [node], self.observe_cluster())
 
@@ -147,7 +153,10 @@ class Procedure(Run):
         return _require_success(self.do(text, [node], function, kwarg, wait, progress=text))[node]
 
     def wait_for(self, node: str, text: str, seconds: float, missing: Callable[[], str]) -> str:
-        """Wait until ``missing`` returns "", as one row of the report; return what is still missing."""
+        """Poll ``missing`` until it returns "" or the time is up, and return its last result.
+
+        The wait becomes one row of the report, titled ``text``.
+        """
         started = self.backend.elapsed()
         pending = self.until(seconds, missing, lambda pending: not pending)
         self.note_act(self.add_row(text, [node], {node: pending} if pending else {}, started))
@@ -166,7 +175,10 @@ class Procedure(Run):
         return cluster, *check_layout(self.request.view(cluster), full=True)
 
     def execute_steps(self, steps: list[Step], nodes: list[str], writer: str) -> None:
-        """Stage steps of a plan on nodes, and carry them out; ``writer`` writes the cluster file."""
+        """Have the nodes validate the files of the steps, and then execute the steps.
+
+        :param writer: The node that writes corosync.conf in ``/etc/pve``.
+        """
         if not steps:
             return
         try:
@@ -184,12 +196,14 @@ class Procedure(Run):
 
 
 def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Result]], Callable[..., Report]]:
-    """Return a decorator that turns a function into a recorded command.
+    """Return a decorator that turns a function into a procedure with a journal and a report.
 
-    The function takes the :class:`Procedure` and the named nodes, and returns the result. With ``test`` it
-    only reports what it would do.
+    Write the function as ``work(run: Procedure, *nodes, **options) -> Result``. Call it as ``work(request,
+    backend, *nodes, **options)``, which returns the report. With the option ``test``, the function must only
+    report what it would do.
 
-    :param reports_disarmed_ha: on failure, report HA that a dead run left disarmed; see :class:`Run`.
+    :param reports_disarmed_ha: Whether a failed procedure also reports that a dead run has left HA disarmed;
+        see :class:`Run`.
     """
 
     def decorate(function: Callable[..., Result]) -> Callable[..., Report]:
@@ -215,7 +229,7 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Resu
 
 
 def list_claims(backend: MasterBackend) -> list[Finding]:
-    """Return the warning that two clusters have this name, so that the operator may mean the other one."""
+    """Return the warning, if any, that two clusters have this name. The operator may mean the other one."""
     return [item for item in backend.findings if item["code"] == "cluster-claimed"]
 
 

@@ -1,8 +1,9 @@
 """Setup and removal of a quorum device: packages, certificates, corosync.conf section and service.
 
-The service starts after every daemon has the section, and stops after the section is gone. Corosync expects
-the vote for as long as it runs the section, so a single node would lose quorum with the service (measured,
-3.1.9). Without the section the service ends by itself, and leaves a registration that must be removed.
+The service corosync-qdevice is started after every Corosync daemon has loaded the ``device`` section, and
+stopped after the section is gone. Corosync expects the device's vote for as long as it runs with the section,
+so a single node would lose quorum if the service stopped first (measured with 3.1.9). Without the section,
+the service exits by itself, but stays registered with Corosync. That registration must be removed.
 
 Facts (corosync-qdevice(8), votequorum.c, pvecm(1)): the ffsplit algorithm gives its single vote to one half
 of a cluster, and needs one vote per node; corosync does not start with both a device and two_node; the
@@ -44,7 +45,7 @@ from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import plan_request, select_active_layout
 
 QDEVICE = "corosync-qdevice"
-#: seconds until the arbiter gives its vote: 4 were measured.
+#: seconds to wait for the device's vote to appear or disappear. The arbiter was measured to vote after 4 s.
 VOTE_S = 40
 
 
@@ -82,7 +83,8 @@ def _set_up(run: Procedure, wanted: QuorumDevice, cluster: Cluster, test: bool) 
     request = run.request
     cluster_name = request.layout.cluster_name
     state = format_message("device-votes", cluster=cluster_name, host=wanted.host)
-    if not wanted.minion:  # it has passed check_device, so somebody has set it up by hand
+    # check_device accepts a device without a minion only if somebody has already set it up by hand.
+    if not wanted.minion:
         return _report_dry_run(run, {}, state) if test else _finish(run, cluster, state, changed=False)
     services = run.query_nodes(request.nodes, "corosync.device")
     arbiter = Arbiter(run, wanted)
@@ -136,7 +138,10 @@ def _remove(run: Procedure, cluster: Cluster, test: bool) -> Result:
 
 
 def _plan_section_removal(run: Procedure, cluster: Cluster) -> list[Step]:
-    """Return the steps that remove the section; from the local files first if only its vote is missing."""
+    """Return the steps that remove the device's section from corosync.conf.
+
+    If the cluster lacks quorum because the device's vote is missing, the local files are changed first.
+    """
     if cluster.with_quorum or not cluster.view.qdevice:
         return _plan_steps(run, cluster, {SECTION: None})
     file = cluster.document()
@@ -146,7 +151,10 @@ def _plan_section_removal(run: Procedure, cluster: Cluster) -> list[Step]:
 
 
 def _find_leftovers(run: Procedure, nodes: list[str], cluster: Cluster) -> tuple[list[str], list[str]]:
-    """Return the nodes whose service runs or is enabled, and those that have anything of the device."""
+    """Return the nodes on which corosync-qdevice runs or is enabled, and the nodes with any leftover.
+
+    A leftover is that service, a certificate store, or a device that is still registered with Corosync.
+    """
     votes = get_device_votes(cluster)
     running = []
     with_leftovers = []
@@ -159,7 +167,10 @@ def _find_leftovers(run: Procedure, nodes: list[str], cluster: Cluster) -> tuple
 
 
 def remove_leftovers(run: Procedure, nodes: list[str], cluster: Cluster) -> Cluster:
-    """Remove service and certificates from nodes that no longer run the section; return their facts."""
+    """Stop corosync-qdevice on the nodes, delete its certificates, and return the nodes' new facts.
+
+    Corosync on these nodes must already run without the device's section.
+    """
     running, with_leftovers = _find_leftovers(run, nodes, cluster)
     run.run_on_nodes(running, format_message("device-stop", service=QDEVICE), "corosync.device_stop")
     run.run_on_nodes(with_leftovers, format_message("device-forget"), "corosync.device_forget")
@@ -196,7 +207,8 @@ def _report_dry_run(run: Procedure, actions: dict[str, Any], state: str) -> Resu
 def _issue_certificates(run: Procedure, arbiter: Arbiter, services: dict[str, dict]) -> list[str]:
     """Install the package and a certificate where missing; return the nodes with a new certificate.
 
-    One node at a time: the arbiter writes all of a cluster's signed certificates to the same file.
+    The nodes get their certificates one at a time, because the arbiter writes all of a cluster's signed
+    certificates to the same file.
     """
     cluster = run.request.layout.cluster_name
     lacking = [name for name, row in services.items() if not row["installed"]]

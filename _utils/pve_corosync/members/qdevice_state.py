@@ -63,9 +63,10 @@ def get_device_votes(cluster: Cluster) -> dict[str, int | None]:
 
 
 def check_members(view: Topology, active_layouts: list[str]) -> list[Finding]:
-    """Return why a device cannot be set up, changed or removed now.
+    """Return an error if the state of the nodes forbids setting up, changing or removing a device now.
 
-    Every change interrupts or ends its vote, so the nodes that are not skipped need a majority of their own.
+    Every such change interrupts or ends the device's vote. The nodes that are not skipped must therefore have
+    a majority without that vote.
     """
     cluster = view.cluster
     silent = [name for name in view.absent if name not in cluster.skip]
@@ -118,7 +119,10 @@ def check_device(view: Topology, layout: Layout, wanted: QuorumDevice) -> list[F
 
 
 def _check_manual_setup(view: Topology, layout: Layout, wanted: QuorumDevice) -> list[Finding]:
-    """Return Proxmox VE's commands for an arbiter without a minion, unless it already votes on all nodes."""
+    """Return an error with the manual setup commands, for an arbiter that has no Salt minion.
+
+    Return no error if the device already has the pillar's settings, and gives its vote to all nodes.
+    """
     cluster = view.cluster
     votes = get_device_votes(cluster)
     lacking = [name for name in view.members if not votes.get(name)]
@@ -128,14 +132,14 @@ def _check_manual_setup(view: Topology, layout: Layout, wanted: QuorumDevice) ->
     if not cluster.view.qdevice:
         return [found("device-refused", "minion", words={"host": wanted.host, "nodes": nodes})]
     if not lacking and addresses.canonical(cluster.view.device.get("net.host", "")) == wanted.host:
-        value = format_tie_breaker(layout, wanted)  # pvecm cannot set it
+        value = format_tie_breaker(layout, wanted)  # pvecm cannot set the tie breaker
         return [found("device-refused", "prefer", words={"value": value, "nodes": nodes})]
     setup = format_manual_repair(cluster, nodes, wanted.host)
     return [found("device-refused", "minion-repair", words={"setup": setup})]
 
 
 def _find_start_blockers(cluster: Cluster, settings: dict[str, str | None]) -> list[next_boot.StartReason]:
-    """Return the new reasons why Corosync would not start with these settings."""
+    """Return the reasons why Corosync would not start with these settings, except those it has already."""
     if not cluster.base:
         return []
     document = cluster.document()

@@ -1,8 +1,8 @@
 """Reboot readiness of a node: the effect on the other nodes, its guests and itself. Pure.
 
-A reboot takes minutes. The others keep quorum if their votes suffice without the node (votequorum.c); an
-armed node that loses quorum resets itself after 60 s (``cluster.ha``). A fact that was not reported also
-blocks the reboot.
+A reboot takes minutes. The other nodes keep quorum if their votes suffice without the node (votequorum.c). A
+node with armed HA that loses quorum resets itself after 60 s (``cluster.ha``). If a check lacks a fact
+because no node reported it, that also blocks the reboot.
 """
 
 from __future__ import annotations
@@ -61,11 +61,11 @@ class RebootFacts:
     guests: list[Guest] | None
     jobs: list[Job] | None
     ha: HaOnNode | None
-    tasks: list[str] | None  #: UPIDs
+    tasks: list[str] | None  #: the UPIDs of the node's running tasks
     packages: list[str] | None  #: programs that are installing packages
     problems: Mapping[str, str]
     ceph: Mapping[str, Any] | None
-    incoming: bool | None = None  #: a guest is migrating to it
+    incoming: bool | None = None  #: whether a guest is migrating to the node
     unfinished_packages: list[str] | None = None
 
     @classmethod
@@ -78,7 +78,7 @@ class RebootFacts:
         if jobs is not None:
             jobs = [_from_dict(Job, job | {"name": name}) for name, job in jobs.items()]
         ha = _from_dict(HaOnNode, row["ha"]) if row.get("ha") else None
-        ceph = row.get("ceph", {"configured": False})  # an earlier release does not ask Ceph
+        ceph = row.get("ceph", {"configured": False})  # an earlier release does not report Ceph
         return cls(
             row["boot"],
             guests,
@@ -100,10 +100,10 @@ def _from_dict(record_type: type[Row], row: dict[str, Any]) -> Row:
 
 @dataclass(frozen=True)
 class MasterMachine:
-    """What identifies the machine of the Salt master: as a node, or as a guest of one."""
+    """The identifiers of the Salt master's machine, which show whether it is a node or a node's guest."""
 
     boot: str = ""
-    ids: Collection[str] = ()  #: its SMBIOS UUID and MAC addresses
+    ids: Collection[str] = ()  #: the machine's SMBIOS UUID and MAC addresses
 
 
 @dataclass(frozen=True)
@@ -112,16 +112,17 @@ class RebootReadiness:
 
     node: str
     checks: tuple[Check, ...]
-    running: int = 0  #: guests
+    running: int = 0  #: the number of running guests
     hosts_master: bool = False
-    manual_steps: tuple[str, ...] = ()  #: the commands that HA needs around a reboot, in order
-    needs_evacuation: bool = False  #: HA has to empty the node first
+    manual_steps: tuple[str, ...] = ()  #: the commands, in order, for a reboot with manual HA steps
+    needs_evacuation: bool = False  #: whether HA must move its guests off the node first
     due_jobs: tuple[str, ...] = ()  #: late replication jobs that the scheduler may be about to start
-    unchecked: tuple[str, ...] = ()  #: what only a run can see
-    unchecked_storages: tuple[str, ...] = ()  #: shared storages of which nothing shows whether they need it
+    unchecked: tuple[str, ...] = ()  #: notes on what only ``corosync.reboot`` can verify
+    #: shared storages whose server is unknown, so that they may depend on this node
+    unchecked_storages: tuple[str, ...] = ()
 
     def list_notes(self) -> list[Finding]:
-        """Return the warnings on what a run does not check either."""
+        """Return a warning on the shared storages that may depend on the node; a run cannot check them."""
         storages = list(self.unchecked_storages)
         return [found("reboot-unchecked", storages=storages)] if storages else []
 
@@ -161,10 +162,13 @@ def assess_readiness(
 ) -> RebootReadiness:
     """Return whether a node may be rebooted.
 
-    :param maintenance: HA moves its guests away first, and is disarmed if it would reset a node.
-    :param disarms: HA can be disarmed by a command; otherwise only a run can stop it.
-    :param cluster: resolved for the active layout. :param facts: None if the node did not report them.
-    :param runs: the ids of runs in progress on the cluster. :param error: why ``facts`` is None.
+    :param cluster: The cluster, viewed against the active layout.
+    :param facts: The node's reboot facts, or None if the node did not report them.
+    :param runs: The ids of the runs that are in progress on the cluster.
+    :param error: The reason why ``facts`` is None.
+    :param maintenance: Whether the run has HA move its guests away first, and disarms HA if HA would reset
+        another node.
+    :param disarms: Whether pve-ha-manager has a command to disarm HA. Otherwise only a run can stop HA.
     """
     node = cluster.answered.get(name)
     minion = cluster.layout.nodes[name].minion
@@ -190,7 +194,9 @@ def build_report(
 ) -> Report:
     """Return the readiness report: which nodes may be rebooted, in which order, and what blocks the rest.
 
-    :param skip: the nodes that were left out. The node that hosts the master comes last.
+    Nodes with fewer running guests come first, and the node that hosts the master comes last.
+
+    :param skip: The skipped nodes, which the summary names.
     """
     ready_nodes = []
     findings = []
@@ -293,7 +299,7 @@ class _RebootChecks(NodeChecks):
             yield Check(subject, format_message("ready-quorum/nobody", node=self.node.name))
 
     def _check_writes(self) -> Iterator[Check]:
-        """Check that quorum is worth something: the nodes that stay must be able to write."""
+        """Check that writes to ``/etc/pve`` work. Quorum alone is useless if the other nodes cannot write."""
         members = self.cluster.members
         unlinked = [name for name, node in members.items() if node.quorate and list_unheard_members(node)]
         unwritable = [
@@ -336,7 +342,8 @@ class _RebootChecks(NodeChecks):
                     "reboot-start", "key", words=params | {"key": reason.key}, forceable=False, **data
                 )
             else:
-                forceable = reason.reason == next_boot.ADDRESS  # the operator may know what sets it
+                # A missing address can be forced, because the operator may know what sets it at boot.
+                forceable = reason.reason == next_boot.ADDRESS
                 finding = found(
                     "reboot-start", remedy=reason.remedy, words=params, forceable=forceable, **data
                 )
@@ -345,7 +352,10 @@ class _RebootChecks(NodeChecks):
             yield Check(subject, format_message("ready-start"))
 
     def _check_links(self) -> Check:
-        """Report the links that are down. They cost no node its quorum, but the next failure might."""
+        """Report the links that are down. This never blocks a reboot.
+
+        These links cost no node its quorum now, but the next failure might.
+        """
         view = Topology(self.cluster)
         if not (down_pairs := view.dead()):
             networks = [link.network for link in self.cluster.links.values()]
@@ -358,7 +368,7 @@ class _RebootChecks(NodeChecks):
         )
 
     def _check_networks(self) -> Iterator[Check]:
-        """Report the users of each network that is down. This never blocks a reboot."""
+        """Report which services use each network that is down. This never blocks a reboot."""
         down = reach.view_networks(self.cluster).failed
         for name, usage in find_usage(self.cluster).items():
             if name in down and (users := list_users(usage)):

@@ -1,4 +1,4 @@
-"""One check before a reboot, and the base of the classes that make such checks. Pure."""
+"""The result of one check before a reboot, and the base class of all such checks. Pure."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class NodeChecks:
 
     cluster: Cluster
     node: Node
-    problems: Mapping[str, str]  #: why a part of ``corosync.ready_facts`` could not be read
+    problems: Mapping[str, str]  #: ``{part: error}`` for the unreadable parts of ``corosync.ready_facts``
 
     @property
     def minion(self) -> str:

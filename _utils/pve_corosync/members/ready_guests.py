@@ -33,17 +33,17 @@ HA_SCHEMA = {
 }
 #: the shutdown policy with which HA moves its guests away.
 MIGRATE = "migrate"
-#: the mode in which HA, disarmed, lets others manage its guests; the other one is ``freeze``.
+#: the disarm mode in which the operator may manage HA's guests by hand. The other mode is ``freeze``.
 IGNORE = "ignore"
 #: with more guests than this, one command that moves them all is suggested.
 MAX_SINGLE_MIGRATIONS = 4
 
 
 class Stage(Enum):
-    """The moment of a check, which decides how much of it is a prediction."""
+    """When the readiness is checked. Before the evacuation, a check can only predict what HA will do."""
 
-    NO_RUN = auto()  #: the operator reboots the node, and nobody checks that its guests have left
-    BEFORE_EVACUATION = auto()  #: a run checks again when HA has emptied the node
+    NO_RUN = auto()  #: for a reboot by hand, where nothing verifies that the guests have left
+    BEFORE_EVACUATION = auto()  #: in a run, which checks again once HA has emptied the node
     AFTER_EVACUATION = auto()
 
 
@@ -53,7 +53,7 @@ class Guest:
     kind: str  #: vm, ct
     name: str
     runs: bool
-    onboot: bool  #: it is started with the node
+    onboot: bool  #: whether the guest starts when the node boots
     ids: Sequence[str] | None = None  #: its SMBIOS UUID and MAC addresses
 
     @property
@@ -72,7 +72,7 @@ class HaOnNode:
     unsettled: Mapping[str, str] | None  #: services that HA still has to move to the node
     stuck: Sequence[str] | None  #: services that HA cannot move to any other node
     disarmed: str | None  #: the mode in which HA is disarmed
-    obstacles: Mapping[str, Sequence[str]] | None  #: what keeps each from migrating
+    obstacles: Mapping[str, Sequence[str]] | None  #: ``{service: reasons why it cannot migrate}``
     barred: Sequence[str] | None  #: services for which HA may find no node that can take them
     unchecked: Sequence[str] | None  #: services whose migration check Proxmox VE did not answer
     failed: Sequence[str] | None  #: services in the state ``error``
@@ -86,20 +86,23 @@ class GuestChecks(NodeChecks):
     guests: list[Guest] | None
     ha: HaOnNode | None
     replicas: Mapping[str, str]  #: ``{vmid: the node that has its replica}``
-    maintenance: bool  #: the run has HA move its guests away first
-    disarms: bool  #: HA can be disarmed by a command
+    maintenance: bool  #: whether the run uses maintenance mode to move HA's guests away first
+    disarms: bool  #: whether pve-ha-manager has a command to disarm HA
     stage: Stage
 
     @property
     def needs_evacuation(self) -> bool:
-        """Whether HA is to move its guests away. A run has it do so before the reboot, not during it."""
+        """Whether HA must move its guests off the node.
+
+        A run has HA do that before the reboot, instead of during the node's shutdown.
+        """
         ha = self.ha
         if self.maintenance or not ha or ha.disarmed:
             return self.maintenance
         return bool(ha.services or self._list_running_under_ha()) and (ha.maintenance or ha.policy == MIGRATE)
 
     def list_manual_steps(self, findings: list[Finding]) -> tuple[str, ...]:
-        """Return the commands to run around the reboot if HA blocks it."""
+        """Return the commands for a reboot with manual HA steps, if HA is what blocks the reboot."""
         codes = {item["code"] for item in findings}
         others = [name for name in self.cluster.answered if name != self.node.name]
         fence = "reboot-fence" in codes
@@ -112,7 +115,7 @@ class GuestChecks(NodeChecks):
         return tuple(ha_reboot.list_manual_commands(self.node.name, member, fence, force))
 
     def check_fencing(self, loss: Loss | None) -> Check:
-        """Check that HA resets no other node for a lost quorum."""
+        """Check that the reboot does not make a node with armed HA lose quorum, which would reset it."""
         others = {name: node for name, node in self.cluster.members.items() if name != self.node.name}
         armed = [name for name, node in others.items() if node.armed]
         fenced = [name for name in armed if loss is None or name in loss.losers]
@@ -146,7 +149,7 @@ class GuestChecks(NodeChecks):
         disarmed = ha.disarmed if ha else (self.node.disarmed or {}).get("mode")
         if ha and not names and (self.guests is None or disarmed == IGNORE):
             names = list(ha.services)
-        if names and disarmed:  # it neither moves its guests nor stops them
+        if names and disarmed:  # disarmed HA neither moves its guests nor stops them
             yield self._fail("guests", "reboot-ha", disarmed, guests=names)
         elif names:
             yield from self._check_ha_guests(managed, names)
@@ -158,9 +161,9 @@ class GuestChecks(NodeChecks):
             yield self._fail("guests", "reboot-guests", variant, params, guests=names, off=not_onboot)
 
     def check_master(self, ids: Collection[str]) -> Check | None:
-        """Check that the master outlasts the reboot, if it is one of the node's guests.
+        """Check that the Salt master survives the reboot. Return None if it is no guest of this node.
 
-        :param ids: the SMBIOS UUID and the MAC addresses of its machine.
+        :param ids: The SMBIOS UUID and the MAC addresses of the master's machine.
         """
         guest = next((guest for guest in self.list_running() if set(guest.ids or ()) & set(ids)), None)
         if not guest:
@@ -173,7 +176,10 @@ class GuestChecks(NodeChecks):
         return self._fail("master", "reboot-master", "guest", params)
 
     def list_unchecked(self) -> list[str]:
-        """Return what a check can only predict of HA's guests, and a run sees."""
+        """Return a note that the evacuation of HA's guests is only predicted, for a reboot by hand.
+
+        The note recommends ``corosync.reboot``, which verifies that the guests have left.
+        """
         managed = _describe_guests(self._list_running_under_ha())
         if self.stage is Stage.NO_RUN and managed and self.needs_evacuation:
             command = commands.command("reboot", self.node.name)
@@ -200,7 +206,7 @@ class GuestChecks(NodeChecks):
             yield from list(self._list_objections(ha)) or [self._describe_move(ha, managed, names)]
 
     def _list_objections(self, ha: HaOnNode) -> Iterator[Check]:
-        """Yield the reasons to expect that HA does not empty the node."""
+        """Yield a failed check for each reason why HA may be unable to move all its guests off the node."""
         if ha.stuck:
             others = [name for name in ha.kept_free or () if name in self.cluster.with_quorum]
             variant = "no-target" if others else "stuck"
@@ -247,7 +253,7 @@ class GuestChecks(NodeChecks):
     def list_moving(self) -> list[str]:
         """Return the services that HA is moving from or to the node."""
         ha = self.ha
-        if not ha or self.maintenance:  # the run waits for them
+        if not ha or self.maintenance:  # in maintenance mode, the run itself waits for the moves
             return []
         moving = [name for name, state in ha.services.items() if state in MOVING]
         return moving + [name for name in ha.unsettled or () if name not in ha.services]

@@ -10,13 +10,13 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.members.ready_check import Check, NodeChecks
 from pve_corosync.messages import format_message
 
-#: the type of a backup server, on which no guest runs.
+#: the storage type of Proxmox Backup Server. No guest runs on such a storage, so it does not block a reboot.
 BACKUP_TYPE = "pbs"
 
 
 @dataclass(frozen=True)
 class StorageChecks(NodeChecks):
-    """The check of the storages whose server is one node."""
+    """The check for storages that the rebooting node serves to other nodes."""
 
     def check_served_storages(self) -> Iterator[Check]:
         """Check that no other node has a storage whose only server is this node."""
@@ -32,7 +32,7 @@ class StorageChecks(NodeChecks):
                 yield self._fail("storage", "reboot-storage", storage=name, nodes=nodes)
 
     def _is_served_to(self, other: Node, server: str) -> bool:
-        """Return whether another node reaches this one by the address or name of a server."""
+        """Return whether a storage's server address or name, as ``other`` uses it, means this node."""
         if other.name == self.node.name:
             return False
         if not ip.parse(server):

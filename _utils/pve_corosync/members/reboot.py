@@ -1,6 +1,7 @@
 """Rolling reboot: one node at a time, each only if the cluster tolerates it.
 
-Nothing is installed. Only HA moves guests: before the reboot, which follows once they are seen to have left.
+The run installs no packages, and migrates no guest itself. HA moves its guests away beforehand, and the node
+is rebooted only after the run has seen that they have left.
 """
 
 from __future__ import annotations
@@ -47,12 +48,13 @@ PAUSE_S = 3.0
 CLOCK_SKEW_S = 60
 #: verdict kinds that mean an outage.
 NO_QUORUM = ("no-quorum", "cut-off")
-#: seconds that an outage lasts before the run stops for it: links come up some seconds after Corosync starts.
+#: seconds that an outage must last before the run stops. A shorter one is tolerated, because links come up
+#: only some seconds after Corosync starts.
 OUTAGE_S = 15
 #: seconds until a booted node is a member with all links, and until its full checklist passes.
 MEMBER_S = 180
 VERIFY_S = 120
-#: the places of a failed item that has none recorded, as in earlier releases.
+#: stands for all places, if a failed checklist item does not record where it failed (as in earlier releases).
 ANYWHERE = ["*"]
 #: seconds for the scheduler to start a replication job that is due, and between two checks of that.
 DUE_S = 2 * replicas.SCHEDULER_S
@@ -69,13 +71,16 @@ class PriorState:
 
     boot: str
     wrong: dict[str, list[str]]  #: failed items of the exit checklist, and where each failed
-    finished: bool = False  #: an interrupted run saw it return, and moved on to the next node
-    ceph: Sequence[str] = ()  #: its Ceph daemons that were up
-    noout: Sequence[str] = ()  #: its OSDs on which the run has set that flag
+    finished: bool = False  #: an interrupted run has completed this node, and moved on to the next
+    ceph: Sequence[str] = ()  #: the node's Ceph daemons that were up
+    noout: Sequence[str] = ()  #: the node's OSDs on which the run has set ``noout``
 
     @classmethod
     def read(cls, record: dict[str, Any], finished: bool) -> PriorState:
-        """Build the state from a journal line; earlier releases record the items without places."""
+        """Build the state from a journal line.
+
+        Earlier releases record which checklist items failed (``wrong``), but not where (``where``).
+        """
         wrong = record.get("where")
         if wrong is None:
             wrong = dict.fromkeys(record.get("wrong") or (), ANYWHERE)
@@ -91,7 +96,8 @@ class PriorState:
 def select_nodes(request: Request, nodes: Sequence[str] | None) -> list[str]:
     """Return the selected nodes; None selects all.
 
-    :raises RunError: the list is empty; a node is unknown, or skipped; a code cannot be forced.
+    :raises RunError: The list is empty, a node is unknown or skipped, or ``force`` has a code that cannot be
+        forced.
     """
     nodes = request.nodes if nodes is None else nodes
     allowed = format_message("nodes-allowed", nodes=request.nodes)
@@ -106,7 +112,10 @@ def select_nodes(request: Request, nodes: Sequence[str] | None) -> list[str]:
 def report_readiness(
     request: Request, backend: MasterBackend, observed: Cluster, nodes: Sequence[str] | None
 ) -> Report:
-    """Return the readiness report from :func:`gather_readiness`; ``nodes`` as for :func:`select_nodes`."""
+    """Return the report of ``corosync.ready``: whether each node may be rebooted now.
+
+    :param nodes: The nodes to check, or None for all nodes.
+    """
     nodes = select_nodes(request, nodes)
     if foreign := check_cluster(request.view(observed)):
         raise RunError(foreign, exit_codes.FAILED)
@@ -127,7 +136,7 @@ def gather_readiness(
 ) -> dict[str, RebootReadiness]:
     """Return the reboot readiness of each given node.
 
-    :param observed: the observed cluster. :param maintenance: HA moves its guests away first.
+    :param maintenance: Whether the run would have HA move its guests off the node first.
     """
     request = select_active_layout(request, observed)
     observed = complete_facts(request, backend, observed, Purpose.REBOOT)
@@ -179,10 +188,11 @@ def reboot(
     The journal records each node's prior state, so after an interruption the same command resumes
     at the node where it stopped.
 
-    :param nodes: from :func:`select_nodes`.
-    :param patience: seconds for one node, from the command to its answer afterwards.
-    :param maintenance: HA moves its guests off each node first, and back afterwards; see ``ha_reboot``.
-        Under the shutdown policy ``migrate`` it always does, but only with this may HA be disarmed.
+    :param nodes: The result of :func:`select_nodes`.
+    :param patience: The seconds that one node may take from the reboot command until it answers again.
+    :param maintenance: Whether HA moves its guests off each node first, and back afterwards; see
+        ``ha_reboot``. Under the shutdown policy ``migrate``, HA moves them even without this option. But the
+        run disarms HA only with this option.
     """
     request = run.request
     cluster = run.take_over_dead_runs(test, applies_pillar=False)
@@ -233,7 +243,10 @@ def reboot(
 def _prepare_node(
     run: Procedure, node: str, maintenance: bool, changes: RebootChanges, baseline: BaselineGuard
 ) -> RebootReadiness:
-    """Note what works, and have HA empty a node if it is to; return whether it may then be rebooted."""
+    """Prepare a node for its reboot, and return its readiness afterwards.
+
+    If the first check passes, record the baseline, and have HA move its guests away if that is needed.
+    """
     readiness = _check_node(run, node, maintenance, Stage.BEFORE_EVACUATION)
     if readiness.find_blockers(run.request.force):
         return readiness
@@ -248,7 +261,7 @@ def _prepare_node(
 
 
 def _check_node(run: Procedure, node: str, maintenance: bool, stage: Stage) -> RebootReadiness:
-    """Return the readiness of a node. If its only obstacle is replication that is due, wait for that."""
+    """Return a node's readiness. If only overdue replication jobs block it, first wait for them to run."""
     started = run.backend.elapsed()
     is_announced = False
     while True:
@@ -272,7 +285,10 @@ def _wait_for_recovery(
     changes: RebootChanges,
     baseline: BaselineGuard,
 ) -> list[str]:
-    """Wait until a booted node is a full member again; return the checklist items that fail as before."""
+    """Wait until a rebooted node is fully back in service, and undo the run's changes to HA and Ceph.
+
+    Return the checklist items that still fail, but had already failed before the reboot.
+    """
     failing: list[ChecklistItem] = []
 
     def describe_new_failures(items: list[ChecklistItem]) -> str:
@@ -360,7 +376,7 @@ def _find_rebooted_earlier(
             return node not in new_boots
         if node in new_boots or answer["boot"] == row["boot"]:
             return answer["boot"] == new_boots.get(node)
-        booted_at = answer.get("since")  # an earlier release does not report it
+        booted_at = answer.get("since")  # an earlier release does not report the boot time
         return booted_at is None or row["time"] - CLOCK_SKEW_S < booted_at < row["time"] + patience
 
     return {
@@ -386,7 +402,8 @@ def _start_reboot(
 ) -> tuple[PriorState, str]:
     """Start a node's reboot; return its prior state, and the error of the call if there was one.
 
-    A call without an answer may have arrived, so only the node's boot id tells whether it reboots.
+    A failed call does not stop the run, because the node may have received it without answering. Only the
+    node's boot id shows whether the node has rebooted.
     """
     items = run.run_exit_checklist()[1]
     failed_items = {row["item"]: row.get("where") or ANYWHERE for row in items if not row["ok"]}
@@ -414,9 +431,9 @@ def _start_reboot(
 def _wait_for_boot(run: Procedure, node: str, prior: PriorState, patience: float, error: str) -> None:
     """Wait until the node reports a new boot id.
 
-    :param error: of the call that was to reboot it.
-    :raises NotRebooted: systemd refuses the reboot, or it never begins.
-    :raises Stopped: the node does not come back.
+    :param error: The error of the call that requested the reboot, or "".
+    :raises NotRebooted: systemd refuses the reboot, or the reboot never begins.
+    :raises Stopped: The node does not come back.
     """
     started = run.backend.elapsed()
     last_silence = started
@@ -448,7 +465,10 @@ class OutageDetector:
         self.since: float | None = None
 
     def _find_failover(self) -> str:
-        """Return the failover command that status names in an outage, else "". A node that is off is none."""
+        """Return the command that status recommends if the cluster is in an outage, and otherwise "".
+
+        A node that is merely offline does not count as an outage.
+        """
         cluster = self.run.observe_cluster()
         self.last_check = self.run.backend.elapsed()
         if not find_outage(self.run.request, (cluster, [])):
@@ -458,7 +478,11 @@ class OutageDetector:
         return command if self.diagnosis["kind"] in NO_QUORUM and "corosync." in command else ""
 
     def check(self, awaited: Collection[str]) -> None:
-        """Between two calls, raise :class:`Stopped` if a new outage has lasted for :data:`OUTAGE_S`."""
+        """Raise :class:`Stopped` if an outage that began during the run has lasted :data:`OUTAGE_S`.
+
+        :param awaited: The minions whose answers the run is waiting for. While there are any, nothing is
+            checked.
+        """
         now = self.run.backend.elapsed()
         if awaited or now < self.last_check + OUTAGE_S / 3:
             return
@@ -478,7 +502,10 @@ def _check_links(run: Procedure, node: str) -> list[ChecklistItem]:
 
 
 def _check_membership(cluster: Cluster, name: str) -> ChecklistItem:
-    """Return the checklist item that a node is back in the quorate membership, whatever failed before."""
+    """Return a checklist item for whether the node has quorum and sees all other quorate nodes.
+
+    Unlike the other items, this one must pass even if the node was no member before the reboot.
+    """
     node = cluster.node(name)
     nodes = cluster.answered.values()
     others = {other.nodeid for other in nodes if other.quorate}
@@ -488,13 +515,17 @@ def _check_membership(cluster: Cluster, name: str) -> ChecklistItem:
 
 
 def _check_ha(run: Procedure, node: str) -> list[ChecklistItem]:
-    """Return the checklist item that HA runs the node's services again and has moved them back."""
+    """Return a checklist item for whether HA has moved the node's services back and started them."""
     observed = ha_reboot.describe_unsettled(run, node)
     return [{"item": "HA", "ok": not observed, "seen": observed, "expected": ""}]
 
 
 def _check_all(run: Procedure, node: str) -> list[ChecklistItem]:
-    """Return the exit checklist. The next node must not go down while a link is still counting pongs."""
+    """Return the full exit checklist, plus items for the node's membership and for links being ready.
+
+    knet uses a link only after a number of answered pings (pongs). The next node must not go down while a
+    link is still counting them.
+    """
     cluster, items, accepted = run.run_exit_checklist()
     counting = "; ".join(item["text"] for item in accepted if item["code"] == "link-counting")
     links_ready: ChecklistItem = {"item": "links ready", "ok": not counting, "seen": counting, "expected": ""}

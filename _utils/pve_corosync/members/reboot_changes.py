@@ -1,7 +1,8 @@
 """What a reboot changes around a node: HA's maintenance mode, HA's arming and Ceph's ``noout``.
 
-A run takes back its own changes, and none of the operator's. If it stops before the node goes down, it does
-so at once. After that they protect guests and data, so the report names them, and the same command resumes.
+A run undoes its own changes, but never those of the operator. If the run stops before the node goes down, it
+undoes them at once. If it stops later, the changes stay, because they protect guests and data while the node
+is away. The report then lists them, and the same command resumes the reboot.
 """
 
 from __future__ import annotations
@@ -17,15 +18,16 @@ from pve_corosync.messages import format_message
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.run import Displaced
 
-#: the events of the journal between which the maintenance mode of a node belongs to the command.
+#: the journal events that record that this command, and not the operator, has put a node into maintenance
+#: mode, and that the command has ended that mode.
 MAINTENANCE_BEGINS = "maintenance begins"
 MAINTENANCE_ENDED = "maintenance ended"
 
 
 class RebootChanges:
-    """The changes that one command has made and not yet taken back.
+    """The changes to HA and Ceph that one reboot command has made and not yet undone.
 
-    :param journal: the lines of its interrupted runs.
+    :param journal: The journal lines of earlier, interrupted runs of the same command.
     """
 
     def __init__(self, run: Procedure, journal: Iterable[dict]) -> None:
@@ -35,20 +37,23 @@ class RebootChanges:
         self.noout: dict[str, Sequence[str]] = {}  #: ``{node: OSDs}``
         self.rebooting: set[str] = set()  #: nodes that may have gone down, and have not recovered
         for row in journal:
-            # Earlier releases have only the key of the line "reboot begins".
+            # Earlier releases record the mode only as the key "maintenance" of the event "reboot begins".
             if row["event"] == MAINTENANCE_BEGINS or row.get("maintenance"):
                 self.maintenance.add(row["node"])
             elif row["event"] == MAINTENANCE_ENDED:
                 self.maintenance.discard(row["node"])
 
     def resume(self, node: str, osds: Sequence[str]) -> None:
-        """Take over a reboot that an interrupted run has begun, and the flags that it has set."""
+        """Take over a node's reboot from an interrupted run, which has set ``noout`` on ``osds``."""
         self.rebooting.add(node)
         if osds:
             self.noout[node] = osds
 
     def begin_maintenance(self, node: str) -> None:
-        """Put a node into maintenance mode. The note comes first: the run may be killed between the two."""
+        """Put a node into maintenance mode, and record whether this command or the operator began it.
+
+        The journal entry is written before the request to HA, because the run may be killed between the two.
+        """
         is_inherited = node in self.maintenance
         if not self.run.query_node(node, "ha_manager.at_reboot")["maintenance"]:
             self._note_maintenance(node, is_own=True)
@@ -78,7 +83,7 @@ class RebootChanges:
             ceph_reboot.set_noout(self.run, node, osds)
 
     def unset_noout(self, node: str) -> None:
-        """Remove the flag from the OSDs of a node on which a run has set it."""
+        """Remove ``noout`` from those OSDs of a node on which this run or an earlier run has set it."""
         if node in self.noout:
             ceph_reboot.unset_noout(self.run, node, self.noout[node])
             del self.noout[node]
@@ -93,7 +98,11 @@ class RebootChanges:
 
     @contextlib.contextmanager
     def undone_at_end(self) -> Iterator[None]:
-        """Take back what remains at the end of a block, however it ends, or else name it."""
+        """Undo the remaining changes when the ``with`` block ends, even by an exception.
+
+        Nothing is undone while a node may still be rebooting. A maintenance mode or ``noout`` flag that stays
+        is reported.
+        """
         has_report = True
         try:
             yield
@@ -102,12 +111,17 @@ class RebootChanges:
             raise
         finally:
             if not self.rebooting:
-                with contextlib.suppress(Displaced):  # without the lock, it changes nothing more
+                # A run that has lost the cluster's lock must not change anything.
+                with contextlib.suppress(Displaced):
                     self._undo(waits=has_report)
             self._attempt(partial(self._name_remaining, has_report))
 
     def _undo(self, waits: bool) -> None:
-        """:param waits: also wait until the guests are back; not after Ctrl-C."""
+        """Remove the ``noout`` flags, arm HA, and end the maintenance modes that this command began.
+
+        :param waits: Whether to also wait until the guests have moved back. It is False after Ctrl-C or an
+            unexpected error.
+        """
         if not (self.noout or self.guard.undo or self.maintenance):
             return
         self.run.backend.report_progress(format_message("reboot/undo"))
@@ -128,12 +142,16 @@ class RebootChanges:
         ha_reboot.wait_for_guests(self.run, node)
 
     def _queue_end(self, node: str) -> None:
-        # Without a change, the call that begins the maintenance may still be on its way.
+        # If HA reports no change, the request that begins the maintenance may still be on its way. The node
+        # then stays recorded as being in maintenance mode.
         if ha_reboot.set_maintenance(self.run, node, enable=False):
             self._note_maintenance(node, is_own=False)
 
     def _attempt(self, step: Callable[[], None]) -> None:
-        """Carry out a step. Its error must hide neither the other steps nor the reason why the run ends."""
+        """Call ``step``, and only print its error.
+
+        The error must neither prevent the other cleanup steps nor hide the reason why the run ends.
+        """
         try:
             step()
         except Exception as exc:

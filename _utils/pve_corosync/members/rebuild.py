@@ -39,7 +39,8 @@ from pve_corosync.verification import checklist, repairs
 from pve_corosync.verification.acceptance import check_layout
 from pve_corosync.verification.guest_disks import describe_loss
 
-#: seconds: pvecm add takes 10 to 12, waits for quorum itself, and generates a 4096-bit RSA key.
+#: seconds to wait for ``pvecm add``. It usually takes 10 to 12 s, but it waits for quorum itself, and
+#: generates a 4096-bit RSA key.
 JOIN_WAIT = 320
 RESUME_WAIT = 150
 VERIFY_S = 60
@@ -50,19 +51,21 @@ CONNECT_S = 3
 def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     """Join a node to its cluster, with the id and the votes of its old entry.
 
-    The same command resumes after an interruption at any point: the join is resumed on the node, or starts
-    over if only the key had arrived. For a node that is already a member, only the later steps run.
+    After an interruption at any point, the same command resumes. The node continues its join, or starts the
+    join again if it had received only the cluster's authkey. If the node is already a member, only the steps
+    after the join run.
     """
     request = run.request
     cluster = run.take_over_dead_runs(test, outsider=node)
     joinable, fresh = _ask_joinable(run, node, cluster)
-    request = run.request = request.with_skipped(fresh)  # they join later
+    request = run.request = request.with_skipped(fresh)  # other freshly installed nodes join later
     run.add_findings(*(not_member(name) | {"severity": "warning"} for name in fresh))
     joining = cluster.node(node)
     if (
         joining.version and joining.quorate and joining.writable
     ):  # an earlier rebuild was interrupted after the join
-        if not locate(cluster, request.config.layouts).active:  # its names and checks need one
+        # The node names and the exit checklist both need an active layout.
+        if not locate(cluster, request.config.layouts).active:
             allowed = sorted(request.config.layouts)
             if run.refused([found("layout-not-in-force", "member", allowed=allowed, words={"node": node})]):
                 return "refused"
@@ -95,7 +98,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     needed = [*join.links.values(), phases.wanted_primary(request.layout)[node]]
     harm, advice = _check_guests(run, join, cluster, owned)
     is_refused = run.refused([*join_harm.check_addresses(request.layout, joining, needed), *harm])
-    if is_refused or test:  # after a join, the checklist has the advice
+    if is_refused or test:  # after a real join, the exit checklist gives this advice
         run.add_findings(*advice)
     if is_refused:
         return "refused"
@@ -106,7 +109,8 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
             "test", format_message("join/owns", summary=summary, guests=owned) if owned else summary
         )
 
-    _set_names(run, node, [node] if join.old_entry else [node, *others])  # no peer knows a new node yet
+    # A new node is not in the members' /etc/hosts yet, so their files are updated too.
+    _set_names(run, node, [node] if join.old_entry else [node, *others])
     resumed = joinable["reasons"] and _resume(run, join)
     if not resumed:
         _remove_old_entry(run, join)
@@ -137,7 +141,8 @@ def _ask_joinable(run: Procedure, node: str, cluster: Cluster) -> tuple[Any, lis
 def _choose_host(run: Procedure, join: Join) -> str:
     """Return the first of the member's addresses that the node reaches by SSH, or else the primary one.
 
-    A failover may keep the failed network as link 0, and Corosync knows nothing of a fresh node's links.
+    The addresses must be tested: after a failover, link 0 may still be on the failed network, and Corosync
+    cannot report which links of a freshly installed node work.
     """
     hosts = join.list_hosts(run.request.layout)
     for host in hosts if len(hosts) > 1 else ():
@@ -151,9 +156,12 @@ def _choose_host(run: Procedure, join: Join) -> str:
 def _check_guests(
     run: Procedure, join: Join, cluster: Cluster, owned: list[str]
 ) -> tuple[list[Finding], list[Finding]]:
-    """Return what the join would do to guests, and the advice on those that can be recovered before it.
+    """Return two lists of findings: the harm that the join would do to guests, and advice on lost disks.
 
-    :param owned: the node's guests. Without any, no data is at risk, and a failed check is only a warning.
+    The advice names the guests that can be recovered before the join.
+
+    :param owned: The VMIDs of the node's guests. If there are none, no data is at risk, and a failure to read
+        the guests is only a warning.
     """
     node = join.node
 
@@ -181,7 +189,10 @@ def _check_guests(
 
 
 def _set_names(run: Procedure, node: str, names: list[str]) -> None:
-    """Update /etc/hosts before pmxcfs and the certificate take the names from it."""
+    """Update /etc/hosts on the nodes in ``names``, so that the node names resolve to the primary network.
+
+    This must happen first, because pmxcfs and the node's certificate take their addresses from that file.
+    """
     layout = run.request.layout
     for name in names:
         key = "names-to" if name == node else "names-to/node"
@@ -208,7 +219,10 @@ def _remove_old_entry(run: Procedure, join: Join) -> None:
 
 
 def _admit_addresses(run: Procedure, join: Join, cluster: Cluster) -> None:
-    """Have the members admit the pillar's addresses that the node has now; it may have had others."""
+    """Open the members' firewalls for those of its pillar addresses that the joining node has now.
+
+    The node may have had other addresses before it was reinstalled.
+    """
     joining = cluster.node(join.node)
     networks = {}
     for network, addresses in run.request.layout.networks.items():
@@ -257,9 +271,9 @@ def _join(run: Procedure, join: Join, text: str) -> None:
 def _has_joined(run: Procedure, join: Join) -> bool:
     """Return whether the node joined despite pvecm's error, and finish the join if it did.
 
-    The new entry costs a member its quorum, so its pmxcfs leaves the group. Corosync may be quorate some
-    seconds before pmxcfs is back. Whatever pvecm writes meanwhile is lost, and the certificate then does not
-    match its key (seen in the lab).
+    The new nodelist entry can cost a member its quorum, and the member's pmxcfs then leaves its Corosync
+    process group. Corosync may be quorate again some seconds before pmxcfs is back. Whatever pvecm writes
+    meanwhile is lost, and the node's certificate then does not match its key (seen in the lab).
     """
     node = join.node
     cluster = run.observe_cluster()
@@ -268,7 +282,7 @@ def _has_joined(run: Procedure, join: Join) -> bool:
         isinstance(joinable, dict)
         and is_half_joined(node, cluster, joinable)
         and choose_entry_action(run.request.layout, node, cluster, join.links)
-        == "keep"  # its id and addresses
+        == "keep"  # the entry has the node's id and addresses
         and _resume(run, join)
     )
 
@@ -276,7 +290,8 @@ def _has_joined(run: Procedure, join: Join) -> bool:
 def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = False) -> Result:
     """Put the new member into service, verify the whole cluster, and return the result.
 
-    :param new_keys: the node has new keys, even if its certificate is correct.
+    :param new_keys: Whether the node has new keys. If so, its services are reloaded even if its certificate
+        needs no update.
     """
     request = run.request
     settings = run.settings
@@ -299,18 +314,24 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
 
 
 def _release_join_lock(run: Procedure, node: str) -> None:
-    """Release the lock of the cluster file, which would stop a failover or failback for 120 s.
+    """Release a leftover lock on corosync.conf, which would block a failover or failback for 120 s.
 
-    ``pvecm addnode`` leaves it if the new file costs its member quorum, as after ``pvecm expected``.
-    An error is ignored: the lock then expires, and a run that meets it says so.
+    ``pvecm addnode`` leaves the lock behind if the new file costs the member its quorum, as happens after
+    ``pvecm expected``. Errors are ignored: the lock then expires, and a run that is blocked by it reports
+    that.
     """
     run.ask([name for name in run.request.nodes if name != node], "pvecm.release_lock", {}, WAIT)
 
 
 def _check_disks(run: Procedure, node: str) -> None:
-    """Have the node look for its guests' disks: one that was joined manually has no doubts yet."""
+    """Have the node check whether its guests' disks exist, and warn if that check fails.
+
+    The exit checklist checks all guests of a node only if the node is marked ``disks_in_doubt``. A node that
+    was joined by hand does not have that mark yet.
+    """
     error = run.ask([node], "pve_guests.missing_disks", {}, WAIT)[1].get(node)
-    if error and not run.observe_cluster().node(node).disks_in_doubt:  # with doubts, it is asked again
+    # A node that is marked ``disks_in_doubt`` needs no warning, because it is asked again later.
+    if error and not run.observe_cluster().node(node).disks_in_doubt:
         retry = commands.command("rebuild", node)
         run.add_findings(found("guest-disks-unknown", command=retry, node=node, why=error))
 
@@ -353,7 +374,8 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
     run.report_state(cluster)
     verify_hint = format_message("next-look", command=format_command(run.request, "verify"))
     run.report["next"] = [format_message("next-work", command=commands.command("rebuild", node)), verify_hint]
-    if not locate(cluster, run.request.config.layouts).active:  # a repeat would be refused
+    # Without an active layout, a repeated rebuild would be refused, so ``apply`` comes first.
+    if not locate(cluster, run.request.config.layouts).active:
         apply = format_command(run.request, "apply")
         run.report["next"].insert(0, format_message("next-links", command=apply))
     elif any(item["item"] == "certificates" and not item["ok"] for item in items):

@@ -1,8 +1,9 @@
 """Recovering a guest: its configuration moves to the node with the newest copy of its disks (pvesr(1)).
 
-Proxmox VE then reverses the replication job (``job_status`` in PVE/ReplicationState.pm). HA accepts the new
-place only of a service that it has stopped, or that it has not managed meanwhile. If the file moves sooner,
-the service ends in the state ``error`` (pve-ha-manager, ``Manager.pm`` and ``LRM.pm``).
+Proxmox VE then reverses the replication job (``job_status`` in PVE/ReplicationState.pm). HA accepts the
+guest's new node only if HA has stopped the service, or has not managed it during the move. If the
+configuration file moves sooner, the service ends in the state ``error`` (pve-ha-manager, ``Manager.pm`` and
+``LRM.pm``).
 """
 
 from __future__ import annotations
@@ -37,12 +38,12 @@ from pve_corosync.tools.guests import PROGRAMS
 from pve_corosync.tools.storage import is_allowed
 from pve_corosync.verification.guest_disks import format_recovery, format_step, list_words
 
-#: seconds for HA to stop a guest. A start waits up to 300 s for a missing disk (ZFSPoolPlugin.pm), HA tries
-#: twice, and it carries out nothing else for that guest meanwhile.
+#: seconds for HA to stop a guest. HA may first have to finish two attempts to start the guest, and each
+#: attempt waits up to 300 s for a missing disk (ZFSPoolPlugin.pm).
 STOP_S = 660
-#: seconds for HA to start it, in some rounds of 10 s.
+#: seconds for HA to start a guest, which takes several of its rounds of 10 s.
 START_S = 180
-#: seconds for ZFS to destroy what it has received of an increment.
+#: seconds for ZFS to discard a partly received incremental stream.
 DISCARD_S = 60
 POLL_S = 1.5
 #: the requested states in which HA leaves a guest alone.
@@ -51,9 +52,11 @@ PAUSED = ("disabled", "ignored")
 
 @procedure()
 def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None) -> Result:
-    """Move a guest that has lost its disks to their newest copy. The same command resumes.
+    """Move a guest that has lost its disks to the node that has their newest copy.
 
-    :param to: the node whose copy to take.
+    After an interruption, the same command resumes.
+
+    :param to: The node whose copy to use. By default, the run chooses the best copy.
     """
     del run.report["node"]  # the subject is a guest
     cluster = run.take_over_dead_runs(test, applies_pillar=False)
@@ -71,7 +74,8 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
     service = _HaService(run, vmid, node if loss else writers[0], guest["ha"])
     if loss:
         findings = _check_recovery(loss, survey, cluster, run.request.force)
-        # Its remedy ends with a start, so nothing else may stand in the way.
+        # The remedy of _check_failback ends by starting the guest. Offer it only if the copy has all disks,
+        # and no other error blocks the recovery.
         if service.earlier == "started" and not (loss.lacking or errors(findings, run.request.force)):
             again = format_recovery(vmid, to, [item["code"] for item in findings])
             findings += _check_failback(
@@ -114,7 +118,10 @@ def _explain_no_quorum(cluster: Cluster) -> list[Finding]:
 def _check_recovery(
     loss: DiskLoss, survey: GuestSurvey, cluster: Cluster, force: Collection[str]
 ) -> list[Finding]:
-    """Return the obstacles to a move. Only those about which the operator may know better can be forced."""
+    """Return the findings that prevent moving a guest to the node that has the copy of its disks.
+
+    A finding can be forced only if it is a doubt about which the operator may know more than the run.
+    """
     guest = survey.inventory["guests"][loss.guest]
     is_gone = _is_gone(loss.node, cluster)
     is_managed = guest["ha"] and guest["ha"]["requested"] != "ignored"
@@ -153,7 +160,8 @@ def _check_recovery(
         findings = _list_doubts(loss, force)
     if not is_gone:
         return findings
-    # The operator types this move: a node that is only cut off looks the same, and its guests run.
+    # The run does not move a guest off an unreachable node, but prints the commands for the operator. A node
+    # that is only cut off looks the same as one that is off, and still runs its guests.
     words["advice"] = advise_on_guest(survey, cluster, loss.guest, loss)
     if reason == "none":
         return [found("recover-refused", "gone-no-copy", guest=loss.guest, words=words)]
@@ -162,7 +170,7 @@ def _check_recovery(
 
 
 def _list_doubts(loss: DiskLoss, force: Collection[str]) -> list[Finding]:
-    """Return why the holder's copy may not have all the newest data."""
+    """Return a finding for each reason why the chosen copy may be incomplete or not the newest."""
     doubts = {
         "recover-unasked": loss.unasked,
         "recover-storage": loss.unreadable,
@@ -177,16 +185,18 @@ def _list_doubts(loss: DiskLoss, force: Collection[str]) -> list[Finding]:
 
 
 def _is_gone(node: str, cluster: Cluster) -> bool:
-    """Return whether a node does not answer, and no link reaches it or the cluster has removed it."""
+    """Return whether a node does not answer Salt, and is also unreachable for Corosync or was removed."""
     return node not in cluster.answered and not (cluster.may_run(node) and is_listed(cluster, node))
 
 
 def _check_failback(
     loss: DiskLoss, survey: GuestSurvey, cluster: Cluster, writers: list[str], again: str
 ) -> list[Finding]:
-    """Return a finding if HA would move the guest on from its new node, and that costs more than a moment.
+    """Return a finding if HA would move the recovered guest to yet another node, slowly or in vain.
 
-    :param again: the command that repeats this recovery.
+    A move that costs no more than a restart of the guest is not reported.
+
+    :param again: The command that repeats this recovery.
     """
     inventory = survey.inventory
     service = inventory["guests"][loss.guest]["ha"]
@@ -195,7 +205,8 @@ def _check_failback(
         return []
     online = [name for name in writers if name not in (inventory.get("in_maintenance") or ())]
     moves = predict_moves(survey, cluster, loss.guest, holder, online)
-    costly = [move for move in moves if not (move.is_quick or move.is_for_load)]  # it balances after a start
+    # Moves for load balancing do not count, because HA makes them only after the guest has started.
+    costly = [move for move in moves if not (move.is_quick or move.is_for_load)]
     if not costly:
         return []
     move = max(costly, key=lambda move: move.is_blocked)
@@ -207,7 +218,8 @@ def _check_failback(
     else:
         variant = "" if move.is_blocked else "slow"
         program = PROGRAMS[inventory["guests"][loss.guest]["folder"]]
-        # until the manager's next round has reached it, the node's agent stops a disabled guest again
+        # Sleep first: the node's HA agent (LRM) stops a disabled guest again, until the manager's next round
+        # has told it to ignore the guest.
         start = commands.salt(
             [cluster.get_minion(holder)], f"cmd.run 'sleep 30 && {program} start {loss.guest}'"
         )
@@ -226,17 +238,18 @@ def _check_prediction(inventory: Inventory, vmid: str) -> list[Finding]:
 
 
 def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, writers: list[str]) -> None:
-    """Move the guest's configuration, once nothing on its old node works on it any more.
+    """Move the guest's configuration to ``holder``, once HA and all tasks have let go of the guest.
 
-    :param writers: the nodes with quorum, in the order of the first survey: releases describe a guest
-        differently, so the same one must answer again.
+    :param writers: The nodes with quorum, in the same order as for the first inventory. The same node must
+        answer again, because different releases describe a guest differently.
     """
-    is_member = loss.node in writers  # so its HA agent and its tasks may be at work
+    # If the old node is a member, its HA agent and its tasks may still be working on the guest.
+    is_member = loss.node in writers
     if service.is_managed:
         service.pause(is_member)
     if is_member:
         _wait_for_tasks(run, loss.node, loss.guest)
-    # the waits take minutes, in which a pool may have been imported
+    # Check the disks again: the waits can take minutes, in which somebody may have imported a pool.
     inventory = read_inventory(run, *writers, guest=loss.guest)
     cluster = run.observe_cluster()
     survey = survey_guests(run.backend, cluster, inventory)
@@ -251,9 +264,10 @@ def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, writ
 
 
 def _end_receives(run: Procedure, cluster: Cluster, node: str, vmid: str) -> None:
-    """End the replications into a guest's disks: when they fail by themselves, they roll the disks back.
+    """End the replications that a node is receiving into a guest's disks.
 
-    That includes one whose stream has not begun, of which ZFS shows nothing.
+    If such a replication later fails by itself, it rolls the disks back. A replication whose stream has not
+    begun is ended too, although ZFS does not show it yet.
     """
     started = run.backend.elapsed()
     has_ended, error = end_receives(run.backend, node, vmid)
@@ -269,7 +283,7 @@ def _end_receives(run: Procedure, cluster: Cluster, node: str, vmid: str) -> Non
 
 
 def _wait_for_zfs(run: Procedure, cluster: Cluster, inventory: Inventory, node: str, vmid: str) -> None:
-    """Wait until ZFS on a node receives nothing for a guest, whichever program has begun it."""
+    """Wait until a node has no ``zfs receive`` into the guest's disks, whichever program started it."""
     alone = cluster.without([name for name in cluster.answered if name != node])
 
     def describe_pending() -> str:
@@ -281,7 +295,11 @@ def _wait_for_zfs(run: Procedure, cluster: Cluster, inventory: Inventory, node: 
 
 
 def _wait_for_tasks(run: Procedure, node: str, vmid: str) -> None:
-    """Wait for a start that waits for its disk: replication would bring it, and the guest would run twice."""
+    """Wait until the guest's old node has no running task for the guest.
+
+    A start task may still be waiting there for the missing disk. After the move, replication would deliver
+    that disk, and the guest would run on two nodes.
+    """
 
     def list_tasks() -> str:
         tasks, failures = run.ask([node], "pve_node.tasks")
@@ -299,7 +317,10 @@ def _finish(
     loss: DiskLoss | None,
     words: dict,
 ) -> Result:
-    """Give HA its state back, or name the commands that start the guest."""
+    """Restore the guest's requested HA state, or report the command that starts the guest.
+
+    A guest that still lacks disks is left stopped.
+    """
     program = PROGRAMS[guest["folder"]]
     start = f"{program} start {words['guest']}"
     if loss and loss.lacking:
@@ -336,7 +357,8 @@ def _wait(run: Procedure, node: str, text: str, seconds: float, find_pending: Ca
 class _HaService:
     """The HA service of the guest, if it has one.
 
-    :param member: the node that sends the requests. :param service: as the run has found it.
+    :param member: The node that sends the requests to HA.
+    :param service: The service as it was at the start of the run, or None if the guest has none.
     """
 
     def __init__(self, run: Procedure, vmid: str, member: str, service: ServiceRecord | None):
@@ -347,16 +369,18 @@ class _HaService:
         requested = service["requested"] if service else "ignored"
         journal = run.backend.read_unfinished_attempts(run.does, vmid)
         noted = [line["ha_state"] for line in journal if "ha_state" in line]
-        #: an earlier run has paused it, or could not start it.
+        #: whether an earlier run has paused the service and not resumed it, or has failed to start it.
         self.is_unfinished = bool(service and noted and (requested in PAUSED or service["state"] == "error"))
         self.earlier = noted[-1] if self.is_unfinished else requested
         self.is_managed = self.earlier != "ignored"
 
     def pause(self, is_member: bool) -> None:
-        """Have HA let go of the guest.
+        """Make HA stop or ignore the guest, so that its configuration file can be moved.
 
-        Only the agent of the guest's node can confirm a stop. Before that node has joined, HA must ignore the
-        service instead, which it accepts in any state but ``error``.
+        Only the HA agent on the guest's node can confirm a stop. If that node has not joined yet, HA must
+        ignore the service instead. HA accepts that request in any state but ``error``.
+
+        :param is_member: Whether the guest's node is a member with quorum.
         """
         self.run.backend.write_journal("HA state noted", tag=self.run.does, ha_state=self.earlier)
         if is_member:
@@ -368,7 +392,10 @@ class _HaService:
             self._wait("recover/wait-release", START_S, "")
 
     def resume(self) -> bool:
-        """Request the earlier state, and wait for it. Return False if HA is still moving the guest then."""
+        """Request the HA state from before the recovery. If that is ``started``, wait for the start.
+
+        Return False if HA is still moving the guest when the wait times out.
+        """
         self._clear_error()
         self.request(self.earlier)
         if self.earlier != "started":
@@ -399,7 +426,7 @@ class _HaService:
         return guest["ha"]["state"] if guest and guest["ha"] else ""
 
     def _wait(self, key: str, seconds: float, *states: str) -> str:
-        """Wait until HA's manager has the service in one of some states, and return that state."""
+        """Wait until HA's manager reports one of ``states`` for the service, and return that state."""
         state = ""
 
         def describe_pending() -> str:

@@ -1,4 +1,6 @@
-"""The replicas of a node's guests: if the node does not come back, they are all that is left. Pure.
+"""The check that a node's guests have current replicas before its reboot. Pure.
+
+If the node does not come back, the replicas are all that is left of its guests.
 
 Proxmox VE evaluates the schedules itself. ``pvesr status`` prints the time of a job's next run, or
 ``pending`` once that time has passed (pve-manager PVE/CLI/pvesr.pm, pve-guest-common ReplicationState.pm).
@@ -16,7 +18,7 @@ from pve_corosync.members.ready_check import Check, NodeChecks
 from pve_corosync.messages import format_message
 from pve_corosync.texts import lasting
 
-#: as :func:`describe_jobs` returns them.
+#: the schema of the result of :func:`describe_jobs`.
 JOBS_SCHEMA = {
     response_schemas.text: {
         "target!": response_schemas.text,
@@ -25,13 +27,13 @@ JOBS_SCHEMA = {
         "due": response_schemas.COUNT,
     }
 }
-#: the values of ``due``. Masters of 05c8d87c read them as the number of runs that were missed.
+#: the values of a job's ``due``. A master with release 05c8d87c reads them as the number of missed runs.
 ON_SCHEDULE = 0
 DUE = 1
 OVERDUE = 2
 #: the interval of Proxmox VE's default schedule, in seconds. A younger replica is never too old.
 DEFAULT_INTERVAL_S = 15 * 60
-#: pvescheduler begins a pass over all jobs that are due once in so many seconds at most.
+#: the shortest interval, in seconds, at which pvescheduler starts a pass over the jobs that are due.
 SCHEDULER_S = 60
 
 
@@ -42,18 +44,22 @@ class Job:
     name: str
     target: str
     failed: bool
-    age_s: float | None  #: since the start of the last successful run
-    due: int | None  #: see :data:`OVERDUE`; None if a node with 05c8d87c did not understand the schedule
+    age_s: float | None  #: seconds since the last successful run began; None if there was none
+    #: ON_SCHEDULE, DUE or OVERDUE; None if a node with release 05c8d87c did not understand the schedule
+    due: int | None
 
 
 def describe_jobs(status: Mapping[str, Mapping[str, Any]], now: float) -> dict[str, dict[str, Any]]:
-    """Return the enabled jobs in the form of :data:`JOBS_SCHEMA`. It runs on the node: ``pvesr`` prints local
-    times.
+    """Return the enabled replication jobs in the form of :data:`JOBS_SCHEMA`.
 
-    :param status: as ``pvesr.status`` returns it. :param now: seconds of the epoch.
+    This function must run on the node, because ``pvesr`` prints times in the node's time zone.
+
+    :param status: The result of ``pvesr.status``.
+    :param now: The current time, in seconds since the epoch.
     """
     enabled = {name: row for name, row in status.items() if row["enabled"]}
-    # Jobs run in turn. One that is due may wait for the rest of a pass, and for the others in the next one.
+    # The scheduler runs one job at a time. A job that is due may have to wait for the rest of the current
+    # pass, and then for the other jobs of the next pass.
     pass_s = SCHEDULER_S + sum(row["duration_s"] or 0 for row in enabled.values())
     max_age_s = DEFAULT_INTERVAL_S + 2 * pass_s
     jobs = {}
@@ -74,12 +80,13 @@ def describe_jobs(status: Mapping[str, Mapping[str, Any]], now: float) -> dict[s
 class ReplicaChecks(NodeChecks):
     """The check of one node's replication jobs."""
 
-    jobs: Sequence[Job] | None  #: None if they could not be read
+    jobs: Sequence[Job] | None  #: None if the jobs could not be read
 
     def list_due(self) -> list[str]:
         """Return the jobs that are overdue and have not failed.
 
-        ``pvesr`` does not print since when a job is due, so a daily job is overdue until the scheduler comes.
+        Such a job may be about to start. ``pvesr`` does not print since when a job is due, so a daily job
+        counts as overdue from its scheduled time until the scheduler's next pass.
         """
         return [job.name for job in self.jobs or () if job.due == OVERDUE and not job.failed]
 

@@ -1,7 +1,8 @@
 """What to do about the guests of a node that is off. Pure.
 
-HA fences that node and moves its services' files by itself. If a file has gone by then, every round of its
-manager aborts, for the whole cluster (pve-ha-manager, ``next_state_recovery`` in ``Manager.pm``).
+HA fences an offline node, and moves the configuration files of its services by itself. If somebody has
+already moved such a file, every round of the HA manager aborts, for the whole cluster (pve-ha-manager,
+``next_state_recovery`` in ``Manager.pm``).
 """
 
 from __future__ import annotations
@@ -22,9 +23,12 @@ from pve_corosync.verification.guest_disks import format_recovery, list_words
 def advise_on_guest(
     survey: GuestSurvey, cluster: Cluster, vmid: str, loss: DiskLoss | None = None, may_move: bool = True
 ) -> str:
-    """Return a sentence, and below it the commands that get a guest onto a running node.
+    """Return advice on how to get a guest from an offline node onto a running node.
 
-    :param may_move: the caller has checked the guest's copies. Otherwise ``corosync.recover`` must do that.
+    The first line is a sentence, and the indented lines below it are commands.
+
+    :param may_move: Whether the caller has checked the copies of the guest's disks. If not, the advice is to
+        run ``corosync.recover``, which checks them, instead of moving the configuration by hand.
     """
     guest = survey.inventory["guests"].get(vmid)
     lines = []
@@ -51,7 +55,11 @@ def advise_on_guest(
 def list_ha_targets(
     survey: GuestSurvey, cluster: Cluster, vmid: str, loss: DiskLoss | None = None
 ) -> list[str]:
-    """Return the nodes on which HA may recover a guest; none if it will not, or may miss the best copy."""
+    """Return the nodes on which HA may recover a guest by itself.
+
+    The list is empty if HA will not recover the guest, or might choose a node that lacks the best copy of its
+    disks.
+    """
     guest = survey.inventory["guests"][vmid]
     service = guest["ha"]
     if not service or survey.inventory["is_disarmed"]:
@@ -72,14 +80,21 @@ def list_ha_targets(
 
 
 def _plan_move(vmid: str, guest: GuestRecord, holder: str | None) -> list[str]:
-    """Return the lines for a shell. It waits for the manager, whose next round may be minutes away."""
+    """Return the shell lines that move a guest's configuration by hand, and start the guest.
+
+    If HA manages the guest, the lines first wait until the HA manager has dropped the service, and restore
+    the requested state at the end. The manager's next round may be minutes away.
+
+    :param holder: The node that has the copy of the disks, or None for the node on which the lines are typed.
+    """
     service = guest["ha"]
     steps = []
     if holder:
         steps.append(f"salt-call --local pvesr.end_receives {vmid}")
     if service:
         ignore = format_request(service, "ignored")
-        if service["state"] == "error":  # HA refuses every other request until it has carried this one out
+        # In this state, HA refuses every other request until it has disabled the service.
+        if service["state"] == "error":
             steps.append(format_request(service, "disabled"))
             ignore = f"until {ignore}; do sleep 10; done"
         is_managed = shlex.join(["grep", "-qw", service["name"], "/etc/pve/ha/manager_status"])
@@ -87,6 +102,7 @@ def _plan_move(vmid: str, guest: GuestRecord, holder: str | None) -> list[str]:
     places = (shlex.quote(guest["node"]), shlex.quote(holder) if holder else "$(hostname)")
     steps.append("mv " + " ".join(f"/etc/pve/nodes/{node}/{guest['folder']}/{vmid}.conf" for node in places))
     chain = [f"{step} &&" for step in steps]
-    if service and service["requested"] != "ignored":  # also if the move fails because HA was faster
+    # Restore the HA state even if ``mv`` fails, as it does if HA has moved the file first.
+    if service and service["requested"] != "ignored":
         return [*chain[:-1], steps[-1], format_request(service, service["requested"])]
     return [*chain, f"{PROGRAMS[guest['folder']]} start {vmid}"]

@@ -1,4 +1,4 @@
-"""Finding a member that the pillar lacks, by what the other nodes still know of it."""
+"""Finding the minion and addresses of a member that is not in the pillar, from the other nodes' data."""
 
 from __future__ import annotations
 
@@ -28,13 +28,17 @@ def locate_node(run: Procedure, name: str, cluster: Cluster) -> tuple[Cluster, s
 
 
 def _read_node_pillars(run: Procedure, nodes: list[str]) -> list[dict]:
-    """Return the nodes' own pillars; one that was not refreshed still has the member."""
+    """Return the pillars that the nodes have. An outdated pillar may still list the missing member."""
     answers = run.ask(nodes, "corosync.fleet_facts", {"brief": True})[0]
     return [row["pillar"] for value in answers.values() if (row := checked(value, LAST_PILLAR)[0])]
 
 
 def _ask_likely_minions(run: Procedure, name: str, pillars: list[dict]) -> Node | None:
-    """Return the node if a minion answers as that member: by an old pillar's id, or one like its peers'."""
+    """Return the facts of the member ``name`` if its minion id can be guessed, and otherwise None.
+
+    The guesses are the ids in the given pillars, and the other nodes' ids with this name in place of theirs.
+    A minion counts only if it reports this node name and this cluster.
+    """
     minions = {reader.map_minions(pillar).get(name, name) for pillar in pillars}
     minions |= {minion.replace(peer, name, 1) for peer, minion in run.request.minions.items()}
     for minion in sorted(minions - {*run.request.minions.values()}):
