@@ -22,12 +22,13 @@ NO_DEVICE_VOTE = "qdevice-mute"
 def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistItem], list[Finding]]:
     """Return the exit checklist, and warnings about the failures that it accepts.
 
-    It accepts links that nothing depends on, and a quorum device without a vote: the phases after the links
-    must not wait for a machine elsewhere, nor for a node without ``/etc/pve``.
+    A link may be down if no pair of nodes depends on it, and a quorum device may give no vote. Without
+    ``full``, a node may also lack ``/etc/pve``. The phases after the links must not be held up by an arbiter
+    or by such a node.
 
-    :param cluster: seen from the layout to check.
-    :param full: include the items of the phases after the links; see ``checklist.attach``. Only then must
-        the backup link be gone.
+    :param cluster: The cluster, viewed against the layout to check.
+    :param full: Whether to include the items of the phases after the links; see ``checklist.attach``. Only
+        the full checklist requires the backup link to be gone.
     """
     if not full and find_backup_links(cluster, cluster.layout):
         cluster = cluster.toward(add_backup_links(cluster, cluster.layout), cluster.skip)

@@ -1,6 +1,7 @@
 """The findings on guests whose disks are not on their node, as after its reinstallation. Pure.
 
-No printed command removes a guest, or restores a backup over it: both delete the disks that it still has.
+The remedies never remove a guest or restore a backup over it, because both would delete the disks that the
+guest still has.
 """
 
 from __future__ import annotations
@@ -32,7 +33,10 @@ def check_guest_disks(cluster: Cluster) -> list[Finding]:
 
 
 def describe_loss(loss: DiskLoss) -> Finding:
-    """Return the warning on a loss. It has the recovery as its command only if nothing is in doubt."""
+    """Return the warning that a guest lacks disks on its node.
+
+    The warning has ``corosync.recover`` as its command only if a complete copy is known to be the newest.
+    """
     if loss.unreadable:
         variant = "storage-replica" if loss.holder and not loss.surviving else "storage"
     elif not loss.has_copy(loss.missing):
@@ -61,7 +65,7 @@ def describe_loss(loss: DiskLoss) -> Finding:
 
 
 def list_words(loss: DiskLoss) -> dict[str, Any]:
-    """Return the values for the messages on a loss."""
+    """Return the values for the placeholders in the messages about a guest's missing disks."""
     kept = [*loss.copies.get(loss.node, ()), *loss.shared]
     others = [name for name in loss.copies if name != loss.node]
     return {
@@ -89,13 +93,16 @@ def list_words(loss: DiskLoss) -> dict[str, Any]:
 
 
 def format_recovery(vmid: str, holder: str | None, force: Iterable[str] = ()) -> str:
-    """Return the command that recovers a guest; without a holder, it takes the best copy."""
+    """Return the ``corosync.recover`` command for a guest.
+
+    :param holder: The node whose copy to use, or None to let the command choose the best copy.
+    """
     command = commands.command("recover", vmid, force=force)
     return f"{command} to={commands.quote_name(holder)}" if holder else command
 
 
 def _describe_replacement(loss: DiskLoss) -> str:
-    """Return how a guest that stays on its node gets its lost disks back."""
+    """Return advice on replacing a guest's lost disks without moving the guest, from a copy or a backup."""
     holders = [name for name, row in loss.copies.items() if name != loss.node and row.keys() & loss.missing]
     if not holders:
         return format_message("disks/restore")
@@ -107,12 +114,13 @@ def _describe_replacement(loss: DiskLoss) -> str:
 
 
 def format_step(node: str, storage: str, pool: Pool) -> str:
-    """Return what makes a storage that has survived usable on a node."""
+    """Return the instruction, with its command, that makes an existing storage usable on a node again."""
     if is_disabled(pool):
         key, words = "enable", ["pvesm", "set", storage, "--disable", "0"]
     elif not is_allowed(pool, node):
         key, words = "enable", ["pvesm", "set", storage, "--nodes", ",".join([*(pool["nodes"] or ()), node])]
-    elif pool["type"] == "zfspool":  # -f: the previous installation was the last to use the pool
+    # -f is needed, because the pool was last used by the node's previous installation.
+    elif pool["type"] == "zfspool":
         key, words = "import", ["zpool", "import", "-f", get_zpool(pool)]
     elif pool["type"] in LVM_TYPES:
         key, words = "activate", ["vgchange", "-ay", pool["place"].partition("/")[0]]
@@ -124,7 +132,7 @@ def format_step(node: str, storage: str, pool: Pool) -> str:
 
 
 def _list_checks(loss: DiskLoss) -> list[str]:
-    """Return what reveals the copies that other nodes may have."""
+    """Return instructions that make the unchecked nodes and storages readable, as they may hold copies."""
     checks = []
     for node, storages in loss.unasked.items():
         steps = [format_step(node, name, loss.pools[name]) for name in storages]
@@ -139,7 +147,7 @@ def _describe_holding(loss: DiskLoss, node: str | None) -> str:
 
 
 def describe_copies(copies: Copies, node: str | None, now: float) -> str:
-    """Return what is known of the age of a guest's disks on a node."""
+    """Describe the copy of a guest's disks on a node: its age, and whether it is an unmodified replica."""
     age = compute_age(copies, now)
     if age is None:
         key = "undated"

@@ -1,4 +1,4 @@
-"""The findings on what interrupted tasks have left of guests, and dpkg of packages. Pure."""
+"""Findings on the leftovers of interrupted guest tasks and package upgrades. Pure."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ def check_guest_tasks(cluster: Cluster) -> list[Finding]:
         for guest, row in (leftovers.get("stale_locks") or {}).items():
             lock = row["lock"]
             case = f"{row['program']}-snapshot" if lock.startswith("snapshot") else row["program"]
-            if (case, lock) == ("qm", "clone"):  # it is the copy that has the lock (PVE/API2/Qemu.pm)
+            # The lock is on the new clone, not on the source VM (PVE/API2/Qemu.pm).
+            if (case, lock) == ("qm", "clone"):
                 case = "qm-clone"
             findings.append(found("guest-lock-stale", case, node=name, guest=guest, lock=lock))
         if packages := node.exit.get("unfinished_packages"):
@@ -31,13 +32,20 @@ def check_guest_tasks(cluster: Cluster) -> list[Finding]:
 
 
 def report_unfinished_packages(node: str, packages: list[str]) -> Finding:
-    """Return the warning on an upgrade that has stopped half-way. That can leave hundreds of packages."""
+    """Return the warning that a package upgrade has stopped half-way.
+
+    The text names only three packages, because there can be hundreds.
+    """
     words = {"count": len(packages), "some": packages[:3]}
     return found("packages-unfinished", words=words, node=node, packages=packages)
 
 
 def _may_be_migrating(cluster: Cluster, guest: str) -> bool:
-    """Return whether a node may have the task. The source unlocks a guest that is already on the target."""
+    """Return whether any node may still be running a migration of the guest.
+
+    All nodes count, because the source node removes the lock after the guest has arrived on the target. A
+    node that does not answer may be that source.
+    """
     if any(name and name not in cluster.answered for name in cluster.nodelist):
         return True
     transfers = (row for node in cluster.answered.values() for row in node.transfers)

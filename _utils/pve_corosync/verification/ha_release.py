@@ -1,4 +1,4 @@
-"""HA that is out of service because a dead run or an operator released it. Pure."""
+"""Findings on HA that is still disarmed or stopped, by a run that has died or by an operator. Pure."""
 
 from __future__ import annotations
 
@@ -11,9 +11,11 @@ from pve_corosync.pillar.layout import Layout
 
 
 def find_pending_undo(cluster: Cluster) -> tuple[list[dict], dict[str, str]]:
-    """Return what dead runs have left to be undone, and where it is noted: ``([entry], {node: run})``.
+    """Return the calls that put HA back in service after a dead run, and the nodes that record them.
 
-    Of two runs the later one counts: it has taken over what the first one left. No run may be under way.
+    The result is ``([undo entry], {node: id of the run})``. If the nodes have records of two runs, the
+    entries of the later run count, because that run has taken over the entries of the earlier one. Call this
+    only while no run is in progress.
     """
     noted = {name: node.undo for name, node in cluster.answered.items() if is_undo_pending(node)}
     latest: dict = max(noted.values(), key=lambda row: row["since"], default={"undo": []})
@@ -21,10 +23,10 @@ def find_pending_undo(cluster: Cluster) -> tuple[list[dict], dict[str, str]]:
 
 
 def check_ha_released(layout: Layout, cluster: Cluster) -> list[Finding]:
-    """Return the findings on HA that a dead run has released, or an operator."""
+    """Return a finding if a dead run has left HA out of service, or an operator has disarmed HA."""
     nodes = cluster.answered
     if any(node.busy for node in nodes.values()):
-        return []  # a run is under way, which undoes it itself
+        return []  # a run is in progress, and will put HA back in service itself
     entries, noted = find_pending_undo(cluster)
     off = {name: node.disarmed for name, node in nodes.items() if node.disarmed}
     if entries:

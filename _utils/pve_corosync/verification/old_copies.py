@@ -1,7 +1,8 @@
-"""The advice on a copy that a replication job cannot continue. Pure.
+"""Advice on an old copy of a disk that blocks a replication job on the job's target. Pure.
 
-No advice deletes it. After a rollback of the guest's disk, it is the only copy of what the guest had written.
-Its date cannot rule that out, because the disk may have been replicated to a third node since.
+The advice never deletes the copy. If the guest's disk was rolled back, the copy alone has the data that the
+guest had written. The copy's date cannot rule that out, because the disk may have been replicated to a third
+node since.
 """
 
 from __future__ import annotations

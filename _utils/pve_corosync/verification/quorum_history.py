@@ -26,7 +26,10 @@ def summarize_success(seconds: dict, rings: list[str], lost: dict[str, float]) -
 
 
 def list_ring_ids(before: Cluster, rounds: list[Round], after: Cluster) -> list[str]:
-    """Return the ids of all memberships seen in a run, in that order; one means that it never changed."""
+    """Return the distinct ring ids seen during a run, in order.
+
+    A single id means that the membership never changed.
+    """
     ids = [node.ring_id for node in before.answered.values()]
     for step_round in rounds:
         ids += [outcome["seen"].get("ring_id") for outcome in step_round.outcomes.values()]
@@ -35,12 +38,14 @@ def list_ring_ids(before: Cluster, rounds: list[Round], after: Cluster) -> list[
 
 
 def measure_recovery(rounds: list[Round]) -> dict[str, float]:
-    """Return since when every node has been quorate and writable, in seconds since the start of the run.
+    """Return when all nodes had become quorate and writable, in seconds since the start of the run.
 
-    A node counts from the start of its call, which has been on the way there for ``delivery_s``.
+    A node measures from the moment at which it receives the step, so ``delivery_s``, the time that the call
+    spent in transit, is added.
 
-    :returns: ``{"quorate": s, "writable": s}``, only what every node of one step reported: the first one, or
-        the last in which quorum was lost.
+    :returns: ``{"quorate": seconds, "writable": seconds}``. A key is present only if all nodes reported it in
+        the same step. The value is from the first such step, or from the last such step in which quorum was
+        lost.
     """
     since: dict[str, float] = {}
     for step_round in rounds:
@@ -61,7 +66,7 @@ def measure_recovery(rounds: list[Round]) -> dict[str, float]:
 
 
 def measure_quorum_loss(rounds: list[Round]) -> dict[str, float]:
-    """Return how long nodes saw no quorum in their steps, in seconds, without those that always saw it."""
+    """Return ``{node: seconds without quorum during the steps}``, omitting nodes that never lost quorum."""
     seconds: dict[str, float] = {}
     for step_round in rounds:
         for name, outcome in step_round.outcomes.items():
@@ -71,17 +76,17 @@ def measure_quorum_loss(rounds: list[Round]) -> dict[str, float]:
 
 
 def find_quorate(cluster: Cluster) -> set[str]:
-    """Return the nodes that are quorate, by their own daemons."""
+    """Return the nodes whose own Corosync daemon reports quorum."""
     return set(cluster.with_quorum)
 
 
 def find_stably_quorate(cluster: Cluster, partitions: list[list[str]]) -> set[str]:
-    """Return the nodes that are quorate and stay so by their living links.
+    """Return the quorate nodes whose working links reach enough nodes to keep quorum.
 
-    For some seconds after a network died its nodes still count as quorate: Corosync notices when the token is
-    lost. That is no quorum to go back to.
+    For some seconds after a network has failed, its nodes still report quorum, because Corosync notices the
+    failure only when the token is lost. A rollback could not restore such a quorum.
 
-    :param partitions: lists of the nodes that see each other over living links, of the plan.
+    :param partitions: The plan's groups of nodes that reach each other over working links.
     """
     count = len(cluster.answered) + len(cluster.without_facts)
     sees = {}
@@ -90,20 +95,23 @@ def find_stably_quorate(cluster: Cluster, partitions: list[list[str]]) -> set[st
     return {
         name
         for name, node in cluster.answered.items()
-        # where more or less votes are expected, there is a device, or a node with more votes than one
+        # If the expected votes differ from the number of nodes, there is a QDevice or a node with several
+        # votes. Counting nodes proves nothing then, so the node's own report is accepted.
         if node.quorate
         and (node.quorum.get("expected") != count or sees.get(name, 0) >= (node.quorum.get("quorum") or 0))
     }
 
 
 def find_quorum_losers(before: set[str], cluster: Cluster) -> list[str]:
-    """Return the nodes that were quorate before and are not; one that does not answer is not known to be
-    either."""
+    """Return the nodes that had quorum before, and now report that they have none.
+
+    A node that does not answer is omitted, because its quorum is unknown.
+    """
     return sorted((before & set(cluster.answered)) - find_quorate(cluster))
 
 
 def find_failed_networks(layout: Layout, before: Cluster, after: Cluster) -> set[str]:
-    """Return the networks that connected two nodes before, and do not connect two that run now."""
+    """Return the networks that had a working link before, and are now down between two running nodes."""
     now = Topology(after.toward(layout))
     dead = {name for name, pair, n in now.networks() if n not in now.connected[pair] | now.counting[pair]}
     return dead & set(Topology(before.toward(layout)).alive())

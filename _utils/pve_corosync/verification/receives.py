@@ -1,8 +1,9 @@
 """The findings on guests whose disks an import can still roll back or destroy. Pure.
 
-The receiving end of a send that was cut off waits for two hours. If HA or an operator moves the guest there
-meanwhile, the receiver's failure undoes all that the guest has written (``volume_import``, ZFSPoolPlugin.pm).
-That of a migration destroys the volume of its name, which a repeated migration may have taken.
+If a replication is cut off, the receiving process on the target waits for two hours. If HA or an operator
+moves the guest to the target meanwhile, the receiver's eventual failure undoes all that the guest has written
+there (``volume_import``, ZFSPoolPlugin.pm). The failing receiver of a migration destroys the volume that it
+was importing, even if a repeated migration has since created a volume of that name.
 """
 
 from __future__ import annotations
@@ -19,9 +20,9 @@ ORPHANED = "import-orphaned"
 
 
 def check_receives(cluster: Cluster, console: commands.Console | None = None) -> list[Finding]:
-    """Return a warning for each node with an import that endangers a disk, also if it is skipped.
+    """Return a warning for each node, skipped or not, that has an import which endangers a disk.
 
-    :param console: where the command is typed, if there is no master.
+    :param console: The node's console on which the operator types the commands, or None if there is a master.
     """
     findings = []
     for name, node in cluster.answered.items():

@@ -1,9 +1,12 @@
-"""Which failed checks of the exit checklist no run repairs, and what a person does about them.
+"""The failed checks of the exit checklist that no run can repair, and the operator's remedies for them.
 
-Such a check stays failed, and fails ``corosync.verify``. To a run it is a warning: the run has done all that
-it can, and repeating it would change nothing. All other checks prove the run's own work. So does ssh,
-whatever stops it: it shows that the node names lead onto a network that works. If it passes, failed jobs are
-left to the operator; the phase that runs them fails if one does not get through to its target.
+Such a check stays failed, and makes ``corosync.verify`` fail. A run reports it only as a warning, because the
+run has done all that it can, and repeating the run would change nothing.
+
+Every other check verifies the run's own work, so its failure fails the run. That includes the SSH check,
+whatever makes it fail, because it shows that the node names resolve to a working network. If the SSH check
+passes, failed replication jobs are left to the operator. The replication phase itself fails if a job cannot
+reach its target.
 """
 
 from __future__ import annotations
@@ -28,7 +31,11 @@ from pve_corosync.verification.stalls import list_hanging_jobs
 
 
 def _advise_on_next_start(world: World, node: Node) -> list[str]:
-    """A run writes corosync.conf, but leaves the settings in it that the layout does not name."""
+    """Return the remedies for a node that would not rejoin the cluster after a reboot.
+
+    A run writes corosync.conf, but keeps the settings that the layout does not define. The operator must
+    correct such a setting by hand.
+    """
     wanted = world.cluster.wanted_file
     lasting_reasons = next_boot.check_file(wanted.text, node.encrypts) if wanted else []
     remedies = []
@@ -41,7 +48,10 @@ def _advise_on_next_start(world: World, node: Node) -> list[str]:
 
 
 def _advise_on_ha(world: World, node: Node) -> list[str]:
-    """A run arms only the HA that a run has disarmed, and that has left a note."""
+    """Return the commands that start a node's HA services or arm HA, unless a run would do that.
+
+    A run puts HA back in service only if a run took it out, and left an undo record on the nodes.
+    """
     ha = node.exit.get("ha")
     if not ha or ha["facts"]["configured"] is None or any(other.undo for other in world.here):
         return []
@@ -58,7 +68,10 @@ def _advise_on_ha(world: World, node: Node) -> list[str]:
 
 
 def _advise_on_migration(_world: World, node: Node) -> list[str]:
-    """A run takes a network that it leaves out of datacenter.cfg, and corrects no other."""
+    """Return the remedy for a wrong migration network in datacenter.cfg.
+
+    A run changes that setting only if it names the network that the run moves away from.
+    """
     return [format_message("by-hand/migration")] if node.exit.get("migration") else []
 
 
@@ -67,8 +80,9 @@ def describe_failed_job(
 ) -> Finding:
     """Return the finding on a replication job, with the remedy for its error.
 
-    :param job: has its ``target``, and after ``pvesr.run`` its ``path``.
-    :param copies: those without a common snapshot, if the nodes have reported them.
+    :param job: The job's data, with the key ``target``. A result of ``pvesr.run`` also has ``path``.
+    :param copies: The guest's disks on source and target that have no common snapshot, if the nodes have
+        reported them.
     """
     network = job.get("path", {}).get("network")
     case, volumes = classify_job_error(error, network)
@@ -81,7 +95,11 @@ def describe_failed_job(
 
 
 def _advise_on_replication(world: World, node: Node) -> list[str]:
-    """A job that failed in an outage stays failed until its next attempt, and a broken one for good."""
+    """Return a remedy for each failed replication job of a node.
+
+    A job that failed because of an outage only needs to run again. A job with a fault of its own, such as a
+    lost snapshot, keeps failing, and gets the remedy for that fault.
+    """
     command = commands.command("replicate", world.layout.name, world.cluster.skip)
     diverged = world.cluster.diverged_copies
     return [
@@ -93,14 +111,18 @@ def _advise_on_replication(world: World, node: Node) -> list[str]:
 
 
 def _advise_on_services(world: World, node: Node) -> list[str]:
-    """A run reloads the services that run, and starts none that somebody else may have stopped."""
+    """Return the commands that start a node's stopped services, unless a reload is also due there.
+
+    A run only reloads running services. It starts none, because somebody may have stopped them on purpose.
+    """
     if node.exit.get("services") != "":
         return []
     minions = [world.layout.minion(node.name)]
     return [commands.salt(minions, f"service.start {service}") for service in node.stopped_services]
 
 
-#: check -> the remedies for a node on which it fails; none, or an empty one, where a run may repair it.
+#: ``{checklist item: function that returns the remedies for a node on which the item fails}``. An empty list,
+#: or an empty string in the list, means that a run may be able to repair the item.
 ADVISERS: dict[str, Callable[[World, Node], list[str]]] = {
     "next start": _advise_on_next_start,
     "replication": _advise_on_replication,
@@ -111,10 +133,12 @@ ADVISERS: dict[str, Callable[[World, Node], list[str]]] = {
 
 
 def find_manual_repairs(cluster: Cluster, items: list[ChecklistItem]) -> list[Finding]:
-    """Return a warning for each failed check if no run repairs any of them, and otherwise nothing.
+    """Return a warning with a manual remedy for each failed check, if no run can repair any of them.
 
-    :param cluster: seen from the layout that it is to have.
-    :param items: the exit checklist of that cluster.
+    Return an empty list if a run might repair at least one failed check, or if a node did not answer.
+
+    :param cluster: The cluster, viewed against the wanted layout.
+    :param items: The exit checklist of that cluster.
     """
     world = World(cluster)
     warnings = []
@@ -150,7 +174,10 @@ def _report_waiting_jobs(world: World) -> list[Finding]:
 
 
 def _describe_next_try(due: str) -> str:
-    """:param due: as ``pvesr status`` prints it: ``pending``, or the date and the time."""
+    """Describe when the scheduler will retry a replication job.
+
+    :param due: The job's next run as ``pvesr status`` prints it: ``pending``, or the date and time.
+    """
     return format_message(
         "next-try/pending" if due == "pending" else "next-try/at", time=due.partition("_")[2]
     )

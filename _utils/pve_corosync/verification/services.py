@@ -1,6 +1,6 @@
 """Findings on services of Proxmox VE that are down, and on HA services that have failed. Pure.
 
-They are warnings: no run starts a service that it has not ended itself.
+The findings are only warnings, because a run never starts a service that it has not stopped itself.
 """
 
 from __future__ import annotations
@@ -29,7 +29,11 @@ def check_services(cluster: Cluster) -> list[Finding]:
 
 
 def _check_ha_manager(cluster: Cluster) -> list[Finding]:
-    """While the manager's node is a member, only its own clock can date the status."""
+    """Return a finding if the HA manager has stopped updating its status.
+
+    The nodes' clocks may differ. While the manager's node is a member, the status therefore counts as overdue
+    only if that node itself reports so.
+    """
     for node in cluster.members.values():
         if node.ha.get("lacks_manager") and (manager := node.ha.get("late_manager")):
             is_member = node.nodelist.get(manager, {}).get("nodeid") in node.members
@@ -40,7 +44,11 @@ def _check_ha_manager(cluster: Cluster) -> list[Finding]:
 
 
 def _check_ha_services(cluster: Cluster) -> list[Finding]:
-    """A node without quorum has an old status, and a guest without disks has a finding of its own."""
+    """Return a warning for each HA service in the state ``error``.
+
+    Nodes without quorum are ignored, because their HA status is outdated. Guests that lack disks are omitted,
+    because they have a finding of their own.
+    """
     nodes = cluster.members.values()
     failed = {name for node in nodes if node.quorate for name in node.ha.get("failed") or ()}
     diskless = {vmid for node in nodes for vmid in node.missing_disks}

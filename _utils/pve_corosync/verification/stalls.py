@@ -16,7 +16,7 @@ from pve_corosync.verification.receives import format_end_receives
 
 
 def check_stalls(cluster: Cluster) -> list[Finding]:
-    """Return the findings on the stalls that the nodes have reported, and on what earlier ones have left."""
+    """Return the findings on hanging transfers, and on the leftovers of interrupted tasks."""
     findings = []
     for name, node in cluster.members.items():
         for stall in list_hanging_jobs(node):
@@ -33,7 +33,7 @@ def list_hanging_jobs(node: Node) -> list[Stall]:
 
 
 def describe_hanging_job(node: Node, stall: Stall) -> str:
-    """Return on what a replication hangs, and what it holds up."""
+    """Describe why a replication hangs, and which other jobs are waiting for it."""
     jobs = node.exit.get("jobs") or {}
     waiting = [job for job, row in sorted(jobs.items()) if row["enabled"] and job != stall["job"]]
     key = "stall/send/others" if stall["kind"] == "send" and waiting else f"stall/{stall['kind']}"
@@ -57,7 +57,7 @@ def report_ended(node: str, stall: Stall) -> Finding:
 
 
 def report_tasks(node: str, stalls: Iterable[Stall]) -> list[Finding]:
-    """Return a warning for each migration and backup among a node's stalls. Nothing ends these."""
+    """Return a warning for each hanging migration or backup of a node. No run ends such a task."""
     return [_report_task(node, stall) for stall in stalls if stall["task"]]
 
 
@@ -71,7 +71,10 @@ def _report_task(node: str, stall: Stall) -> Finding:
 
 
 def _choose_command(cluster: Cluster) -> str:
-    """Return the command that frees both ends. It also runs the jobs, unless a failover would not."""
+    """Return the command that ends the hanging replications on both source and target.
+
+    The command also runs the jobs again, unless a failover would leave replication to its schedule.
+    """
     if not is_replication_held(cluster):
         return commands.command("replicate", cluster.layout.name, cluster.skip)
     minions = [cluster.get_minion(name) for name, node in cluster.members.items() if list_hanging_jobs(node)]

@@ -23,16 +23,17 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
 from pve_corosync.plan.plan import Step
 
-#: codes that a node may give for what it refused.
+#: the finding codes that a node may report as its reason for refusing or failing a step.
 NODE_CODES = ("file-edited", WRITES_STALLED)
 
 
 def list_missing_effects(name: str, step: Step, outcome: StepOutcome, phase: str = "") -> list[str]:
-    """Return what a step demands of a node and its outcome does not show, in words.
+    """Describe each effect of a step that is missing from a node's outcome.
 
-    The evidence counts, not ``ok`` alone.
+    Even if the outcome says ``ok``, the state that the node observed must show the effects.
 
-    :param phase: ``files`` of a restart step writes only: the file's version is all there is to see.
+    :param phase: The phase of a restart step. The phase ``files`` only writes the file, so only the file's
+        version is checked.
     """
     lacks = [outcome["error"]] if outcome["error"] else []
     if outcome.get("code") != TIMED_OUT:  # the error of a timeout lists the unmet conditions already
@@ -54,7 +55,10 @@ def _find_lacking_evidence(name: str, step: Step, state: ObservedState, phase: s
 def _find_unmet_conditions(
     name: str, step: Step, state: ObservedState
 ) -> tuple[list[tuple[int, str]], list[Any]]:
-    """Return what a step waits for on a node and is not there: links to peers, and what else, in words."""
+    """Return the conditions that a step waits for, and that a node does not meet.
+
+    The result is ``([(link, peer) that is not connected], [description of any other condition])``.
+    """
     wait = step.wait
     linked = state.get("connected") or {}
     dead = []
@@ -72,9 +76,9 @@ def _find_unmet_conditions(
 
 
 def is_late(outcome: StepOutcome) -> bool:
-    """Tell whether a step has no other fault on a node than that its time was over before it had an effect.
+    """Return whether a node's outcome has no error other than a timeout.
 
-    Where only facts prove the step, there is no error.
+    An outcome that was derived from the node's facts has no error at all, and so also counts as late.
     """
     return not outcome["error"] or outcome.get("code") == TIMED_OUT
 
@@ -82,10 +86,11 @@ def is_late(outcome: StepOutcome) -> bool:
 def check_step(
     step: Step, results: Mapping[str, StepResult], expected: Iterable[str], phase: str = "", layout: str = ""
 ) -> list[Finding]:
-    """Return the findings on a step that was carried out; none if every node shows what it demands.
+    """Return a finding for each node on which an executed step did not have all its effects.
 
-    :param results: by node. :param expected: the nodes that were to execute the step.
-    :param phase: of a restart step, ``files`` or ``restart``.
+    :param results: ``{node: the step's outcome or error}``.
+    :param expected: The nodes that should have executed the step.
+    :param phase: The phase of a restart step, ``files`` or ``restart``.
     """
     findings = []
     for name in expected:
@@ -110,12 +115,15 @@ def check_step(
 
 
 def _choose_code(code: str | None, otherwise: str) -> str:
-    """Return the code that a node gives for what it refused, if it is one of those that a node may give."""
+    """Return the code that a node reported if it is in :data:`NODE_CODES`, and else ``otherwise``."""
     return code if code in NODE_CODES else otherwise
 
 
 def _format_probe_remedy(step: Step, dead: list[int], layout: str) -> str:
-    """Return what to ask when a link that the step adds does not connect: its port may be filtered."""
+    """Return the advice to probe the UDP ports of the added links that did not connect; "" if all did.
+
+    A firewall may be filtering these ports.
+    """
     if not (added := [number for number in step.add if number in dead]):
         return ""
     links = conf.parse(step.conf).links()
@@ -126,7 +134,8 @@ def _format_probe_remedy(step: Step, dead: list[int], layout: str) -> str:
 def check_staging(answers: dict, nodes: Iterable[str]) -> tuple[dict[str, dict], list[Finding]]:
     """Return what ``corosync.stage`` returned on each node, and the findings on nodes that refuse the files.
 
-    :param answers: ``{node: return event}``. :param nodes: those that were asked.
+    :param answers: ``{node: Salt's return event}``.
+    :param nodes: The nodes that were asked.
     """
     rows: dict[str, dict] = {}
     findings = []
@@ -153,10 +162,11 @@ def check_staging(answers: dict, nodes: Iterable[str]) -> tuple[dict[str, dict],
 
 
 def has_won_tie(answers: dict, nodes: Iterable[str]) -> bool:
-    """Return whether another run has locked some of the nodes first, and will give them up.
+    """Return whether this run wins against another run that has locked the remaining nodes.
 
-    Two masters get the same event, and each may lock some nodes. The one with the first node by name keeps
-    its locks. The arguments are those of :func:`check_staging`.
+    Two masters can get the same event, and each may then lock some of the nodes. The run that holds the
+    alphabetically first node keeps its locks, and the other run releases its locks. The arguments are those
+    of :func:`check_staging`.
     """
     rows, failed = check_staging(answers, nodes)
     held = [item["data"]["node"] for item in failed if is_busy_error(item["data"].get("error", ""))]
@@ -166,7 +176,7 @@ def has_won_tie(answers: dict, nodes: Iterable[str]) -> bool:
 def derive_outcome(name: str, step: Step, facts: dict, phase: str = "") -> StepOutcome:
     """Return the outcome of a step on a node, from the facts that were read there after it.
 
-    :param phase: of a restart step; its first half has no other evidence than the file.
+    :param phase: The phase of a restart step. For the phase ``files``, only the written file is checked.
     """
     node = Node(name, facts)
     connected: dict[int, dict[str, bool]] = {}
@@ -198,21 +208,24 @@ def derive_outcome(name: str, step: Step, facts: dict, phase: str = "") -> StepO
 
 
 def compute_grace_period(by_node: Mapping[str, StepOutcome]) -> float:
-    """Return for how many seconds what a late step lacks may still come: where the answers took their time,
-    the nodes are slow."""
+    """Return how many more seconds to wait for the effects of a step that has timed out.
+
+    The period is twice the longest delivery time of the answers, because slow answers indicate slow nodes.
+    """
     return 2 * max((row.get("delivery_s") or 0.0 for row in by_node.values()), default=0.0)
 
 
 def is_only_late(failed: list[Finding], by_node: Mapping[str, StepOutcome]) -> bool:
-    """Tell whether nodes failed in a step only because its time was over before they saw its effect."""
+    """Return whether a step has failed, but on every failed node only because of a timeout."""
     rows = [by_node.get(item["data"].get("node", "")) for item in failed]
     return bool(failed) and all(row is not None and is_late(row) for row in rows)
 
 
 def is_tried(step: Step, by_node: Mapping[str, StepOutcome]) -> bool:
-    """Tell whether a step needs no test writes, or all nodes that took it in time have made them.
+    """Return whether a step's test writes were made, or the step needs none.
 
-    Facts cannot replace them.
+    Every node that loaded the new version in time must have made the test writes, and there must be at least
+    one such node. Facts that are gathered later cannot replace the test writes.
     """
     punctual = [outcome["seconds"] for outcome in by_node.values() if "version" in outcome["seconds"]]
     return not step.trial or (bool(punctual) and all("trial" in seconds for seconds in punctual))
@@ -224,6 +237,6 @@ def has_stalled(failed: Iterable[Finding]) -> bool:
 
 
 def find_missing_links(failed: list[Finding]) -> set[int]:
-    """Return the links that a failed step lacked, where it lacked nothing else."""
+    """Return the links that did not connect in a failed step; an empty set if anything else failed too."""
     links = [item["data"].get("links") or [] for item in failed]
     return set().union(*links) if all(links) else set()

@@ -1,6 +1,6 @@
 """Findings on storages that Proxmox VE reports as inactive. Pure.
 
-They are warnings and no checks of the checklist: no run can repair a storage.
+The findings are warnings, and not items of the exit checklist, because no run can repair a storage.
 """
 
 from __future__ import annotations
@@ -10,9 +10,10 @@ from pve_corosync.findings import Finding, found
 
 
 def check_storages(cluster: Cluster) -> list[Finding]:
-    """Return a warning for each inactive storage, and for each node that could not tell.
+    """Return a warning for each inactive storage, and for nodes that could not read their storages' state.
 
-    :param cluster: with the exit facts. A node without them, or without ``/etc/pve``, has no finding.
+    :param cluster: The cluster with its exit facts. A node without these facts, or without ``/etc/pve``, gets
+        no finding.
     """
     inactive: dict[str, list[str]] = {}
     unread: dict[str, list[str]] = {}
