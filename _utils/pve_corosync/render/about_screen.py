@@ -16,7 +16,7 @@ TASKS = {
     "Repeat one phase": "move_primary update_certs reload_services replicate",
     "Past runs": "journal report",
 }
-#: why a node reported no version.
+#: the labels for the reasons why a node reported no version.
 PROBLEM_LABELS = {"unreachable": "unreachable", "old": "older than 0.4.0, or not synced", "error": "error"}
 INDENT = 21
 
@@ -54,7 +54,7 @@ def _format_folders(report: Report) -> Block:
     lines = ["Files"]
     for name, path in folders.items():
         if path:
-            lines.append(f"  {name}".ljust(INDENT) + path)  # a path is copied, so it stays on one line
+            lines.append(f"  {name}".ljust(INDENT) + path)  # not wrapped, so that users can copy it
     return lines
 
 

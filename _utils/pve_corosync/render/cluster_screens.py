@@ -27,7 +27,7 @@ def format_status(report: Report) -> list[Block]:
     overview = ["active layout: " + (", ".join(report.get("in_force", [])) or no_layout)]
     overview += _format_traffic(report)
     overview += _format_next_outage(verdict)
-    # the average latency matters only to those who graph the metrics
+    # Hide this finding: the average latency matters only to users who graph the metrics.
     findings = [item for item in report.get("findings", []) if item["code"] != "latency-hidden"]
     if protection := report.get("protection"):
         overview += wrap_text(f"protection: {protection['text']}", "    ")
@@ -53,7 +53,10 @@ def format_status(report: Report) -> list[Block]:
 
 
 def _format_traffic(report: Report) -> Block:
-    """Render the links that Corosync sends on, if the cluster has more than one link, or one has delay."""
+    """Render which links Corosync sends on.
+
+    The line is omitted if the cluster has only one link, and no delay is reported for it.
+    """
     numbers: set[int] = set()
     for peers in filter(None, report.get("matrix", {}).values()):
         numbers.update(*peers.values())
@@ -67,7 +70,10 @@ def _format_traffic(report: Report) -> Block:
 
 
 def _format_next_outage(verdict: Verdict) -> Block:
-    """Render the effect of the next failure, unless the verdict is about that or something worse."""
+    """Render what one more failure would do to the cluster.
+
+    The text is omitted if the verdict itself is about that risk, or about something worse.
+    """
     if verdict.get("kind") not in ("healthy", "away", "unverified"):
         return []
     return wrap_text((verdict.get("next") or {}).get("text", ""), "    ")
@@ -89,7 +95,7 @@ def format_watch(report: Report) -> list[Block]:
 
 
 def _format_watch_history(watch: WatchStatus) -> Block:
-    """Render the watch's last check and last move, or a hint if it has never run a check."""
+    """Render the watch's last check and last failover or failback, or a hint if it has never checked."""
     lines = []
     if last_check := watch.get("last_check"):
         lines += wrap_text(f"last check: {last_check}", "    ")
@@ -119,7 +125,7 @@ def format_plan(report: Report) -> list[Block]:
 
 
 def _format_later_phases(report: Report) -> Block:
-    """Render a preview of the later phases."""
+    """Render a preview of the failover phases that follow the planned one."""
     lines = []
     for phase, text in (report.get("changes", {}).get("later") or {}).items():
         lines += wrap_text(f"then {phase}: {text}")
@@ -139,7 +145,8 @@ def format_apply(report: Report) -> list[Block]:
     if report.get("expected_loss_s"):
         blocks.append(screen_blocks.format_ha(report))
     if report.get("verdict", {}).get("kind") == "waiting":
-        # only the other nodes' commands are pending, and the layout cannot be reached without them
+        # The run only waits for the command to be typed on the other nodes. Omit the checklist, because the
+        # layout cannot be reached before that.
         blocks.append(screen_blocks.format_findings(report, ("error",)))
     else:
         blocks += [

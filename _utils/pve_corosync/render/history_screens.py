@@ -52,7 +52,10 @@ def _label_result(run: PastRun) -> str:
 
 
 def _shorten_command(run: PastRun) -> str:
-    """Return the function and its layout or member, or only the orchestration, which implies a layout."""
+    """Return a run's command in short form: the function, followed by its layout, node or guest.
+
+    For an orchestration, return only its name, which implies the layout.
+    """
     name = re.search(r"\borch\.\w+|(?<= corosync\.)\w+", run.get("command", ""))
     if operation := _describe_operation(run):
         return operation
@@ -60,7 +63,7 @@ def _shorten_command(run: PastRun) -> str:
 
 
 def _describe_operation(run: PastRun) -> str:
-    """Return what a run does to a member or a guest; "" if it is for a layout."""
+    """Return a run's operation and its node or guest, such as ``reboot pve1``; "" if it has neither."""
     return f"{run['does']} {run['node']}" if run.get("node") else ""
 
 
@@ -100,8 +103,9 @@ def _format_details(entry: dict[str, Any]) -> list[str]:
 def align_times(lines: Rows) -> list[dict[str, Any]]:
     """Return a run's journal entries with ``at`` in seconds since the start of the whole run.
 
-    Each phase counts its own seconds, and the wall clock gives the offsets between phases. The order survives
-    a clock that is set back: a phase never starts before the last entry of the previous one.
+    In the journal, ``at`` counts from the start of each phase. The offsets between the phases are taken from
+    the wall clock. In case that clock was set back, a phase never starts before the last entry of the
+    previous phase.
     """
     entries: list[dict[str, Any]] = []
     offset = 0.0
@@ -110,7 +114,8 @@ def align_times(lines: Rows) -> list[dict[str, Any]]:
         if entries and line["event"] == "begun":
             start = lines[0]["time"] - float(lines[0].get("at") or 0.0)
             offset = max(line["time"] - at - start, entries[-1]["at"])
-        elif entries and line["event"] == "outage":  # it comes from outside the phase, with another clock
+        elif entries and line["event"] == "outage":
+            # Use the wall clock: this entry is written outside the phase, so its ``at`` has another origin.
             at = entries[-1]["at"] - offset + max(0.0, line["time"] - entries[-1]["time"])
         entries.append(line | {"at": round(offset + at, 2)})
     return entries

@@ -36,7 +36,7 @@ def format_readiness(report: Report) -> list[Block]:
 
 
 def _format_unchecked(nodes: Mapping[str, Any]) -> Iterator[Block]:
-    """Render what could not be checked of the nodes that are ready."""
+    """Render the "Not checked" notes of the nodes that are ready for a reboot."""
     texts = [text for node in nodes.values() if node["ready"] for text in node.get("unchecked", ())]
     for text in dict.fromkeys(texts):
         yield wrap_text(text, "  ", "Not checked: ")

@@ -1,4 +1,7 @@
-"""Warnings that say the same of several nodes, as one line of a screen. The report keeps each. Pure."""
+"""Merging similar warnings about several nodes into one line on the screen. Pure.
+
+The report itself keeps every finding.
+"""
 
 from __future__ import annotations
 
@@ -8,15 +11,16 @@ from collections.abc import Collection, Sequence
 from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 
-#: ``{code: code of the finding on the same node that has the cause}``.
+#: ``{code of a consequence: code of its cause}``. A consequence is hidden if its node also has the cause.
 CONSEQUENCES = {"runtime-not-file": "runtime-version"}
 _ADDRESS = r"\d+(?:\.\d+){3}|[0-9a-f]*(?::[0-9a-f]*){2,7}"
 
 
 def merge_findings(findings: Sequence[Finding], nodes: Collection[str]) -> list[Finding]:
-    """Return the findings, with the first of each kind standing for the others.
+    """Return the findings, with each group of similar findings merged into its first finding.
 
-    Two are of a kind if they differ only in nodes and addresses. Errors stay, and so does each command.
+    Findings are similar if their texts and remedies differ only in node names and addresses. Errors are never
+    merged, and neither are findings with different commands.
     """
     name = rf"(?<![\w.])(?:{'|'.join(map(re.escape, sorted(nodes, key=len, reverse=True))) or '(?!)'})(?!\w)"
     present = {(item["code"], str(item["data"].get("node"))) for item in findings}

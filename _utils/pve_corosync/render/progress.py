@@ -47,7 +47,8 @@ def format_step_error(name: str, text: str) -> str:
 def format_step_outcome(name: str, seconds: dict[str, float], failures: list[str]) -> str:
     """Format the progress line for a node's outcome of a step.
 
-    :param seconds: of the outcome. :param failures: descriptions of its failures; [] on success.
+    :param seconds: ``{milestone: seconds since the start of the step}``, from the outcome.
+    :param failures: The descriptions of the step's failures on this node; empty on success.
     """
     milestones = ("connected", "quorate", "writable", "version")
     durations = sorted((value, key) for key, value in seconds.items() if key in milestones)
@@ -74,7 +75,8 @@ def summarize_plan(steps: Sequence[dict], quorum_lost: bool) -> str:
 def format_phase_result(report: Report) -> str:
     """Format the result of a phase for its progress line.
 
-    A checklist reports its own failures, and steps that remain once there is quorum are not a failure.
+    The prefix "FAILED" is omitted for a refusal, and for a failed checklist, which reports its own failures.
+    It is also omitted if the phase has restored quorum and left its remaining steps for later.
     """
     if report["summary"] == refusal(report.get("findings", []), report.get("force", [])):
         return refusal([])  # the report that follows gives the reason

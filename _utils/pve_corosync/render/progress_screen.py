@@ -15,7 +15,8 @@ SLOW_S = 20.0
 class ProgressScreen:
     """A writer of progress lines, each prefixed with the seconds that ``elapsed`` returns.
 
-    :param is_terminal: a line can be overwritten, so the title of a phase is shown while it runs.
+    :param is_terminal: Whether the output is a terminal. A line can then be overwritten, so the title of a
+        phase is shown while the phase runs.
     """
 
     def __init__(self, write: Callable[[str], None], elapsed: Callable[[], float], is_terminal: bool = False):
@@ -24,18 +25,18 @@ class ProgressScreen:
         self._is_terminal = is_terminal
         self._last_write = 0.0
         self._warnings: set[str] = set()
-        #: the title of the current phase, and whether no line has shown it yet.
+        #: the title of the current phase, and whether that title has yet to be printed.
         self._title = ""
         self._is_title_due = False
         #: whether details followed the phase's line, so that its result needs a new line.
         self._has_details = False
 
     def begin_phase(self, title: str) -> None:
-        """Start a phase. Its line comes with its plan or its result, or before its first detail."""
+        """Start a phase. Its title is printed later, with its plan or result, or before its first detail."""
         self._title = title
         self._is_title_due = True
         self._has_details = False
-        if self._is_terminal:  # the next line starts with this title too, and so covers it
+        if self._is_terminal:  # show the title now; the next line starts with it, and overwrites it
             self._write(_format_line(self.elapsed(), f"{title}:").splitlines()[0] + "\r")
 
     def end_phase(self, report: Report) -> None:
@@ -48,7 +49,7 @@ class ProgressScreen:
         self._write("\n")
 
     def show_plan(self, steps: Sequence[dict], quorum_lost: bool, rollback_layout: str = "") -> None:
-        """Show the plan of a phase, or that of its rollback to a layout."""
+        """Show a summary of a phase's steps, or of the rollback's steps if ``rollback_layout`` is given."""
         plan = progress.summarize_plan(steps, quorum_lost)
         if rollback_layout:
             self._show_detail(format_message("going-back/plan", layout=rollback_layout, plan=plan))

@@ -15,13 +15,14 @@ from pve_corosync.render.wrapping import format_command_lines, wrap_text
 from pve_corosync.report import BaseVerdict, Report
 from pve_corosync.texts import split_lines
 
-#: the program of each command among a report's next steps; the others are sentences.
+#: matches a Salt command in one of a report's next steps. A step without a match is a plain sentence.
 _SALT_PROGRAM = re.compile(r"\bsalt(-run|-call|-ssh)? ")
 
 #: a group of lines; blocks are separated by a blank line.
 Block = list[str]
 
-#: codes of the findings that a verdict already covers, with a command instead of a remark.
+#: the codes of findings that are hidden below a verdict, unless they are errors. The verdict says the same,
+#: and adds a command.
 COVERED_BY_VERDICT = ("no-quorum", "cluster-split", "redundancy-lost", "quorate-halves", *VERDICTS)
 
 
@@ -50,7 +51,7 @@ def format_report_verdict(report: Report, again: str = "") -> Block:
 
 
 def format_choice(report: Report) -> Block:
-    """Render why a preview is of its layout; a run has said that in its progress."""
+    """Render why a preview has chosen its layout. A real run has already printed that in its progress."""
     return wrap_text(report["choice"]) if report.get("choice") and not report.get("seconds") else []
 
 
@@ -73,7 +74,10 @@ def format_summary(report: Report) -> str:
 
 
 def _is_only_in_head(report: Report) -> bool:
-    """Return whether the headline covers the only finding, as for an error before any cluster is queried."""
+    """Return whether the report has no cluster, and its summary contains its only finding.
+
+    That is the case for an error that occurs before any cluster is queried.
+    """
     findings = report.get("findings", [])
     summary = report.get("summary", "")
     return not report.get("cluster") and len(findings) == 1 and findings[0]["text"] in summary
@@ -99,7 +103,10 @@ def has_only_verdict(report: Report) -> bool:
 
 
 def format_remedy(item: Finding, report: Report) -> str:
-    """Return a finding's remedy, with the argument that overrides it if the command takes that."""
+    """Return a finding's remedy, plus the ``force=`` argument if the finding is an error that can be forced.
+
+    Status and confirm take no ``force=``, so their remedies say that the argument belongs to a run.
+    """
     force = commands.argument("force", item["code"])
     if report.get("do") in ("status", "confirm"):
         return item["remedy"].replace(force, f"a run with {force}")
@@ -133,7 +140,7 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
             lines += format_command_lines(item["command"], "    -> ")
             continue
         for number, line in enumerate(split_lines(remedy)):
-            if line.startswith("  "):  # a command, as among the notes of a verdict
+            if line.startswith("  "):  # an indented line is a command, as in a verdict's notes
                 lines += format_command_lines(line, " " * 7)
             else:
                 lines += wrap_text(line, " " * 7, " " * 7 if number else "    -> ")
@@ -213,7 +220,10 @@ def _group_by_body(diffs: Iterable[tuple[str, str]]) -> dict[str, str]:
 
 
 def format_failure(text: str, report: Report, again: str) -> Block:
-    """Render a failure and the next command; after a refusal or rollback the remedy, not a retry."""
+    """Render a failure, followed by the command ``again`` that repeats the run.
+
+    After a refusal or a rollback, show the first error's remedy instead, if it has one.
+    """
     item = next(iter(errors(report.get("findings", []))), None)
     if (report.get("result") != "refused" and not report.get("back")) or not item or not item["remedy"]:
         return [*wrap_text(f"{text}. Go on:"), *format_command_lines(again)]

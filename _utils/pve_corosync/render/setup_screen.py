@@ -10,7 +10,7 @@ from pve_corosync.report import Report
 def format_setup(report: Report) -> list[Block]:
     """Show the result, the findings with their lines to copy, each cluster's fault, and the next steps."""
     blocks = [wrap_text(report["summary"])]
-    if report["result"] in ("test", "failed"):  # otherwise the progress has shown them
+    if report["result"] in ("test", "failed"):  # otherwise the progress output has listed these actions
         for row in report["done"]:
             blocks[0] += wrap_text(row["text"], "    ", "  ")
     for item in report["findings"]:

@@ -14,11 +14,12 @@ from pve_corosync.texts import clean
 
 #: the width of a state comment, which Salt indents by 14 columns.
 COMMENT_WIDTH = WIDTH - 14
-#: report keys that are copied into the short form.
+#: the report keys that :func:`shorten_report` copies.
 BRIEF_KEYS = ("cluster", "layout", "jid", "result", "retcode", "phases", "open")
-#: functions that report no changes; replication does not change the configuration.
+#: the runner functions whose states never report changes. Replication does not change the configuration.
 READ_ONLY_FUNCTIONS = ("replicate", "verify", "probe")
-#: comments in a test run, for phases that cannot be planned yet or are not checked.
+#: state comments for a phase that has not run: a test run cannot plan it yet, the run has stopped before it,
+#: or a test run does not check it.
 NOT_PLANNED_YET = "would follow; it is planned when the phases before it are done"
 STOPPED = "not carried out, because the run has stopped"
 NOT_CHECKED = "a test run does not ask for it"
@@ -38,13 +39,16 @@ def format_comment(report: Report) -> str:
             lines = format_pinned_layout(report.get("away")) + lines
         elif not problems:
             problems = [item for item in findings if item["severity"] == "warning"]
-        # what a refusal lists must all be mended; a change that has failed has one cause
+        # After a refusal, show every remedy, because all problems must be fixed. A change that failed midway
+        # has one cause, so show only the first advice.
         has_failed = has_failed_midway(report)
         has_advice = has_failed and bool(report.get("verdict"))
         for item in problems:
             lines += wrap_text(item["text"])
             if item["code"] == "alone-needs-all" and report.get("verdict"):
-                continue  # its remedy leads to the enforced layout, but the verdict ends the outage
+                # Omit this remedy: it leads to the layout that highstate enforces, whereas the verdict's
+                # command ends the outage.
+                continue
             if item["remedy"] and not has_advice:
                 command = item.get("command")
                 lines += (
@@ -58,10 +62,12 @@ def format_comment(report: Report) -> str:
 
 
 def format_pinned_layout(row: dict[str, Any] | None) -> Block:
-    """Return the notice that highstate keeps a pinned layout: since when, who set it, and the failback
-    command.
+    """Return the notice that highstate keeps the cluster on the layout of a failover.
 
-    :param row: the report's ``away``: the record from ``cluster.layouts.pinned_layout``, and the command.
+    The notice says who failed over and when, and gives the failback command.
+
+    :param row: The report's ``away``: the failover's record from ``cluster.layouts.pinned_layout``, plus the
+        failback command. None if the cluster is not failed over.
     """
     if not row:
         return []
@@ -161,11 +167,12 @@ def build_skipped_result(blocked: str) -> dict[str, Any]:
 def format_ending(report: Report) -> list[str]:
     """Return the closing lines of a phase: the cluster's state, or the remaining work and the next command.
 
-    :param report: its ``command`` finishes the orchestration.
+    :param report: The phase's report. Its ``command`` is the command that finishes the orchestration.
     """
     command = report.get("command", "")
     cluster = report.get("cluster", "")
-    if report.get("open") and not report.get("retcode"):  # shown last only if no later state runs
+    # ``open`` lists the remaining phases. These lines end the output only if no later state runs.
+    if report.get("open") and not report.get("retcode"):
         stopped = f"{cluster}: STOPPED HALF-WAY, not carried out: {', '.join(report['open'])}"
         return screen_blocks.format_failure(stopped, report, command)
     if report.get("verdict"):

@@ -56,7 +56,10 @@ def format_state_table(state: Sequence[dict], networks: dict[str, dict[str, str]
 
 
 def _split_columns(rows: Sequence[dict], networks: Sequence[str]) -> list[list[str]]:
-    """Return the columns of as many node tables as it takes to break no word; networks stay together."""
+    """Split the node table's columns into several tables, so that no cell has to be wrapped.
+
+    Each table starts with the node's name. If a split is needed, the networks start a new table.
+    """
     node, *others = rows[0]
 
     def is_fitting(columns: list[str]) -> bool:

@@ -12,7 +12,7 @@ from pve_corosync.report import ChecklistItem, DoneRow
 
 #: the minimum width to which a column is shrunk.
 MIN_COLUMN_WIDTH = 6
-#: display names of some checks; programs rely on their ``item``.
+#: display names of some checklist items. The ``item`` values themselves must stay, as programs rely on them.
 CHECK_LABELS = {
     "links exact": "no extra links",
     "one ring": "same ring ID",
@@ -89,7 +89,10 @@ def format_steps_table(steps: Sequence[dict]) -> list[str]:
 
 
 def summarize_wait(wait: dict) -> str:
-    """Summarize a step's wait conditions; the version, which every step awaits, is named only if alone."""
+    """Summarize what a step waits for.
+
+    Every step waits for the new config version, so the version is named only if there is nothing else.
+    """
     links = sorted(int(link) for link, pairs in wait.get("connected", {}).items() if pairs)
     parts = []
     if links:
@@ -162,7 +165,7 @@ def format_checklist_table(items: Sequence[ChecklistItem], fold_passed: bool = F
         if mark == "FAIL":
             text += f"; expected: {item['expected']}"
         lines += wrap_text(text, " " * (size + 8))
-    if unasked:  # all items of one checklist lack the same nodes
+    if unasked:  # the same nodes are unasked in every item, so the first item's list is enough
         labels = ", ".join(map(label_check, unasked))
         lines += wrap_text(f"?     {', '.join(unasked[0]['unasked'])} could not be asked: {labels}", " " * 6)
     if fold_passed and passed:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 WIDTH = 80
 _CURRENT_WIDTH = contextvars.ContextVar("width", default=WIDTH)
-#: a short command, which is never wrapped, even in text from a node or an older release.
+#: matches the short commands that must stay on one line, even inside text from a node or an older release.
 _COMMAND = re.compile(
     r"pillar='[^']*'|systemctl \w+ \S+|salt (?:-L )?\S+ \w+\.\w+(?: SHA256:\S+)?"
     r"|pvesr \w+ \S+ --\w+(?: 1\b)?"
@@ -38,7 +38,8 @@ def get_width() -> int:
 def wrap_text(text: str, indent: str = "", first: str = "") -> list[str]:
     """Wrap a text to the current width, without breaking words or commands.
 
-    :param indent: the prefix of continuation lines. :param first: the prefix of the first line.
+    :param indent: The prefix of continuation lines.
+    :param first: The prefix of the first line.
     """
     lines = textwrap.wrap(
         _COMMAND.sub(lambda match: match[0].replace(" ", "\0"), text),
@@ -70,7 +71,10 @@ def format_command_lines(command: str, title: str = "  ") -> list[str]:
 
 
 def remove_paragraph(text: str, lines: list[str]) -> str:
-    """Return a text without the paragraph that has these lines, however wrapped, unless it has no other."""
+    """Return ``text`` without the paragraph that has the same words as ``lines``, however it is wrapped.
+
+    If that is the only paragraph, return the text unchanged.
+    """
 
     def list_words(paragraph: str) -> list[str]:
         return [word for word in paragraph.split() if word != "\\"]
