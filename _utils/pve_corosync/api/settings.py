@@ -16,7 +16,7 @@ SETTINGS = {
     "gather_timeout": 5,  # how long each check waits for an unresponsive node
     "stage_timeout": 15,  # how long the nodes may take to check the files of all steps
     "step_margin": 3,  # how long the master waits for a node's answer after the step's deadline
-    # how long a poll for a step's outcome waits for the remaining nodes once the others have answered
+    # how long a poll for a step's outcome waits for more answers after the latest one, before it is repeated
     "answer_grace": 5,
     # how much longer the master polls for a step's outcome if a node's answer has not arrived
     "outcome_patience": 30,
