@@ -34,7 +34,7 @@ class Arbiter:
 
     def __init__(self, run: Procedure, wanted: QuorumDevice):
         self.run = run
-        self.minion = cast("str", wanted.minion)  # check_device refuses a device without one
+        self.minion = cast("str", wanted.minion)  # every caller passes a device with a minion
         self.host = wanted.host
 
     def _call(self, function: str, kwarg: dict, wait: float = WAIT) -> Any:

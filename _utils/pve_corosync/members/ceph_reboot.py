@@ -63,7 +63,8 @@ def _has_ceph(facts: Any) -> bool:
 def wait_until_stoppable(run: Procedure, node: str, patience: float) -> None:
     """Wait until Ceph has recovered from the previous node's reboot, and tolerates losing this node.
 
-    A timeout raises no error, because the readiness check that follows refuses the reboot.
+    A timeout raises no error. The readiness check that follows refuses the reboot, unless the operator has
+    forced the Ceph finding.
     """
     started = run.backend.elapsed()
     announced = ""

@@ -2,8 +2,9 @@
 
 The service corosync-qdevice is started after every Corosync daemon has loaded the ``device`` section, and
 stopped after the section is gone. Corosync expects the device's vote for as long as it runs with the section,
-so a single node would lose quorum if the service stopped first (measured with 3.1.9). Without the section,
-the service exits by itself, but stays registered with Corosync. That registration must be removed.
+so the survivor of two nodes would lose quorum if the service stopped first (votequorum.c; measured with
+3.1.9). Without the section, the service exits by itself, but stays registered with Corosync. That
+registration must be removed.
 
 Facts (corosync-qdevice(8), votequorum.c, pvecm(1)): the ffsplit algorithm gives its single vote to one half
 of a cluster, and needs one vote per node; corosync does not start with both a device and two_node; the
@@ -45,7 +46,7 @@ from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import plan_request, select_active_layout
 
 QDEVICE = "corosync-qdevice"
-#: seconds to wait for the device's vote to appear or disappear. The arbiter was measured to vote after 4 s.
+#: seconds to wait for the device's vote to appear or disappear. The arbiter was measured to vote within 4 s.
 VOTE_S = 40
 
 

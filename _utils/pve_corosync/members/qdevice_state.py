@@ -139,7 +139,10 @@ def _check_manual_setup(view: Topology, layout: Layout, wanted: QuorumDevice) ->
 
 
 def _find_start_blockers(cluster: Cluster, settings: dict[str, str | None]) -> list[next_boot.StartReason]:
-    """Return the reasons why Corosync would not start with these settings, except those it has already."""
+    """Return the reasons why Corosync would not start with these settings.
+
+    Reasons that also apply to the current corosync.conf are omitted.
+    """
     if not cluster.base:
         return []
     document = cluster.document()

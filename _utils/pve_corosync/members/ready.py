@@ -1,8 +1,8 @@
 """Reboot readiness of a node: the effect on the other nodes, its guests and itself. Pure.
 
 A reboot takes minutes. The other nodes keep quorum if their votes suffice without the node (votequorum.c). A
-node with armed HA that loses quorum resets itself after 60 s (``cluster.ha``). If a check lacks a fact
-because no node reported it, that also blocks the reboot.
+node with armed HA that loses quorum resets itself after 60 s (``cluster.ha``). The reboot is also
+blocked if a node does not report a fact that a check needs.
 """
 
 from __future__ import annotations
@@ -354,7 +354,7 @@ class _RebootChecks(NodeChecks):
     def _check_links(self) -> Check:
         """Report the links that are down. This never blocks a reboot.
 
-        These links cost no node its quorum now, but the next failure might.
+        Quorum has a check of its own. The links are shown because one more failure might cost quorum.
         """
         view = Topology(self.cluster)
         if not (down_pairs := view.dead()):

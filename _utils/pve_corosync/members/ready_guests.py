@@ -54,7 +54,7 @@ class Guest:
     name: str
     runs: bool
     onboot: bool  #: whether the guest starts when the node boots
-    ids: Sequence[str] | None = None  #: its SMBIOS UUID and MAC addresses
+    ids: Sequence[str] | None = None  #: the guest's SMBIOS UUID and MAC addresses
 
     @property
     def service(self) -> str:
@@ -253,7 +253,7 @@ class GuestChecks(NodeChecks):
     def list_moving(self) -> list[str]:
         """Return the services that HA is moving from or to the node."""
         ha = self.ha
-        if not ha or self.maintenance:  # in maintenance mode, the run itself waits for the moves
+        if not ha or self.maintenance:  # with the option ``maintenance``, the run waits for the moves
             return []
         moving = [name for name, state in ha.services.items() if state in MOVING]
         return moving + [name for name in ha.unsettled or () if name not in ha.services]

@@ -1,7 +1,7 @@
 """Rolling reboot: one node at a time, each only if the cluster tolerates it.
 
-The run installs no packages, and migrates no guest itself. HA moves its guests away beforehand, and the node
-is rebooted only after the run has seen that they have left.
+The run installs no packages, and migrates no guest itself. If HA has to move its guests away, the node is
+rebooted only after the run has seen that they have left.
 """
 
 from __future__ import annotations
@@ -478,7 +478,9 @@ class OutageDetector:
         return command if self.diagnosis["kind"] in NO_QUORUM and "corosync." in command else ""
 
     def check(self, awaited: Collection[str]) -> None:
-        """Raise :class:`Stopped` if an outage that began during the run has lasted :data:`OUTAGE_S`.
+        """Raise :class:`Stopped` if a new outage has lasted :data:`OUTAGE_S`.
+
+        An outage is new unless status already recommended the same command when this detector was created.
 
         :param awaited: The minions whose answers the run is waiting for. While there are any, nothing is
             checked.
@@ -504,7 +506,7 @@ def _check_links(run: Procedure, node: str) -> list[ChecklistItem]:
 def _check_membership(cluster: Cluster, name: str) -> ChecklistItem:
     """Return a checklist item for whether the node has quorum and sees all other quorate nodes.
 
-    Unlike the other items, this one must pass even if the node was no member before the reboot.
+    Unlike an item of the exit checklist, this item must pass even if it would have failed before the reboot.
     """
     node = cluster.node(name)
     nodes = cluster.answered.values()

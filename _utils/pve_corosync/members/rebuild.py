@@ -219,7 +219,7 @@ def _remove_old_entry(run: Procedure, join: Join) -> None:
 
 
 def _admit_addresses(run: Procedure, join: Join, cluster: Cluster) -> None:
-    """Open the members' firewalls for those of its pillar addresses that the joining node has now.
+    """Open the members' firewalls for each address that the joining node has both now and in the pillar.
 
     The node may have had other addresses before it was reinstalled.
     """
@@ -271,9 +271,10 @@ def _join(run: Procedure, join: Join, text: str) -> None:
 def _has_joined(run: Procedure, join: Join) -> bool:
     """Return whether the node joined despite pvecm's error, and finish the join if it did.
 
-    The new nodelist entry can cost a member its quorum, and the member's pmxcfs then leaves its Corosync
-    process group. Corosync may be quorate again some seconds before pmxcfs is back. Whatever pvecm writes
-    meanwhile is lost, and the node's certificate then does not match its key (seen in the lab).
+    The new nodelist entry can cost a member its quorum. If a write is under way at that moment, the member's
+    pmxcfs leaves its Corosync process group (CPG; dcdb.c). Corosync may be quorate again some seconds before
+    pmxcfs has rejoined the group. Whatever pvecm writes meanwhile is lost, and the node's certificate then
+    does not match its key (seen in the lab).
     """
     node = join.node
     cluster = run.observe_cluster()

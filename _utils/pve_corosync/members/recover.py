@@ -38,8 +38,9 @@ from pve_corosync.tools.guests import PROGRAMS
 from pve_corosync.tools.storage import is_allowed
 from pve_corosync.verification.guest_disks import format_recovery, format_step, list_words
 
-#: seconds for HA to stop a guest. HA may first have to finish two attempts to start the guest, and each
-#: attempt waits up to 300 s for a missing disk (ZFSPoolPlugin.pm).
+#: seconds for HA to stop a guest. HA does not stop a guest while a start of that guest is running (LRM.pm),
+#: and a start waits up to 300 s for a missing disk (ZFSPoolPlugin.pm). The limit allows for two starts,
+#: because HA by default repeats a failed start once.
 STOP_S = 660
 #: seconds for HA to start a guest, which takes several of its rounds of 10 s.
 START_S = 180
@@ -192,9 +193,9 @@ def _is_gone(node: str, cluster: Cluster) -> bool:
 def _check_failback(
     loss: DiskLoss, survey: GuestSurvey, cluster: Cluster, writers: list[str], again: str
 ) -> list[Finding]:
-    """Return a finding if HA would move the recovered guest to yet another node, slowly or in vain.
+    """Return a finding if HA would move the recovered guest off its new node, and that may be slow or fail.
 
-    A move that costs no more than a restart of the guest is not reported.
+    A move that is known to cost no more than a restart of the guest is not reported.
 
     :param again: The command that repeats this recovery.
     """
@@ -218,8 +219,9 @@ def _check_failback(
     else:
         variant = "" if move.is_blocked else "slow"
         program = PROGRAMS[inventory["guests"][loss.guest]["folder"]]
-        # Sleep first: the node's HA agent (LRM) stops a disabled guest again, until the manager's next round
-        # has told it to ignore the guest.
+        # This start follows the requests ``disabled`` and ``ignored``, and must wait for the HA manager's
+        # next round, which drops the ignored service. Until then, the node's HA agent (LRM) would stop the
+        # guest again (``next_state_stopped`` in Manager.pm).
         start = commands.salt(
             [cluster.get_minion(holder)], f"cmd.run 'sleep 30 && {program} start {loss.guest}'"
         )
@@ -238,7 +240,7 @@ def _check_prediction(inventory: Inventory, vmid: str) -> list[Finding]:
 
 
 def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, writers: list[str]) -> None:
-    """Move the guest's configuration to ``holder``, once HA and all tasks have let go of the guest.
+    """Move the guest's configuration to ``holder``, once HA and the old node's tasks have let go of it.
 
     :param writers: The nodes with quorum, in the same order as for the first inventory. The same node must
         answer again, because different releases describe a guest differently.
