@@ -22,9 +22,9 @@ NO_DEVICE_VOTE = "qdevice-mute"
 def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistItem], list[Finding]]:
     """Return the exit checklist, and warnings about the failures that it accepts.
 
-    A link may be down if no pair of nodes depends on it, and a quorum device may give no vote. Without
-    ``full``, a node may also lack ``/etc/pve``. The phases after the links must not be held up by an arbiter
-    or by such a node.
+    A link may be down if it is optional or not on the primary network, and every pair of nodes has another
+    link. A quorum device may give no vote. Without ``full``, a node may also lack ``/etc/pve``. The phases
+    after the links must not be held up by an arbiter or by such a node.
 
     :param cluster: The cluster, viewed against the layout to check.
     :param full: Whether to include the items of the phases after the links; see ``checklist.attach``. Only

@@ -40,8 +40,8 @@ def list_ring_ids(before: Cluster, rounds: list[Round], after: Cluster) -> list[
 def measure_recovery(rounds: list[Round]) -> dict[str, float]:
     """Return when all nodes had become quorate and writable, in seconds since the start of the run.
 
-    A node measures from the moment at which it receives the step, so ``delivery_s``, the time that the call
-    spent in transit, is added.
+    A node measures from the moment at which it receives the step, so ``delivery_s`` is added: the time that
+    the call and its answer spent in transit.
 
     :returns: ``{"quorate": seconds, "writable": seconds}``. A key is present only if all nodes reported it in
         the same step. The value is from the first such step, or from the last such step in which quorum was

@@ -70,7 +70,8 @@ def _advise_on_ha(world: World, node: Node) -> list[str]:
 def _advise_on_migration(_world: World, node: Node) -> list[str]:
     """Return the remedy for a wrong migration network in datacenter.cfg.
 
-    A run changes that setting only if it names the network that the run moves away from.
+    A run replaces that setting only if it names a network that the run moves away from, and a failback
+    restores the old value. No run corrects any other value.
     """
     return [format_message("by-hand/migration")] if node.exit.get("migration") else []
 

@@ -210,7 +210,8 @@ def derive_outcome(name: str, step: Step, facts: dict, phase: str = "") -> StepO
 def compute_grace_period(by_node: Mapping[str, StepOutcome]) -> float:
     """Return how many more seconds to wait for the effects of a step that has timed out.
 
-    The period is twice the longest delivery time of the answers, because slow answers indicate slow nodes.
+    The period is twice the longest time that a node's call and answer spent in transit (``delivery_s``),
+    because slow answers indicate slow nodes.
     """
     return 2 * max((row.get("delivery_s") or 0.0 for row in by_node.values()), default=0.0)
 
