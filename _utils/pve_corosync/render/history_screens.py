@@ -54,7 +54,7 @@ def _label_result(run: PastRun) -> str:
 def _shorten_command(run: PastRun) -> str:
     """Return a run's command in short form: the function, followed by its layout, node or guest.
 
-    For an orchestration, return only its name, which implies the layout.
+    For an orchestration without a node or guest, return only its name, which implies the layout.
     """
     name = re.search(r"\borch\.\w+|(?<= corosync\.)\w+", run.get("command", ""))
     if operation := _describe_operation(run):

@@ -11,7 +11,8 @@ from collections.abc import Collection, Sequence
 from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 
-#: ``{code of a consequence: code of its cause}``. A consequence is hidden if its node also has the cause.
+#: ``{code of a consequence: code of its cause}``. A consequence is hidden if its node also has the cause,
+#: unless the consequence is an error.
 CONSEQUENCES = {"runtime-not-file": "runtime-version"}
 _ADDRESS = r"\d+(?:\.\d+){3}|[0-9a-f]*(?::[0-9a-f]*){2,7}"
 

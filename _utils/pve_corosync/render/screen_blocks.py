@@ -124,7 +124,8 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
     lines = []
     for item in merge_findings(report.get("findings", []), [row["node"] for row in report.get("state", ())]):
         is_error = item["severity"] == "error"
-        is_task = item["code"] == TASK_AT_RISK  # the run's next try will not know of it
+        # Always show a task that is at risk, because a repeated run will no longer know of that task.
+        is_task = item["code"] == TASK_AT_RISK
         if not (is_task or item["severity"] in severities) or (item["code"] in covered and not is_error):
             continue
         if item["code"] == "run-busy" and is_waiting:
