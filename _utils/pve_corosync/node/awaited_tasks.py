@@ -1,4 +1,7 @@
-"""The work that a restart of pve-cluster on this node would break; ``cluster.task_wait`` has the reasons."""
+"""Finding and waiting for the tasks on this node that a restart of pve-cluster would break.
+
+``cluster.task_wait`` explains what would happen to each kind of task.
+"""
 
 from __future__ import annotations
 
@@ -27,9 +30,10 @@ log = logging.getLogger(__name__)
 
 
 class LocalTaskWait:
-    """All waits of a highstate's move of the names; ``run.task_wait`` has those of a run.
+    """Waits for this node's tasks while a highstate moves the node names. Runs use ``run.task_wait``.
 
-    :param limit: seconds for them together; None if pve-cluster will not restart.
+    :param limit: The seconds that all waits may take together. None means that pve-cluster will not restart,
+        so no task is waited for.
     """
 
     def __init__(self, layout: Layout, force: Collection[str], limit: float | None) -> None:
@@ -40,7 +44,11 @@ class LocalTaskWait:
         self.notes: list[str] = []
 
     def await_tasks(self) -> None:
-        """:raises files.Failed: a task has outlasted the wait of a planned move."""
+        """Wait until no task is left that a restart of pve-cluster would break, or the time is used up.
+
+        :raises files.Failed: the time is used up, and the move is a planned change. A move away from a failed
+            network only adds a note.
+        """
         begun = time.monotonic() - self.waited_s
         while busy := self._list_tasks():
             by_node = {files.host(): busy}
@@ -66,7 +74,10 @@ class LocalTaskWait:
         return [task for task in busy if task["kind"] in self.kinds]
 
     def _has_network_failed(self) -> bool:
-        """Return whether a peer is unreachable on the network of this node's name, or on one that is left."""
+        """Return whether a peer is unreachable on the current primary network, or on an abandoned one.
+
+        A network is abandoned if this node's address on it is among the layout's ``abandoned_addresses``.
+        """
         guard = primary_network.build_guard((), ())
         left = {guard.published.get(guard.node), *self.layout.abandoned_addresses}
         networks = (
@@ -76,7 +87,7 @@ class LocalTaskWait:
 
 
 def list_awaited_tasks(kinds: Collection[str]) -> list[AwaitedTask]:
-    """Return the work of some kinds on this node. A migration or a backup that hangs is none."""
+    """Return this node's running tasks of the given kinds, except for migrations and backups that hang."""
     if not kinds:
         return []
     table = ProcessTable()
@@ -121,9 +132,10 @@ def _find_backups(table: ProcessTable) -> dict[Process, Transfer]:
 
 
 def _ask_source(receiver: Process, guest: str) -> dict[str, str]:
-    """Return ``{UPID: VMID}`` of the migrations that may have started an import or a tunnel.
+    """Ask the source node for the migrations that may have started a disk import or a tunnel on this node.
 
-    The receivers of a migration that was cut off outlive it by hours.
+    The local process does not prove that a migration is running: after a network cut, it outlives its
+    migration by hours. The result is ``{UPID: VMID}``.
     """
     login = transfers.read_login(receiver)
     source = login and transfer_peers.find_member(login["from"])

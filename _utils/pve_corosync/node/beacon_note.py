@@ -1,4 +1,7 @@
-"""The file in which the beacon notes the past of this node's links, in seconds since the boot."""
+"""The file in which the beacon stores the recent history of this node's links.
+
+Its times are in seconds since the boot.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from pve_corosync.cluster.response_schemas import FLAP_PINGS, LOST_PINGS, number
 from pve_corosync.node import files, stored_records
 
 NOTE = f"{files.RUN_DIR}/watch.json"
-#: seconds for which a note's uptimes count, and its faults.
+#: the maximum age of the file in seconds: for using the links' uptimes, and for using their faults.
 UPTIMES_S = 75
 FAULTS_S = 15
 _FORM = {
@@ -22,16 +25,19 @@ _FORM = {
 
 
 def record_look(history: LinkHistory, look: dict[str, Any], now: float) -> dict[str, Any]:
-    """Add a look to a history, store the new note, and return it as :func:`read_note` does."""
+    """Add a reading of the links to the history, store its summary, and return that like :func:`read_note`.
+
+    :param look: The beacon's latest result of ``corosync_look.look``.
+    """
     history.add_look(look, now)
     note = history.summarize() | {"at": now}
-    with contextlib.suppress(OSError):  # without it, the master only waits longer
+    with contextlib.suppress(OSError):  # without the file, the master only waits longer
         files.write_json(files.path(NOTE), note)
     return _interpret_note(note, now)
 
 
 def read_note(now: float) -> dict[str, Any]:
-    """Return what ``corosync.link_history`` does."""
+    """Return the stored link history, as ``corosync.link_history`` describes it; {} if missing or too old."""
     with contextlib.suppress(OSError):
         if (note := stored_records.read(files.path(NOTE), _FORM)) and 0 <= now - note["at"] <= UPTIMES_S:
             return _interpret_note(note, now)

@@ -1,4 +1,4 @@
-"""This node's present boot: how long it has lasted, and what has become of Corosync in it."""
+"""This node's current boot: its uptime, and how Corosync has started or exited since then."""
 
 from __future__ import annotations
 
@@ -21,18 +21,21 @@ def read_uptime_files() -> str:
 
 
 def read_boot_time() -> float | None:
-    """Return when this boot began by the clock as it is set now; None if that is not known."""
+    """Return the time of the boot in seconds since the epoch, by the current clock; None if unknown."""
     uptime = boot.parse_uptime(read_uptime_files())
     return None if uptime is None else time.time() - uptime
 
 
 def has_changed_since_start(path: str) -> bool:
-    """Return whether a file was written after Corosync started. ``scp -p`` keeps its mtime, not its ctime."""
+    """Return whether a file was written after Corosync started.
+
+    The file's ctime is compared, because ``scp -p`` preserves the old mtime.
+    """
     with contextlib.suppress(OSError):
         return os.stat(files.path(path)).st_ctime > os.stat(files.path(PID_FILE)).st_mtime
     return False
 
 
 def has_quit_on_old_file() -> bool:
-    """Return whether Corosync's last start in this boot ended on an outdated corosync.conf."""
+    """Return whether Corosync, at its last start since the boot, exited because its config was outdated."""
     return boot.has_quit_on_old_file(subprocesses.run(boot.LOG_COMMAND, timeout=LOG_TIMEOUT_S).out)

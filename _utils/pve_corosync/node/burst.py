@@ -1,8 +1,9 @@
 """Measure packet loss to the other nodes with a burst of ICMP echoes (RFC 792, RFC 4443).
 
-The peer's kernel answers, so a busy node loses none, and a peer needs neither this project nor a call. A
-sound path takes milliseconds. ARP would pass a firewall, but switches shut down a port that sends much of it.
-Where echoes are filtered, ``run/exchange.py`` measures instead.
+The peer's kernel answers the echoes. So a busy peer loses none, and the peer needs neither this project's
+code nor a Salt call. Measuring a healthy path takes milliseconds. ARP would pass a firewall, but switches
+shut down a port that sends many ARP requests. If a firewall drops echoes, ``run/exchange.py`` measures
+instead.
 """
 
 from __future__ import annotations
@@ -22,20 +23,23 @@ from pve_corosync.tools.packets import FIRST_ANSWER_S, PORTS, SIZES
 
 #: bytes of a small packet, with its IP header.
 SMALL = 100
-#: the echoes that find out whether a peer answers at all, and the seconds between two of them.
+#: the number of echoes that test whether a peer answers at all, and the seconds between two of them.
 GREETINGS = 12
 GREETING_S = 0.006
-#: the groups of three small packets and a large one: at first, and if any of those was lost.
+#: the length of a burst, in groups of three small packets and a large one. The full burst follows only if the
+#: quick burst has lost a packet.
 QUICK_GROUPS = 10
 FULL_GROUPS = 25
-#: the packets of each size that look for the largest one that passes.
+#: the number of packets of each size in the search for the largest size that passes.
 SIZE_TRIES = 4
-#: seconds between two packets of the full burst, and to wait for the last replies beyond the round trip.
+#: seconds between two packets of the full burst, and seconds to wait for the last replies in addition to the
+#: round-trip time.
 PAUSE_S = 0.002
 LINGER_S = 0.1
 #: if this many packets at the end get no reply, the path was cut, or a filter limits the rate of echoes.
 TAIL = 24
-#: how often two replies must follow a lost one in an unpaced burst. A rate limit cannot recover there.
+#: Loss counts as random if, in a burst without pauses, a lost packet is followed by two replies this many
+#: times. A rate limit cannot cause that pattern, because it has no time to recover in such a burst.
 RECOVERIES = 3
 
 #: Linux's socket options that Python does not name (socket(7), ip(7), ipv6(7)).
@@ -43,7 +47,7 @@ SO_TIMESTAMP = 29
 SO_RCVBUFFORCE = 33
 IP_MTU = 14
 IPV6_MTU = 24
-#: room for all replies while this process waits for a processor.
+#: bytes of a socket's receive buffer. It must hold all replies while this process waits for a CPU.
 BUFFER = 4 << 20
 _HEADER = struct.Struct("!BBH2sH")
 _TIMEVAL = struct.Struct("ll")
@@ -54,7 +58,8 @@ def start_bursts(name: str, networks: Iterable[dict[str, str]]) -> Callable[[], 
 
     An address that does not answer is left out.
 
-    :param name: this node. :param networks: ``{node: address}`` of each.
+    :param name: This node's name.
+    :param networks: One ``{node: address}`` for each network to measure.
     """
     sources: dict[str, str] = {}
     for addresses in networks:
@@ -71,15 +76,17 @@ def _measure_path(source: str, peer: str) -> Burst | None:
     with contextlib.suppress(OSError), contextlib.closing(Echo(source, peer)) as echo:
         if echo.greet() and (result := measure(echo.send, read_route_mtu(source, peer))):
             return result | {"round_trip_ms": round(1000 * echo.fastest_s, 2)}
-    return None  # silence, no such address, no route, or no permission
+    return None  # no reply, the source address is missing, no route, or no permission
 
 
 def measure(send: Callable[[Sequence[int], float], list[bool]], mtu: int) -> Burst | None:
-    """Return the loss and the size limit of a path that has answered; None if it stops answering.
+    """Return a path's packet loss and its limit on the packet size; None if the peer stops answering.
 
-    Only the full burst counts if the quick one loses packets, so a single blip is no loss.
+    If the quick burst loses packets, a longer burst follows, and only that one is counted. A single brief
+    disturbance therefore does not count as loss.
 
-    :param send: sends packets of some sizes with a pause between them, and returns which were answered.
+    :param send: A function that sends one packet of each given size, with the given pause between them, and
+        returns for each packet whether it was answered.
     """
     limit = None
     sizes = [SMALL, SMALL, SMALL, mtu] * QUICK_GROUPS
@@ -123,7 +130,8 @@ class Echo:
             self.sock = socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6)
         try:
             self.sock.setblocking(False)
-            self.sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMP, 1)  # a busy node reads its replies late
+            # Let the kernel timestamp the replies, because a busy node reads them late.
+            self.sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMP, 1)
             self.sock.bind((source, 0))
             self.sock.connect((peer, 0))
         except OSError:
@@ -135,7 +143,10 @@ class Echo:
         self.sock.close()
 
     def greet(self) -> bool:
-        """Return whether the peer answers. Silence costs less time than the facts' other queries."""
+        """Return whether the peer answers at all.
+
+        The wait is shorter than the other queries of ``corosync.facts``, so a silent peer delays nothing.
+        """
         for _attempt in range(GREETINGS):
             self._request(SMALL)
             self._receive(GREETING_S, lambda: bool(self.answered))
@@ -158,14 +169,14 @@ class Echo:
         # The padding is zeros, so the checksum is that of the header. For IPv6 the kernel computes it.
         checksum = -((kind << 8) + int.from_bytes(self.identifier, "big") + self.sent) % 0xFFFF
         header = _HEADER.pack(kind, 0, checksum, self.identifier, self.sent)
-        select.select([], [self.sock], [], LINGER_S)  # a full send buffer is no loss
+        select.select([], [self.sock], [], LINGER_S)  # a full send buffer must not count as packet loss
         self.sent_at[self.sent] = time.time()
         self.sent += 1
         with contextlib.suppress(OSError):
             self.sock.send(header.ljust(size - ip_header, b"\0"))
 
     def _receive(self, seconds: float, is_complete: Callable[[], bool]) -> None:
-        """Read replies for some time. Those that have arrived count however late this process reads them."""
+        """Read replies until all are there or the time is up. Replies in the buffer count even after that."""
         end = time.monotonic() + seconds
         while not is_complete() and select.select([self.sock], [], [], max(0, end - time.monotonic()))[0]:
             with contextlib.suppress(OSError, LookupError, struct.error):  # an ICMP error, or a stray packet
@@ -179,7 +190,10 @@ class Echo:
 
 
 def read_route_mtu(source: str, peer: str) -> int:
-    """Return the largest packet that the kernel sends in one piece. A router's report lowers it."""
+    """Return the size of the largest packet that the kernel sends to a peer without fragmenting it.
+
+    A router's report that a packet was too big lowers this size.
+    """
     is_ipv4 = ip.family(source) == "ipv4"
     option = (socket.IPPROTO_IP, IP_MTU) if is_ipv4 else (socket.IPPROTO_IPV6, IPV6_MTU)
     with socket.socket(socket.AF_INET if is_ipv4 else socket.AF_INET6, socket.SOCK_DGRAM) as sock:
@@ -189,6 +203,6 @@ def read_route_mtu(source: str, peer: str) -> int:
 
 
 def enlarge_buffer(sock: socket.socket) -> None:
-    """Give a socket :data:`BUFFER`, which only root may do."""
+    """Enlarge a socket's receive buffer to :data:`BUFFER` bytes. Without root privileges, do nothing."""
     with contextlib.suppress(PermissionError):
         sock.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, BUFFER)

@@ -1,4 +1,7 @@
-"""The check that ends a step on this node once its carrier has failed (``cluster/networks/carrier.py``)."""
+"""Aborting a step on this node if its *carrier* fails: the network on which Corosync sends meanwhile.
+
+``cluster/networks/carrier.py`` decides whether the carrier has failed.
+"""
 
 from __future__ import annotations
 
@@ -13,12 +16,12 @@ from pve_corosync.cluster.step_outcome import CARRIER_FAILED
 from pve_corosync.node import daemon, files, ping, sampler, subprocesses, write_guard
 from pve_corosync.tools import corosync
 
-#: ``[run, number]`` of the last step that a master has given up.
+#: the file with ``[run ID, step number]`` of the last step that the master has aborted.
 GIVEN_UP = f"{files.RUN_DIR}/given-up.json"
 
 
 class CarrierFailed(files.Failed):
-    """A step hangs because its packets do not get through."""
+    """A step was aborted, because Corosync's packets do not reach all nodes."""
 
     code = CARRIER_FAILED
 
@@ -27,16 +30,22 @@ class CarrierFailed(files.Failed):
 
 
 def give_up_step(txn: str, number: int) -> None:
-    """Have a step end at its next check, because its network has failed elsewhere."""
+    """Make a running step abort at its next check, because the master has found that its network failed."""
     files.write_json(files.path(GIVEN_UP), [txn, number])
 
 
 @contextlib.contextmanager
 def watching_carrier(name: str, carrier: Mapping[str, str], txn: str = "", number: int = 0) -> Iterator[None]:
-    """End the commands of a block if the carrier fails, the master gives up, or a guard stops the run.
+    """Abort the commands inside the ``with`` block as soon as the step cannot succeed.
 
-    :param name: this node. :param carrier: ``{node: address}``; empty if the step has none.
-    :param txn, number: the run and its step.
+    That is the case if the carrier network fails, the master aborts the step, or the write guard stops the
+    run.
+
+    :param name: This node's name.
+    :param carrier: ``{node: address}`` of the network on which Corosync sends during the step. If it is
+        empty, no network is checked.
+    :param txn: The ID of the run.
+    :param number: The number of the step.
     """
     began = time.monotonic()
 
@@ -56,7 +65,7 @@ def watching_carrier(name: str, carrier: Mapping[str, str], txn: str = "", numbe
         check_run()
         if time.monotonic() < due:
             return
-        with subprocesses.interruptible(check_run):  # or its commands would call it again
+        with subprocesses.interruptible(check_run):  # otherwise the probe's commands would call check() again
             last = _probe_carrier(name, carrier)
             if has_failed([*(row for row in samples if row.at < last.at), last], carrier):
                 raise CarrierFailed(time.monotonic() - began)
@@ -68,7 +77,8 @@ def watching_carrier(name: str, carrier: Mapping[str, str], txn: str = "", numbe
 
 def _probe_carrier(name: str, carrier: Mapping[str, str]) -> Sample:
     sample = sampler.add_bursts(sampler.take_sample(), name, carrier)
-    if not is_cut_off(sample.node, carrier):  # or a firewall drops the echoes
+    # A peer that looks cut off is also pinged below, because a firewall may merely drop the echoes.
+    if not is_cut_off(sample.node, carrier):
         return sample
     addresses = daemon.parse_output(corosync.ip_addresses, daemon.query("addresses")["addresses"])
     pings = ping.ping_all(Node(name, {"addresses": addresses}), [dict(carrier)])

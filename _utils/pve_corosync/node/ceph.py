@@ -14,8 +14,8 @@ from pve_corosync.tools import ceph
 from pve_corosync.tools.corosync import OutputError
 
 CONF = "/etc/pve/ceph.conf"
-#: the OSDs on which a run has set ``noout``. It is a file of its own beside HA's undo note, because a master
-#: of an earlier release rejects the facts of a node that has an unknown entry in that one.
+#: the file that lists the OSDs on which a run has set ``noout``. It is separate from HA's undo record,
+#: because a master of an earlier release rejects a node's facts if that record has an unknown entry.
 UNDO = f"{files.STATE_DIR}/undo-ceph.json"
 #: seconds for one command; an election of the monitors delays the answer by about five.
 TIMEOUT_S = 12.0
@@ -24,7 +24,7 @@ RECHECK_TIMEOUT_S = 2.0
 
 
 def survey() -> dict[str, Any]:
-    """Return the state of this node's daemons."""
+    """Return the state of this node's Ceph daemons."""
 
     def run_all(commands: dict[str, list[str]]) -> dict[str, subprocesses.Result]:
         return subprocesses.run_all({key: _build_command(args) for key, args in commands.items()}, TIMEOUT_S)
@@ -36,16 +36,18 @@ def read_undo_record() -> list[str]:
     """Return the OSDs from which ``noout`` still has to be removed."""
     try:
         note = stored_records.read(files.path(UNDO), {"noout!": [response_schemas.text]})
-    except OSError:  # it must not keep the node from reporting its facts
+    except OSError:  # an unreadable file must not keep the node from reporting its facts
         return []
     return note["noout"] if note else []
 
 
 def drop_removed_flags() -> None:
-    """Take the OSDs out of the note whose flag somebody has removed: a later flag is the operator's.
+    """Remove from the undo record the OSDs that no longer have ``noout``.
 
-    Ceph may not answer in an outage, so it is asked briefly, and only once in :data:`RECHECK_S`. The note of
-    a run that has yet to set the flag is younger than that.
+    If such an OSD gets the flag again, the operator has set it, and no run may remove it.
+
+    Ceph may not answer in an outage. So the query has a short timeout, and is made only if the record is
+    older than :data:`RECHECK_S`. That also protects the new record of a run that has not set the flag yet.
     """
     path = files.path(UNDO)
     if not (osds := read_undo_record()) or 0 <= time.time() - files.changed(path) < RECHECK_S:
@@ -60,13 +62,13 @@ def drop_removed_flags() -> None:
 
 
 def set_noout(osds: Sequence[str]) -> None:
-    """Set the flag. The note comes first: the run may be killed between the two."""
+    """Set ``noout`` on OSDs. They are recorded first, in case the run is killed between the two actions."""
     files.write_json(files.path(UNDO), {"noout": sorted({*read_undo_record(), *osds})})
     subprocesses.output(_build_command(["osd", "set-group", "noout", *osds]), TIMEOUT_S)
 
 
 def unset_noout() -> None:
-    """Remove the flag where a run has set it, and nowhere else."""
+    """Remove ``noout`` from the OSDs on which a run has set it, and from no others."""
     if osds := read_undo_record():
         subprocesses.output(_build_command(["osd", "unset-group", "noout", *osds]), TIMEOUT_S)
     files.remove(files.path(UNDO))

@@ -1,9 +1,9 @@
-"""This node's certificate, and how ``pvecm updatecerts`` is run without the risk of losing it.
+"""This node's certificate, and running ``pvecm updatecerts`` without the risk of losing the certificate.
 
 The tool has openssl write straight into ``pve-ssl.pem``, and take the serial number from a file that all
 nodes share without a lock (PVE/Cluster/Setup.pm, gen_pve_ssl_cert). When two nodes sign at the same moment,
 one can read an empty serial file, and its certificate is left empty. ``priv/authorized_keys`` is merged
-without a lock too. So the tool always runs under the lock of the cluster.
+without a lock too. So the tool always runs under a cluster-wide lock.
 """
 
 from __future__ import annotations
@@ -18,20 +18,25 @@ from pve_corosync.node import cluster_file, etc_pve_client, files, subprocesses
 
 log = logging.getLogger(__name__)
 
-#: the name of its backups.
+#: the name under which the certificate's backups are stored.
 BACKUP = "pve-ssl.pem"
-#: The tool gives up by itself after 80 s; its first run makes an RSA key of 4096 bits.
+#: ``pvecm updatecerts`` gives up by itself after 80 s; its first run makes an RSA key of 4096 bits.
 UPDATE_TIMEOUT_S = 95.0
-#: seconds to wait for other nodes: each needs about 2 s, and a stale lock ends after 120 s.
+#: seconds to wait for the cluster-wide lock. Each other node holds it for about 2 s, and a stale lock expires
+#: after 120 s.
 LOCK_WAIT_S = 300.0
 RESTORE_TIMEOUT_S = 30.0
-#: seconds to wait for a failover if the tool has failed in an outage; the lock is this node's for that long.
+#: seconds to wait for ``/etc/pve`` to become writable, as after a failover, if ``pvecm updatecerts`` has
+#: failed in an outage. This node's lock stays valid for that long.
 OUTAGE_WAIT_S = 90.0
 
 
 @dataclass(frozen=True)
 class CertificateUpdate:
-    """A successful run of the tool; the files are ``{name in /etc/pve: text}``."""
+    """The result of a successful ``pvecm updatecerts``.
+
+    ``before`` and ``after`` have the node's certificate and SSH host keys as ``{path in /etc/pve: text}``.
+    """
 
     before: dict[str, str | None]
     after: dict[str, str | None]
@@ -46,7 +51,7 @@ def get_name() -> str:
 
 def is_loadable(text: str | None) -> bool:
     """Return whether OpenSSL, which pveproxy uses, can read a certificate from a text."""
-    # comments may have any bytes, and the library takes ASCII only
+    # comments in a PEM file may have any bytes, but the ssl module accepts only ASCII
     pem = (text or "").encode("ascii", "ignore").decode()
     try:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=pem)
@@ -65,8 +70,8 @@ def is_damaged() -> bool:
 def update(force: bool) -> CertificateUpdate:
     """Run ``pvecm updatecerts`` while no other node does, with a backup of the certificate.
 
-    :raises files.Failed: the tool failed, or left a file missing or damaged. The old certificate is back in
-        place then, unless the text says otherwise.
+    :raises files.Failed: the tool failed, or left a file missing or damaged. The old certificate has then
+        been restored, unless the error message says otherwise.
     """
     name = get_name()
     names = [name, f"nodes/{files.host()}/ssh_known_hosts"]
@@ -84,7 +89,8 @@ def update(force: bool) -> CertificateUpdate:
             after = etc_pve_client.read(names, cluster_file.READ_TIMEOUT)
             _check_files(after)
         except files.Failed as exc:
-            with contextlib.suppress(files.Failed):  # the restore and the release of the lock are writes
+            # Restoring the certificate and releasing the lock both need a writable /etc/pve.
+            with contextlib.suppress(files.Failed):
                 cluster_file.wait_writable(OUTAGE_WAIT_S)
             if not old or not is_loadable(old):
                 raise

@@ -1,6 +1,7 @@
-"""This node's earlier certificates. A failback restores one, so that clients that pin it work again.
+"""Backups of this node's earlier certificates.
 
-``pvecm updatecerts --force`` keeps the node's key (PVE/Cluster/Setup.pm), so they still fit it.
+A failback restores the earlier certificate, so that clients that have pinned it work again. The backups still
+match the node's key, because ``pvecm updatecerts --force`` keeps that key (PVE/Cluster/Setup.pm).
 """
 
 from __future__ import annotations
@@ -20,14 +21,15 @@ if TYPE_CHECKING:
 
 
 def list_restorable_addresses(current: str) -> list[str]:
-    """Return the addresses that an earlier certificate covers, if it can replace the current one."""
+    """Return the IP addresses in all backed-up certificates that could replace the current certificate."""
     return sorted({address for _text, addresses in _list_candidates(current) for address in addresses})
 
 
 def restore(current: str, address: str) -> str | None:
-    """Put the newest earlier certificate for an address back; return the backup of the current one.
+    """Restore the newest backed-up certificate that covers an address.
 
-    Without such a certificate, or if it does not fit the key, nothing changes and None is returned.
+    Return the path at which the replaced certificate was backed up. If no backup covers the address, or the
+    backup does not match the node's key, change nothing and return None.
     """
     text = next((text for text, addresses in _list_candidates(current) if address in addresses), None)
     if text is None or not _fits_key(parse_pem(text)):
@@ -38,7 +40,7 @@ def restore(current: str, address: str) -> str | None:
 
 
 def _list_candidates(current: str) -> Iterator[tuple[str, list[str]]]:
-    """Yield text and addresses of the valid backups with the current key and issuer, the newest first."""
+    """Yield ``(text, IP addresses)`` of each valid backup with the current key and issuer, newest first."""
     reference = parse_pem(current)
     key = _encode_public_key(reference)
     for path in reversed(files.backups(certificate.BACKUP)):
@@ -48,7 +50,8 @@ def _list_candidates(current: str) -> Iterator[tuple[str, list[str]]]:
             names = earlier.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         except (ValueError, x509.ExtensionNotFound):
             continue
-        # the name of each cluster CA contains a UUID (PVE/Cluster/Setup.pm, gen_pveca_cert)
+        # The issuer's name identifies the CA, because the name of each cluster CA contains a UUID
+        # (PVE/Cluster/Setup.pm, gen_pveca_cert).
         if earlier.issuer != reference.issuer or _encode_public_key(earlier) != key:
             continue
         if _is_valid_now(earlier) and files.host() in names.get_values_for_type(x509.DNSName):

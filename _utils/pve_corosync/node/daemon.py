@@ -28,7 +28,10 @@ MIN_ATTEMPT_S = 0.5
 
 
 def query(*keys: str, timeout: float = TIMEOUT) -> dict[str, subprocesses.Result]:
-    """Run the given queries in parallel. Daemon queries use the same commands as on a peer."""
+    """Run the named status queries in parallel, and return their results by name.
+
+    Corosync is queried with the same commands that are used on a peer over SSH.
+    """
     command_lines = dict(node_facts.COMMANDS)
     pmxcfs_commands = {
         "pve": [*etc_pve.command(), hung_requests.READER],
@@ -86,9 +89,9 @@ def read_unit_state() -> dict:
 
 
 def find_own_name(text: str | None, timeout: float = TIMEOUT) -> str:
-    """Return this node's name, from the running daemon or else from its entry in a configuration.
+    """Return this node's name, from the running daemon or else from the node's entry in a corosync.conf.
 
-    :param text: the content of that configuration.
+    :param text: The content of that corosync.conf.
     """
     results = query("cmap", "addresses", timeout=timeout)
     known = node_facts.known_nodes(node_facts.described(text, "", []))

@@ -1,9 +1,9 @@
 """Single changes to ``/etc/pve``, and the meaning of the errors that pmxcfs returns for them.
 
 Part of the program :mod:`.node.etc_pve`: it does I/O, may hang, and uses only the standard library. Each call
-here is one message to all nodes. If pmxcfs does not know whether the other nodes applied a change, it is
-retried until the result is definite (:func:`retry_until_confirmed`). That is safe because messages keep their
-order.
+here is one message to all nodes. If pmxcfs does not know whether the other nodes applied a change, the change
+is retried until the result is definite (:func:`retry_until_confirmed`). That is safe because messages keep
+their order.
 """
 
 from __future__ import annotations
@@ -14,17 +14,18 @@ import os
 import time
 from collections.abc import Callable
 
-TYPE_CHECKING = False  # the import of typing would be a sixth of the program's time
+TYPE_CHECKING = False  # importing typing would take a sixth of this program's run time
 if TYPE_CHECKING:
     from typing import TypeVar
 
     _T = TypeVar("_T")
 
-#: errors after which a change is retried. pve-cluster 9.1.10 returns EIO if it was sent but not confirmed,
-#: and EBUSY if it was not sent; older versions return EBUSY for both. A broken database returns EIO once and
-#: then accepts no change (dcdb.c dcdb_send_fuse_message, dcdb_deliver).
+#: errors after which a change is retried. pve-cluster 9.1.10 returns EIO if the change was sent but not
+#: confirmed, and EBUSY if it was not sent; older versions return EBUSY for both. A broken database returns
+#: EIO once and then accepts no change (dcdb.c dcdb_send_fuse_message, dcdb_deliver).
 UNCONFIRMED = (errno.EIO, errno.EBUSY)
-#: those errors, and the one that older versions return for a change in flight when quorum was lost.
+#: errors after which the change may have been applied all the same. Older versions of pve-cluster return
+#: EPERM for a change that was in flight when quorum was lost.
 MAY_BE_APPLIED = (*UNCONFIRMED, errno.EPERM)
 #: the pause between retries.
 PAUSE_S = 0.25
@@ -37,9 +38,12 @@ class Refused(Exception):
 def retry_until_confirmed(base: str, change: Callable[[], _T], end: float) -> _T:
     """Retry a change until pmxcfs confirms or refuses it, and return its result.
 
-    :param base: the path of ``/etc/pve``. :param change: must detect the effect of an earlier attempt.
-    :param end: the deadline, on the monotonic clock.
-    :raises OSError: the last error; at the deadline EIO if one occurred, as the database may be broken.
+    :param base: The path of ``/etc/pve``.
+    :param change: The function that makes the change. It must cope with an earlier attempt that has taken
+        effect.
+    :param end: The deadline, on the monotonic clock.
+    :raises OSError: pmxcfs has refused the change, or the deadline has passed. At the deadline, an earlier
+        EIO is raised instead of the last error, because it may mean that the database is broken.
     """
     last_error: OSError | None = None
     while True:

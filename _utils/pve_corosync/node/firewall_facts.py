@@ -9,12 +9,17 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.node import files, firewall_files, own_table, subprocesses
 from pve_corosync.tools import firewall, firewall_additions, firewall_effect
 
-#: seconds for each program. Facts are also gathered in an outage.
+#: timeout of each command in seconds. It is short, because facts are also gathered in an outage.
 TIMEOUT = 1.0
 
 
 def report_firewall(node: Node, cluster_fw: bytes) -> dict[str, Any]:
-    """Return ``manages_firewall``, and ``restrictions`` and ``has_open_ports`` if there are any."""
+    """Return this node's firewall facts.
+
+    ``manages_firewall`` says whether this project has firewall rules here. ``restrictions`` lists the rules
+    that can shut a member out, if there are any. ``has_open_ports`` is present if a link is on a public
+    network and no firewall protects its ports.
+    """
     has_table = own_table.has_file()
     has_rules = has_table or bool(firewall_additions.read_cluster_fw(cluster_fw))
     report: dict[str, Any] = {"manages_firewall": has_rules if node.mounted else None}
@@ -33,9 +38,10 @@ def report_firewall(node: Node, cluster_fw: bytes) -> dict[str, Any]:
 
 
 def _is_unfiltered() -> bool:
-    """Return whether no other firewall filters Corosync's ports; False if that is not known."""
+    """Return True if the administrator has no firewall rules for Corosync's ports; False if unknown."""
     commands = {"nft": ["nft", "-j", "-t", "list", "ruleset"]}
-    # it would load the kernel's modules; Proxmox VE's firewall makes it the default of iptables
+    # Run iptables-legacy only if its filter table exists, because the command would load kernel modules.
+    # Proxmox VE's firewall makes the legacy variant the default for iptables.
     if "filter" in files.read_text(files.path("/proc/net/ip_tables_names")).split():
         commands["iptables"] = ["iptables-legacy", "-S"]
     results = subprocesses.run_all(commands, TIMEOUT)

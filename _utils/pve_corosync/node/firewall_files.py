@@ -17,7 +17,7 @@ Edit = Callable[[bytes], bytes]
 
 #: the lock that Proxmox VE's API holds to write cluster.fw (PVE/Firewall.pm lock_clusterfw_conf).
 LOCK = "firewall-cluster"
-#: seconds for a write: its lock, and a pmxcfs that joins its group again.
+#: timeout of a write in seconds. It includes waiting for the lock, and for pmxcfs to rejoin the cluster.
 WRITE_TIMEOUT = 30.0
 #: pve-firewall reads its files every 10 s.
 LOAD_TIMEOUT = 25.0
@@ -34,7 +34,7 @@ def read_host_options() -> dict[str, bool]:
 
 
 def is_management_set_named(cluster_fw: bytes) -> bool:
-    """Return whether a rule of the cluster, of this node or of its guests names the set ``management``."""
+    """Return whether a rule of the cluster, this node or its guests uses the IP set ``management``."""
     if firewall.names_management_set(cluster_fw):
         return True
     names = [get_host_fw()]
@@ -47,9 +47,9 @@ def is_management_set_named(cluster_fw: bytes) -> bool:
 
 
 def edit_cluster_fw(edit: Edit, timeout: float = WRITE_TIMEOUT) -> bool:
-    """Edit cluster.fw, and start again whenever another node was faster; return whether this node wrote it.
+    """Edit cluster.fw, and retry if another node changes it meanwhile. Return whether this node wrote it.
 
-    A missing file counts as empty, and one that ends up empty is removed.
+    A missing file counts as empty, and a file that ends up empty is removed.
     """
     end = time.monotonic() + timeout
     while True:
@@ -68,7 +68,10 @@ def edit_cluster_fw(edit: Edit, timeout: float = WRITE_TIMEOUT) -> bool:
 
 
 def update_cluster_fw(edit: Edit, test: bool) -> str:
-    """Edit cluster.fw if that changes its meaning; return the diff, unless another node was faster."""
+    """Apply an edit to cluster.fw, unless the result is equivalent to the old file. Return the diff.
+
+    The diff is empty if another node has made the same change first.
+    """
     diffs = []
 
     def edit_if_different(old: bytes) -> bytes:
@@ -81,7 +84,10 @@ def update_cluster_fw(edit: Edit, test: bool) -> str:
 
 
 def update_host_fw(edit: Edit, test: bool, node: str = "") -> str:
-    """Edit a node's host.fw if that changes its meaning; return the diff. An empty file is removed."""
+    """Apply an edit to a node's host.fw, unless the result is equivalent to the old file. Return the diff.
+
+    A file that ends up empty is removed.
+    """
     name = get_host_fw(node)
     old = _read(name)
     new = edit(old or b"")
@@ -95,12 +101,12 @@ def update_host_fw(edit: Edit, test: bool, node: str = "") -> str:
 
 
 def remove_empty_folder(node: str) -> None:
-    """Remove a node's folder if it is empty: it would pass for a node."""
+    """Remove ``/etc/pve/nodes/NODE`` if it is empty. A leftover folder would be mistaken for a node."""
     subprocesses.run(["rmdir", files.path(f"{etc_pve.BASE}/nodes/{node}")], WRITE_TIMEOUT)
 
 
 def wait_until_loaded() -> str:
-    """Return the status of pve-firewall, once it has no pending changes or the time is over."""
+    """Wait until pve-firewall has no pending changes, or until the timeout. Return its status text."""
     # with the option nftables, pve-firewall loads no rules and calls them pending for ever (PVE/Firewall.pm)
     if read_host_options()["nftables"]:
         return "proxmox-firewall loads the rules within 5 s"

@@ -1,8 +1,11 @@
-"""The pillar's addresses that their own nodes contradict, and that the firewall must not admit.
+"""Finding *foreign* addresses: the pillar assigns them to a node, but that node has another address instead.
 
-On rented servers, a mistyped address is another customer's. So a member is asked before an address of it is
-admitted. The result is in ``/etc/pve``: all nodes then write the same rules, and none asks again. A node that
-was offline adds its own entries at its next highstate, and each removes those that are no longer true of it.
+The firewall must not admit them, because on rented servers a mistyped address belongs to another customer. So
+each member is asked for its addresses before a new one is admitted.
+
+The foreign addresses are recorded in ``/etc/pve``, so that all nodes write the same rules and need not ask
+again. A node that was offline adds its own entries at its next highstate. Each node also removes the entries
+about itself that are no longer true.
 """
 
 from __future__ import annotations
@@ -25,15 +28,18 @@ log = logging.getLogger(__name__)
 
 RECORD = "priv/pve-corosync-addresses.json"
 LOCK = "pve-corosync-addresses"
-#: seconds. It is short, because a write that fails only has the members asked again.
+#: timeout in seconds for writing the record. It is short, because a failed write only means that the members
+#: are asked again.
 WRITE_TIMEOUT = 6.0
 _SCHEMA = {"wrong!": [{"node! network! value! actual!": response_schemas.text}]}
 
 
 def find_all(layout: Layout, node: Node, admitted: Collection[str], test: bool) -> list[WrongAddress]:
-    """Return the addresses of all members that are known to be foreign, and bring the record up to date.
+    """Return all pillar addresses that are known to be foreign, and update their record in ``/etc/pve``.
 
-    :param node: this one. :param admitted: the addresses in the present rules. :param test: write nothing.
+    :param node: This node.
+    :param admitted: The addresses that the current firewall rules admit.
+    :param test: If true, the record is not written.
     :raises files.Failed: ``/etc/pve`` cannot be read.
     """
     text = read_record()
@@ -41,7 +47,9 @@ def find_all(layout: Layout, node: Node, admitted: Collection[str], test: bool) 
     wrong = [row for row in stored if layout.networks.get(row.network, {}).get(row.node) == row.value]
     corrected = replace_addresses(layout.networks, wrong)
     new = _list_nodes_to_ask(corrected, node, admitted)
-    surplus = {*admitted} - map_addresses(corrected).keys()  # a rebuild admits what it sees on its node
+    # If the rules admit an address that is recorded as foreign, ask its node again: a rebuild admits the
+    # addresses that it finds on the reinstalled node.
+    surplus = {*admitted} - map_addresses(corrected).keys()
     new.update(row.node for row in wrong if ip.canonical(row.value) in surplus)
     for member in (node, *member_addresses.ask_members(new - {node.name})):
         wrong = [row for row in wrong if row.node != member.name or _is_still_true(row, member)]
@@ -62,13 +70,16 @@ def read_record() -> str | None:
 
 
 def write_record(old: str | None, wrong: list[WrongAddress]) -> None:
-    """Replace the record, unless another node has changed it; an empty one is removed."""
+    """Replace the record of foreign addresses, or remove it if ``wrong`` is empty.
+
+    :param old: The record as it was read. The write fails if another node has changed it since.
+    """
     new = json.dumps({"wrong": [asdict(row) for row in wrong]}).encode() if wrong else None
     etc_pve_client.replace(WRITE_TIMEOUT, RECORD, None if old is None else old.encode("latin-1"), new, LOCK)
 
 
 def _parse_record(text: str | None) -> list[WrongAddress]:
-    """Return the entries; none of a damaged record, since the members can be asked again."""
+    """Return the record's entries. A damaged record counts as empty, since the members can be asked again."""
     wrong = []
     with contextlib.suppress(stored_records.DamagedRecord):
         for row in stored_records.parse(text or "", _SCHEMA)["wrong"]:
@@ -78,7 +89,7 @@ def _parse_record(text: str | None) -> list[WrongAddress]:
 
 
 def _list_nodes_to_ask(networks: Networks, node: Node, admitted: Collection[str]) -> set[str]:
-    """Return the nodes with an address that is neither admitted nor that of a running link."""
+    """Return the nodes with a pillar address that is neither admitted yet nor used by a running link."""
     known = {*admitted}
     for link in node.running.values():
         known.update(link.values())

@@ -11,18 +11,18 @@ from typing import TypedDict
 
 #: a file system is low with less than this share of its space or inodes free.
 LOW_SHARE = 0.1
-#: so many free bytes are enough on a file system of any size.
+#: a file system with this many free bytes is never low on space, however large it is.
 ENOUGH_BYTES = 10 * 2**30
 #: bytes that a change of the links needs at least in each directory.
 NEEDED_BYTES = 2**16
 
 
 class LowDisk(TypedDict):
-    """A file system that is running out of something."""
+    """A file system that is running out of space or inodes."""
 
     folder: str  #: its mount point
     lacks: str  #: ``space`` or ``inodes``
-    percent: int  #: what is free of that
+    percent: int  #: the percentage of the space or inodes that is still free
 
 
 def find_write_error(folder: str, needed_bytes: int = NEEDED_BYTES) -> str:
@@ -31,7 +31,7 @@ def find_write_error(folder: str, needed_bytes: int = NEEDED_BYTES) -> str:
     No counter proves that a disk is full. Root can often write while ``f_bavail`` is 0, and ext4 counts
     blocks in ``f_bfree`` that even root cannot use. So a disk without available space gets a test write.
 
-    :param folder: it need not exist.
+    :param folder: If it does not exist, its nearest existing parent is examined.
     :raises OSError: the file system cannot be examined.
     """
     existing = os.path.abspath(folder)
@@ -52,10 +52,10 @@ def find_write_error(folder: str, needed_bytes: int = NEEDED_BYTES) -> str:
 
 
 def list_low_disks(folders: Iterable[str]) -> list[LowDisk]:
-    """Return what the file systems of some folders lack. The folders need not exist."""
+    """Return the file systems of these folders that are low on space or inodes. A folder need not exist."""
     rows = []
     for mount in sorted({_find_mount_point(folder) for folder in folders}):
-        with contextlib.suppress(OSError):  # what is not known is no alarm
+        with contextlib.suppress(OSError):  # a file system that cannot be examined is not reported
             state = os.statvfs(mount)
             amounts = {"inodes": (state.f_favail, state.f_files)}  # Btrfs has no number of inodes
             if state.f_bavail * state.f_frsize < ENOUGH_BYTES:

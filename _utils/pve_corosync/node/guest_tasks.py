@@ -1,4 +1,4 @@
-"""What interrupted tasks have left of this node's guests: a lock, or a guest that is still off."""
+"""Finding this node's guests that an interrupted task has left locked, or has not started."""
 
 from __future__ import annotations
 
@@ -9,12 +9,13 @@ from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import guests
 from pve_corosync.tools.tasks import START_ALL, has_missed_etc_pve
 
-#: the locks that last only as long as their task. That task may name another guest, or none.
+#: the guest locks that are valid only while their task runs. The task's ID may name another guest or none, so
+#: any running task may be the owner.
 TASK_LOCKS = ("backup", "snapshot", "snapshot-delete", "clone")
 
 
 def find_stale_locks(configs: Mapping[str, str]) -> dict[str, str]:
-    """Return ``{VMID: lock}`` of the guests whose lock no task on this node can have set.
+    """Return ``{VMID: lock}`` of the locked guests whose lock cannot belong to any running task.
 
     :param configs: ``{VMID: configuration}``.
     """
@@ -30,10 +31,10 @@ def find_stale_locks(configs: Mapping[str, str]) -> dict[str, str]:
 
 
 def list_missed_starts(configs: Mapping[str, str]) -> list[str]:
-    """Return the guests that the last ``startall`` may have missed for lack of ``/etc/pve``.
+    """Return the guests that the last ``startall`` may have skipped because ``/etc/pve`` was unavailable.
 
-    It dies at the first guest for which it finds no quorum (PVE/API2/Nodes.pm). A guest that has had a task
-    since then is in somebody's hands.
+    That task aborts at the first guest for which it finds no quorum (PVE/API2/Nodes.pm). A guest that has had
+    another task since then is left out, because somebody is already taking care of it.
     """
     ended = tasks.list_ended()
     last = max(

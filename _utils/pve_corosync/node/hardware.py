@@ -1,4 +1,4 @@
-"""The identity of this machine, as a hypervisor has configured it."""
+"""The IDs by which a hypervisor's guest configuration identifies this machine: UUID and MAC addresses."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ import glob
 
 from pve_corosync.node import files
 
-#: Only root may read the UUID, and a container has that of its host. So the MAC addresses count too.
+#: The MAC addresses are read too, because only root may read the UUID, and a container shows the UUID of its
+#: host.
 ID_FILES = ("/sys/class/dmi/id/product_uuid", "/sys/class/net/*/address")
 
 

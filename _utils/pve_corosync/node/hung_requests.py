@@ -1,6 +1,7 @@
-"""The limit on processes that wait for ``/etc/pve``, for callers that come every minute, for days.
+"""Limiting the number of processes that hang on ``/etc/pve``.
 
-No signal ends a process whose request hangs in pmxcfs, so they would fill the memory.
+No signal can end a process whose request hangs in pmxcfs. Without a limit, a caller that starts a request
+every minute for days would fill the memory.
 """
 
 from __future__ import annotations
@@ -11,16 +12,19 @@ from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.node import etc_pve
 from pve_corosync.node.processes import ProcessTable
 
-#: with so many processes waiting, requests are known to hang.
+#: with this many hanging processes, periodic callers start no further request.
 MAX_HUNG = 12
 #: an argument that marks a reader in the process table. Reads often work while writes hang.
 READER = "read"
 
 
 def is_at_limit(only_readers: bool = False) -> bool:
-    """Return whether so many processes wait for ``/etc/pve`` that a periodic caller must add none.
+    """Return whether so many processes hang on ``/etc/pve`` that a periodic caller must not start another.
 
-    A young process does not count, because the exit checklist makes many sound requests side by side.
+    A process counts only once it is ``HANGING_S`` old, because the exit checklist makes many healthy requests
+    in parallel.
+
+    :param only_readers: Whether to count only the processes that read.
     """
     python, *_, program = map(os.path.basename, etc_pve.command())
     count = 0

@@ -1,4 +1,4 @@
-"""The beacon's search for an import that has fallen silent. It is only a hint for the watch to check."""
+"""The beacon's search for a ``pvesm import`` that receives no data. A hit only prompts the watch to check."""
 
 from __future__ import annotations
 
@@ -7,11 +7,15 @@ from pve_corosync.node.processes import ProcessTable
 
 
 class ImportScan:
-    """Repeated searches. On an idle node, each costs little more than a listing of ``/proc``."""
+    """A repeated search for stalled disk imports, which remembers the processes that are not imports.
+
+    On an idle node, each search therefore costs little more than a listing of ``/proc``.
+    """
 
     def __init__(self) -> None:
         self._listed: set[int] = set()
-        #: the processes that were no import at two searches. At its first, one may still have been a shell.
+        #: the pids that later searches skip, because two searches found them not to be imports. One search is
+        #: not enough: a new process may still be the shell that is about to execute the import.
         self._others: set[int] = set()
 
     def has_silent_import(self) -> bool:

@@ -1,8 +1,9 @@
 """An on-disk copy of the last `corosync` pillar that this node received from its master.
 
-It is used when the master is unreachable or the pillar does not compile: a minion that is refreshed then has
-no pillar left in memory. It is written when a master gathers facts (``_modules/corosync.py``), so it needs no
-installation step and no caller can supply one. It holds only the key `corosync`, readable only by root.
+The copy is used when the master is unreachable or the pillar does not compile, because a refresh then leaves
+the minion without a pillar in memory. The copy is written when a master gathers facts
+(``_modules/corosync.py``), so it needs no installation step, and no caller can pass in a pillar of its own.
+The file holds only the key `corosync`, and only root can read it.
 """
 
 from __future__ import annotations

@@ -20,13 +20,16 @@ from pve_corosync.node.wait import wait
 
 log = logging.getLogger(__name__)
 
-#: a step and the guard have a block each, so that neither lifts the other's.
+#: the names of the two blocks. A step and the write guard each have their own nftables table, so that neither
+#: lifts the other's block.
 OF_STEP = "block"
 OF_GUARD = "guard"
 TABLE = "inet pve_corosync_{}"
-#: exists as long as the table may, so that a step without a block starts no process.
+#: a marker file that exists whenever the block's table may exist. Without the marker, :func:`lift` need not
+#: start nft.
 MARK = files.RUN_DIR + "/{}"
-#: how long a link on which writes stall stays blocked, unless the end of a step lifts that earlier.
+#: seconds for which a link on which writes stall stays blocked, unless the end of a step lifts the block
+#: earlier.
 ABANDONED_S = 30.0
 NFT = ("nft", "-f", "-")
 NFT_TIMEOUT = 5.0
@@ -36,7 +39,7 @@ FAMILIES = {4: ("ip", "ipv4_addr"), 6: ("ip6", "ipv6_addr")}
 
 
 def build_ruleset(sockets: Iterable[Sequence], seconds: float, name: str = OF_STEP) -> str:
-    """Return the input for ``nft -f`` that replaces any block by one of these sockets.
+    """Return the input for ``nft -f`` that blocks these sockets, and replaces the earlier block.
 
     :param sockets: ``(address, port)`` of this node's end of each link.
     :raises ValueError: an address is no IP address, or a port is no number.
@@ -57,9 +60,9 @@ def build_ruleset(sockets: Iterable[Sequence], seconds: float, name: str = OF_ST
 
 
 def block(sockets: Iterable[Sequence], seconds: float, name: str = OF_STEP) -> None:
-    """Drop what arrives at these sockets, until :func:`lift` or for so many seconds.
+    """Drop the packets that arrive at these sockets, until :func:`lift` is called or ``seconds`` have passed.
 
-    :raises files.Failed: nothing is blocked.
+    :raises files.Failed: the block could not be set up.
     """
     try:
         ruleset = build_ruleset(sockets, max(1.0, seconds), name)
@@ -67,15 +70,16 @@ def block(sockets: Iterable[Sequence], seconds: float, name: str = OF_STEP) -> N
         raise files.Failed(str(exc)) from None
     files.replace(files.path(MARK.format(name)), b"", durable=False)
     subprocesses.output(NFT, NFT_TIMEOUT, ruleset.encode())
-    if name == OF_STEP:  # the guard renews its block every second
+    if name == OF_STEP:  # the write guard renews its block every second, and would flood the log
         log.warning("Corosync's packets to %s are dropped for at most %.0f s", sockets, seconds)
 
 
 def abandon(ends: dict, node: str) -> bool:
-    """Block links on which writes stall, unless a peer has no other link; return whether it did.
+    """Block links on which writes stall, and return True. Return False if that would cut off a peer.
 
-    :param ends: the ``trial`` or ``block`` of a step. :param node: this node's name.
-    :raises files.Failed: nothing is blocked.
+    :param ends: The ``trial`` or ``block`` of a step: the link numbers, and each node's sockets on them.
+    :param node: This node's name.
+    :raises files.Failed: the block could not be set up.
     """
     connected = wait(deadline=0)["seen"]["connected"]
     others = [peers for number, peers in connected.items() if number not in ends["links"]]

@@ -1,6 +1,7 @@
 """Mail to root, which Proxmox VE passes on to its notification targets, also without quorum.
 
-``/root/.forward`` pipes it to proxmox-mail-forward (its ``src/main.rs``). The subject becomes the title.
+``/root/.forward`` pipes the mail to proxmox-mail-forward (its ``src/main.rs``). The subject becomes the
+title.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ log = logging.getLogger(__name__)
 
 #: every mail server has this program (Debian Policy, 11.6).
 SENDMAIL = "/usr/sbin/sendmail"
-#: it only queues the mail.
+#: timeout of sendmail in seconds. It only has to queue the mail.
 TIMEOUT_S = 10.0
 LAST_MAIL = f"{files.RUN_DIR}/mail.json"
 
@@ -27,17 +28,18 @@ def has_sendmail() -> bool:
 
 
 def send(subject: str, body: str) -> bool:
-    """Hand a mail to the mail server, and return True. Without one, log the text and return False.
+    """Hand a mail to the mail server, and return True. Without a mail server, log it and return False.
 
-    :raises files.Failed: the mail server has not taken it.
+    :raises files.Failed: the mail server has not accepted the mail.
     """
-    from email.message import EmailMessage  # every call for facts loads this file
+    from email.message import EmailMessage  # imported late, because every corosync.facts loads this module
 
     message = EmailMessage()
     message["To"] = "root"
     message["Subject"] = " ".join(subject.split())
     message["Auto-Submitted"] = "auto-generated"
-    message.set_content(body, cte="8bit")  # a command stays whole, also in a raw mailbox
+    # With 8bit, a command in the text is not wrapped or encoded, and can be copied from a raw mailbox.
+    message.set_content(body, cte="8bit")
     result = subprocesses.run([files.path(SENDMAIL), "-i", "root"], TIMEOUT_S, message.as_bytes())
     if result.rc == subprocesses.NOT_FOUND:
         log.warning("%s\n%s", subject, body)
@@ -48,15 +50,16 @@ def send(subject: str, body: str) -> bool:
 
 
 def send_once(subject: str, body: str, key: str, seconds: float) -> str:
-    """Send a mail, unless the last one had the same key and is at most some seconds old.
+    """Send a mail, unless the previous mail had the same key and was sent less than ``seconds`` ago.
 
-    Two masters that watch one cluster both ask for it. Return ``sent``, ``logged`` or ``repeated``.
+    This prevents duplicates if two masters watch one cluster, and both request the mail. Return ``sent``,
+    ``logged`` (there is no mail server) or ``repeated`` (nothing was sent).
     """
     with runs.locked("mail", TIMEOUT_S):
         last = stored_records.read(files.path(LAST_MAIL), {"key!": text, "time!": number})
         if last and last["key"] == key and 0 <= time.time() - last["time"] < seconds:
             return "repeated"
         is_sent = send(subject, body)
-        with contextlib.suppress(OSError):  # an error would make the master ask another node
+        with contextlib.suppress(OSError):  # after an error, the master would send again via another node
             files.write_json(files.path(LAST_MAIL), {"key": key, "time": time.time()})
     return "sent" if is_sent else "logged"

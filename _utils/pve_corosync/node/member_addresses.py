@@ -20,10 +20,13 @@ LinkEnd = tuple[str, str]
 
 
 def read_used_addresses(node: Node, networks: Networks, present: Networks) -> UsedAddresses:
-    """Return the addresses of the running and the stored corosync.conf, of the node names and of migration.
+    """Return the members' addresses that are in use for Corosync's links, the node names and migration.
 
-    :param node: this one, from :func:`.own_pillar.observe_self`.
-    :param networks: those of the pillar. :param present: those that the firewall admits.
+    The links are those of the running daemon and of both copies of corosync.conf.
+
+    :param node: This node, from :func:`.own_pillar.observe_self`.
+    :param networks: The pillar's networks.
+    :param present: The networks that the firewall currently admits.
     :raises files.Failed: ``/etc/pve`` cannot be read.
     """
     texts = etc_pve_client.read(["corosync.conf", ".members", "datacenter.cfg"], cluster_file.READ_TIMEOUT)
@@ -85,10 +88,10 @@ def _drop_unusable(addresses: Iterable[str | None]) -> list[str]:
 def _find_name_addresses(
     members: set[str], nodelist: dict[str, Any], hosts_file: bytes
 ) -> dict[str, list[str]]:
-    """Return ``{member: addresses}`` of the names: what pmxcfs publishes, else what the hosts file has.
+    """Return ``{member: addresses}`` for the node names, from ``.members`` or else from the hosts file.
 
-    This node's own line always counts, because pmxcfs publishes it at its next start. Of several, that is
-    the one which the resolver prefers.
+    For this node, the address in the hosts file is always included, because pmxcfs will publish it at its
+    next start. If the file has several addresses for this node, the resolver's preferred address is used.
     """
     names = {}
     for name, listed in hosts.names(hosts_file, members).items():
@@ -117,10 +120,10 @@ def _find_data_addresses(
     networks: Networks,
     present: Networks,
 ) -> dict[str, str]:
-    """Return ``{address: member}`` in a subnet of datacenter.cfg.
+    """Return ``{address: member}`` for a migration or replication subnet of datacenter.cfg.
 
-    No file has these addresses, so the members are asked, as Proxmox VE asks them before a migration. Rules
-    that stay as they are, with one address there for each node, need no answer.
+    No file lists these addresses, so the members are asked, as Proxmox VE does before a migration. They are
+    not asked if the firewall rules need no change, and already have one address in the subnet for each node.
     """
 
     def select(addresses: dict[str, str]) -> dict[str, str]:
@@ -128,7 +131,7 @@ def _find_data_addresses(
 
     own = select(dict.fromkeys(node.own, used.node))
     admitted = map_addresses(present)
-    # a table has no names, so an address stands in for its node
+    # the nftables table stores no node names, so there each address is used as its node's name
     kept = select({at: name for at, name in admitted.items() if name in used.members or ip.parse(name)})
     planned = map_addresses(networks)
     listed = planned | used.shared | used.local | own
@@ -144,13 +147,13 @@ def _find_data_addresses(
 
 
 def ask_members(names: Collection[str]) -> list[Node]:
-    """Return those of some nodes that are members, and report their addresses over SSH.
+    """Ask the named nodes for their addresses over SSH, and return the online members that have answered.
 
-    They are asked where pmxcfs publishes them, never at an address of the pillar.
+    SSH connects to the addresses in ``/etc/pve/.members``, never to an address from the pillar.
     """
     if not names:
         return []
-    from pve_corosync.node.peers import Peers  # few jobs ask other nodes
+    from pve_corosync.node.peers import Peers  # imported late, because few jobs ask other nodes
 
     text = etc_pve_client.read([".members"], cluster_file.READ_TIMEOUT)[".members"]
     nodelist = pve.pmxcfs_members(text)["nodelist"] if text else {}

@@ -17,7 +17,8 @@ from pve_corosync.tools.section_config import parse_sections
 
 log = logging.getLogger(__name__)
 
-#: seconds for the queries about all guests, and how many run at once: each loads the whole API.
+#: seconds for the queries about all guests together, and the number of parallel queries. Each query is a
+#: pvesh process that loads the whole API.
 BUDGET_S = 25.0
 WORKERS = 4
 TASK_TIMEOUT = 10.0
@@ -29,12 +30,13 @@ REPLICATION_CFG = "replication.cfg"
 def query_preconditions(
     services: Services, node: str, read_files: Callable[..., Mapping[str, str | None]]
 ) -> dict[str, Any]:
-    """Return what may keep HA's guests on this node: ``{"obstacles", "barred", "unchecked"}``.
+    """Return why HA may be unable to migrate its running guests away from this node.
 
-    ``obstacles`` has ``{"vm:100": ["hostpci0"]}``. For the ``barred`` ones, HA may find no node that can take
-    them. Proxmox VE gave no answer for the ``unchecked`` ones.
+    - ``obstacles`` has what prevents each guest's migration, such as ``{"vm:100": ["hostpci0"]}``.
+    - ``barred`` lists the guests for which HA may find no node that can take them.
+    - ``unchecked`` lists the guests about which Proxmox VE gave no answer.
 
-    :param read_files: ``pmxcfs.files``.
+    :param read_files: The Salt function ``pmxcfs.files``.
     """
     names = [row.name for row in services.rows if row.node == node and row.state in ("started", "starting")]
     targets = services.list_targets(node)
@@ -95,7 +97,10 @@ def read_last_error(service: str, seconds: float) -> str:
 
 
 def has_incoming() -> bool:
-    """Return whether a VM is migrating to this node: it has no task here, only a tunnel (QemuMigrate.pm)."""
+    """Return whether a VM is migrating to this node.
+
+    The target of a migration has no task, only a tunnel process (QemuMigrate.pm).
+    """
     return bool(transfers.find_tunnels(ProcessTable()))
 
 

@@ -1,4 +1,4 @@
-"""Whether a pillar describes this machine, by its own files and interfaces. No other node is asked."""
+"""Checking a pillar against this machine's own files and interfaces. No other node is asked."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ def find_own_mismatches(
 ) -> list[Mismatch]:
     """Return the values of the pillar that this machine contradicts.
 
-    :param minion: its minion id. :param node: the result of :func:`observe_self`, if the caller has it.
+    :param minion: This machine's minion id.
+    :param node: The result of :func:`observe_self`, if the caller already has it.
     """
     node = node or observe_self(minion)
     return find_mismatches(Cluster({node.name: node}).toward(config.get_layout()))

@@ -14,7 +14,7 @@ from pve_corosync.tools.firewall_table import FAMILY, NFT_FILE, PENDING_NFT_FILE
 log = logging.getLogger(__name__)
 
 UNIT_FILE = f"/etc/systemd/system/{UNIT}"
-#: the link that has the unit loaded at boot.
+#: the symlink that enables the unit at boot.
 UNIT_LINK = f"/etc/systemd/system/multi-user.target.wants/{UNIT}"
 NFT_TIMEOUT = 15.0
 SYSTEMD_TIMEOUT = 30.0
@@ -27,7 +27,7 @@ def read_listing(timeout: float = 10.0) -> str:
 
 
 def has_file() -> bool:
-    """Return whether a table is kept, or waits for its confirmation."""
+    """Return whether a table is stored on disk, either permanently or pending confirmation."""
     return _exists(NFT_FILE) or _exists(PENDING_NFT_FILE)
 
 
@@ -37,14 +37,14 @@ def is_persistent() -> bool:
 
 
 def load(text: bytes) -> None:
-    """Check a text and load it in one transaction; an error changes nothing."""
+    """Check an nftables ruleset, and load it in one transaction. An error changes nothing."""
     subprocesses.output(["nft", "-c", "-f", "-"], NFT_TIMEOUT, text)
     subprocesses.output(["nft", "-f", "-"], NFT_TIMEOUT, text)
     log.info("nftables table %s loaded", TABLE)
 
 
 def keep(text: bytes) -> None:
-    """Store a text, and have it loaded at each boot."""
+    """Store an nftables ruleset permanently, and enable the systemd unit that loads it at each boot."""
     path = files.path(NFT_FILE)
     old = files.read(path)
     files.ensure_folder(os.path.dirname(path), 0o755)
@@ -61,7 +61,10 @@ def keep(text: bytes) -> None:
 
 
 def remove() -> None:
-    """Remove the table, its files and its unit. The undo is cancelled last, so that it outlives a failure."""
+    """Remove the table, its files and its systemd unit.
+
+    The timer that restores the previous table is cancelled last, so that it stays armed if the removal fails.
+    """
     if _exists(UNIT_FILE):
         _run_systemctl("disable", "--now", UNIT)
         files.remove(files.path(UNIT_FILE))
@@ -69,7 +72,7 @@ def remove() -> None:
     subprocesses.output(["nft", "-f", "-"], NFT_TIMEOUT, firewall_table.removal().encode())
     for name in (PENDING_NFT_FILE, NFT_FILE):
         files.remove(files.path(name))
-    with contextlib.suppress(OSError):  # it has another file
+    with contextlib.suppress(OSError):  # the folder may contain other files
         os.rmdir(os.path.dirname(files.path(NFT_FILE)))
     systemd_timer.FIREWALL.cancel()
 

@@ -21,7 +21,10 @@ FLOCK = "hhqqi4x"
 
 
 def list_installers() -> list[str]:
-    """Describe the processes that install packages or block a shutdown, or else what one has left undone."""
+    """Describe the processes that install packages or block a shutdown.
+
+    If there are none, return the names of the packages that are half installed.
+    """
     return _describe_programs(_find_lock_holders() | _list_inhibitors()) or list_unfinished()
 
 
@@ -31,7 +34,7 @@ def list_lock_holders() -> list[str]:
 
 
 def list_unfinished() -> list[str]:
-    """Return the packages that dpkg has left half installed; none while it is at work on them.
+    """Return the packages that dpkg has left half installed; none while apt or dpkg is running.
 
     :raises files.Failed: dpkg cannot read its database.
     """
@@ -75,6 +78,6 @@ def _list_inhibitors() -> dict[int, str]:
         lines = (files.read(str(path)) or b"").decode("utf-8", "replace").splitlines()
         lock = dict(line.split("=", 1) for line in lines if "=" in line)
         blocks = lock.get("MODE") == "block" and "shutdown" in lock.get("WHAT", "").split(":")
-        if blocks and os.path.exists(f"/proc/{lock.get('PID')}"):  # logind may not have seen it exit
+        if blocks and os.path.exists(f"/proc/{lock.get('PID')}"):  # logind may not have seen the holder exit
             programs[int(lock["PID"])] = lock.get("WHO", "systemd-inhibit")
     return programs

@@ -1,8 +1,9 @@
-"""The record of the volumes that ended imports have left half written.
+"""The record of the volumes that were left half written when this project killed their ``pvesm import``.
 
-ZFS discards half a stream. On LVM and in a directory, what ``dd`` has written stays, and looks like any other
-volume (``volume_import`` in PVE/Storage/Plugin.pm and LVMPlugin.pm). A later migration can give its name to a
-guest's only disk, so the record identifies the file and not the name.
+ZFS discards an incomplete stream. On LVM and in a directory, the data that ``dd`` has written stays, and
+looks like any other volume (``volume_import`` in PVE/Storage/Plugin.pm and LVMPlugin.pm). A later migration
+can reuse the volume's name for a guest's only disk, so the record identifies the file itself, and not just
+its name.
 """
 
 from __future__ import annotations
@@ -29,7 +30,12 @@ class PartialVolume(TypedDict):
 
 
 def find_output(family: Iterable[Process]) -> str:
-    """Return the file that an import's ``dd`` writes; "" without one, or if another file has its name."""
+    """Return the path of the file that an import's ``dd`` is writing.
+
+    Return "" if there is no ``dd``, or if that path now belongs to another file.
+
+    :param family: The import process and its descendants.
+    """
     for process in family:
         words = process.read_argv() if process.name == "dd" else []
         for path in (word.removeprefix("of=") for word in words if word.startswith("of=")):
@@ -39,9 +45,10 @@ def find_output(family: Iterable[Process]) -> str:
 
 
 def record_volume(requested: str, path: str) -> None:
-    """Record the output of an import that has ended.
+    """Record the half-written volume of an import that was killed.
 
-    :param requested: the volume on its command line. If that existed, the import has taken another name.
+    :param requested: The volume ID on the import's command line. If that volume existed, the import has
+        chosen another name, so the name is taken from ``path``.
     """
     volume = re.sub(r"[^:/]+$", lambda _name: os.path.basename(path), requested)
     if identity := _identify_file(path):
@@ -50,7 +57,7 @@ def record_volume(requested: str, path: str) -> None:
 
 
 def list_volumes() -> list[str]:
-    """Return the recorded volumes that are still as their import has left them."""
+    """Return the recorded half-written volumes that have not been changed or replaced since."""
     return [row["volume"] for row in _read_unchanged()]
 
 
@@ -62,7 +69,10 @@ def _read_unchanged() -> list[PartialVolume]:
 
 
 def _identify_file(path: str) -> str:
-    """Return what tells a file from a later one at its path, or "". A device's inode holds for one boot."""
+    """Return a string that distinguishes a file from a later file at the same path; "" if it is missing.
+
+    For a device the string includes the boot id, because a device's inode is valid only until the next boot.
+    """
     try:
         status = os.stat(path)
     except OSError:

@@ -1,8 +1,9 @@
-"""Ping other nodes on networks that have no link.
+"""Ping other nodes on networks that have no Corosync link.
 
-A firewall drops ICMP by default, so a neighbour is asked for its hardware address (ARP, RFC 826; NDP, RFC
-4861), which no ordinary rule filters. The kernel's own table is no help: it calls a neighbour reachable for
-half a minute after the cable was pulled. Without that answer, as behind a router, the ssh port is tried.
+A firewall drops ICMP by default. So a peer in the same subnet is asked for its hardware address (ARP, RFC
+826; NDP, RFC 4861), which no ordinary rule filters. The kernel's neighbour table is no help, because it lists
+a peer as reachable for half a minute after the cable was pulled. If there is no such answer, as with a peer
+behind a router, a connection to the peer's SSH port is tried.
 """
 
 from __future__ import annotations
@@ -20,11 +21,13 @@ from pve_corosync.cluster.networks.paths import list_addresses_near
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import ssh_ports
 
-#: seconds for the requests to a neighbour, between two of them, and for the ssh port after them.
+#: in seconds: the timeout of ARP or NDP, the pause between two requests, and the timeout of the SSH
+#: connection that follows.
 NEIGHBOUR_TIMEOUT_S = 0.3
 RETRY_INTERVAL_S = 0.1
 SSH_TIMEOUT_S = 0.3
-#: seconds that the facts of a node wait for pings, and for those on a network that has returned echoes.
+#: seconds that ``corosync.facts`` waits for pings: in general, and on a network that has answered ICMP
+#: echoes.
 BRIEF_S = 0.1
 PROMISING_S = 0.4
 
@@ -38,15 +41,20 @@ ADVERTISEMENT = 136
 
 
 def ping_all(node: Node, networks: list[dict[str, str]], extra_s: float = 0) -> dict[str, bool | None]:
-    """Ping all other nodes at once; return what ``corosync.ping`` does.
+    """Ping all other nodes at once, and return ``{address: whether it answers}``.
 
-    :param node: this one, with its addresses. :param networks: ``{node: address}`` of each.
-    :param extra_s: how much longer an answer may take.
+    None means silence behind a router, which a firewall may cause.
+
+    :param node: This node, with its addresses.
+    :param networks: One ``{node: address}`` for each network.
+    :param extra_s: Seconds to add to the timeout.
     """
     paths = []
     for addresses in networks:
         if source := addresses.get(node.name):
-            if node.lacks(source):  # a lost card leaves no other address there, a mistyped address does
+            # If the pillar's address is mistyped, ping from the node's real address in that subnet. If the
+            # network card is lost, the node has no such address.
+            if node.lacks(source):
                 source = next(iter(list_addresses_near(node, addresses.values())), source)
             paths += [(source, address, peer) for peer, address in addresses.items() if peer != node.name]
     if not paths or not node.own:
@@ -57,7 +65,7 @@ def ping_all(node: Node, networks: list[dict[str, str]], extra_s: float = 0) -> 
         }
     results = {}
     for peer, future in futures.items():
-        with contextlib.suppress(OSError):  # it could not be tried
+        with contextlib.suppress(OSError):  # a ping that could not be sent is left out
             results[peer] = future.result()
     return results
 
@@ -67,10 +75,11 @@ def ping_briefly(
 ) -> dict[str, bool | None]:
     """Return the results of :func:`ping_all` for the networks whose pings all end within :data:`BRIEF_S`.
 
-    A network that is up answers within milliseconds. One that is down is left out, and delays nothing.
+    A network that is up answers within milliseconds. A network that is down is left out, and delays nothing.
 
-    :param echoing: the addresses that have answered a burst. A busy node waits longer for their networks,
-        since the master would need another call to all nodes.
+    :param echoing: The addresses that have answered a burst of ICMP echoes. Their networks get
+        :data:`PROMISING_S`, in case this node is busy: a missing result would cost the master another call to
+        all nodes.
     """
     if not networks:
         return {}
@@ -125,9 +134,10 @@ def _ping(node: Node, source: str, peer: str, name: str, extra_s: float) -> bool
 
 
 def _probe_neighbour(node: Node, source: str, peer: str, wait_s: float) -> bool | None:
-    """Return whether a neighbour answers on any interface that has the source address; None if none can ask.
+    """Return whether a peer answers ARP or NDP on any interface that has the source address.
 
-    In a routed mesh several have it, and each leads to another peer.
+    Return None if no interface can send such a request. In a routed mesh, several interfaces have the same
+    address, and each leads to a different peer.
     """
     probe = _probe_arp if ip.family(source) == "ipv4" else _probe_ndp
     answers = []

@@ -1,6 +1,7 @@
-"""Which of this node's disconnected links answer their pings, and only have yet to reach their pong count.
+"""Finding this node's links that answer pings again, but stay disconnected until ``knet_pong_count`` is met.
 
-knet does not report how far it has counted, so two readings of its totals must tell.
+knet does not report its progress towards that count, so two readings of its ping and pong totals are
+compared.
 """
 
 from __future__ import annotations
@@ -17,9 +18,12 @@ SAMPLE_S = 0.7
 
 
 def mark_counting(node: Node, read_at: float) -> None:
-    """Add ``counting`` to the facts of each slow link that is disconnected. Without one, it takes no time.
+    """Set ``counting`` in the facts of each disconnected link that has a high pong count.
 
-    :param read_at: when the node's links were read, on the monotonic clock.
+    ``counting`` is True if the link answers its pings. If there is no such link, the function returns at
+    once.
+
+    :param read_at: When the node's links were read, on the monotonic clock.
     """
     waiting: list[tuple[str, int, dict[str, Any]]] = [
         (peer, number, row)

@@ -96,7 +96,8 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pilla
 def _await_admission(wanted: dict[str, str], guard: MoveGuard) -> None:
     """Wait until the other nodes have loaded the failover's firewall entries.
 
-    :raises files.Failed: the guard refuses the move even then. The entries of a first failover are removed.
+    :raises files.Failed: ``guard`` still refuses to move the node names after the wait. If this is the first
+        failover, its firewall entries are removed again.
     """
     end = time.monotonic() + ADMISSION_TIMEOUT
     while guard.list_unanswered(wanted) and time.monotonic() < end:
@@ -107,10 +108,11 @@ def _await_admission(wanted: dict[str, str], guard: MoveGuard) -> None:
 
 
 def build_guard(nodes: Iterable[str], force: Collection[str], is_planned: bool = False) -> MoveGuard:
-    """Return this node's guard against moves onto a network that is down.
+    """Return the :class:`MoveGuard` of this node, which refuses moves onto a network that is down.
 
-    :param nodes: the names of the cluster's nodes, or none for those in ``/etc/pve/.members``.
-    :param is_planned: a failover has yet to admit the nodes through Proxmox VE's firewall, if that is on.
+    :param nodes: The names of the cluster's nodes. If empty, they are read from ``/etc/pve/.members``.
+    :param is_planned: Whether a failover is still going to admit the nodes through Proxmox VE's firewall. If
+        that firewall is on, a silent peer then does not show that the network is down.
     """
     admission = Admission.PLANNED if is_planned else Admission.FILTERED
     try:
@@ -196,7 +198,8 @@ def restart(address: str, timeout: float, always: bool, force: Collection[str] =
     write_guard.check_address(wanted[name])
     if reason := cluster_file.find_write_obstacle():
         raise files.Failed(f"{reason}: that comes before a restart of pve-cluster")
-    if not cluster_file.read_members()["cluster"]:  # it takes writes, so it does not just wait for Corosync
+    # pmxcfs accepts writes here, so it is in local mode, and not merely waiting for Corosync.
+    if not cluster_file.read_members()["cluster"]:
         raise files.Failed(
             "pmxcfs runs in local mode (pmxcfs -l), so pve-cluster is not restarted: when that work is done,"
             " end that pmxcfs, then: systemctl start pve-cluster"
@@ -271,7 +274,12 @@ def _find_interface(address: str) -> str:
 
 
 def ask_resolver(data: bytes, name: str) -> dict[str, str]:
-    """Return ``{name: the address that pmxcfs would take now}`` if the hosts file has several."""
+    """Return ``{name: address that pmxcfs would use now}`` if the hosts file has several for the name.
+
+    Otherwise return {}.
+
+    :param data: The content of the hosts file.
+    """
     listed = [address for address in hosts.names(data, [name])[name] if ip.unusable(address) != "loopback"]
     resolved = map(ip.canonical, resolve(name) if len(listed) > 1 else ())
     return next(({name: address} for address in resolved if address in listed), {})

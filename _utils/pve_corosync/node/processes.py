@@ -1,7 +1,7 @@
 """This node's processes, from ``/proc`` (proc(5)). Any of them may exit while it is read.
 
-``/proc`` also shows the processes of containers and of other users, and each chooses its own title. So a
-title counts only in :meth:`ProcessTable.read_commands`, which leaves those out.
+``/proc`` also shows the processes of containers and of other users, and any process can choose its own title.
+So trust only the titles from :meth:`ProcessTable.read_commands`, which leaves such processes out.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ NAME_LENGTH = 15
 
 @dataclass(frozen=True)
 class Process:
-    """A process. Its start time tells it from a later one with the same id."""
+    """A process. The start time distinguishes it from a later process with the same pid."""
 
     pid: int
     parent: int
@@ -39,10 +39,10 @@ class Process:
         return current is not None and current.started == self.started
 
     def is_trusted(self) -> bool:
-        """Return whether root, who runs the minion, has started it in the PID namespace of this node's init.
+        """Return whether the process belongs to the minion's user (root), and runs outside any container.
 
-        ``NSpid`` has one id for each namespace from that of ``/proc/1`` down to the process's own. The real
-        user counts, because anybody can start a program that is setuid.
+        ``NSpid`` has one id for each PID namespace, from that of ``/proc/1`` down to the process's own. The
+        real user id is compared, because anybody can start a setuid program.
         """
         rows = (line.partition(":") for line in _read(self.pid, "status").split("\n"))
         status = {key: value.split() for key, _, value in rows}
@@ -65,7 +65,7 @@ class Process:
         return paths
 
     def is_writing_to(self, path: str) -> bool:
-        """Return whether its standard output is the file that has a path now."""
+        """Return whether the process's standard output is the file that is now at ``path``."""
         try:
             return os.path.samefile(files.path(f"/proc/{self.pid}/fd/1"), path)
         except OSError:
@@ -86,16 +86,16 @@ class ProcessTable:
     """The processes at one moment. One pass over ``/proc`` answers any number of questions."""
 
     def __init__(self, pids: Iterable[int] | None = None) -> None:
-        """:param pids: read only these."""
+        """Read the processes with the given pids, or by default all processes."""
         self._processes = [*filter(None, map(find_process, list_pids() if pids is None else pids))]
         self._children: dict[int, list[Process]] = defaultdict(list)
         for process in self._processes:
             self._children[process.parent].append(process)
 
     def read_commands(self, *names: str) -> dict[Process, list[str]]:
-        """Return the command lines of the trusted processes whose names begin with one of these.
+        """Return the command lines of the trusted processes whose names begin with one of ``names``.
 
-        No other is read: the command line of a process that waits for its memory blocks the reader.
+        No other command line is read, because that read blocks if the process is waiting for its memory.
         """
         prefixes = tuple(name[:NAME_LENGTH] for name in names)
         return {
@@ -105,7 +105,7 @@ class ProcessTable:
         }
 
     def list_family(self, ancestor: Process) -> list[Process]:
-        """Return a process and its descendants, each parent before its children; none if it has exited."""
+        """Return a process and its descendants, each parent before its children; [] if it has exited."""
         family = [ancestor] if ancestor.is_running() else []
         for member in family:
             family += self._children.get(member.pid, ())

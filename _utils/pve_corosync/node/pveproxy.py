@@ -1,4 +1,4 @@
-"""The certificate that pveproxy serves on this node. It reads the file only at a start or a reload."""
+"""The certificate that pveproxy serves on this node. pveproxy reads its file only at a start or a reload."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _PEM = re.compile(f"{ssl.PEM_HEADER}.*?{ssl.PEM_FOOTER}", re.DOTALL)
 
 
 class ServedCertificate(TypedDict):
-    """What the port serves, and what it should serve."""
+    """The fingerprints of the certificate that pveproxy serves, and of the file that it should serve."""
 
     fingerprint: str | None  #: None if the handshake failed
     file: str
@@ -45,14 +45,14 @@ def read_served() -> ServedCertificate | None:
 
 
 def describe_mismatch(served: ServedCertificate | None) -> str:
-    """Return the problem if the port is known to serve another certificate than its file, else ""."""
+    """Return a message if pveproxy is known to serve a certificate other than its file; otherwise ""."""
     if not served or served["fingerprint"] in (None, served["expected"]):
         return ""
     return f"pveproxy serves another certificate than {served['file']}"
 
 
 def load_certificate() -> bool:
-    """Reload pveproxy unless it serves its file or does not listen; return whether it was reloaded.
+    """Reload pveproxy if it listens but does not serve its certificate file. Return whether it was reloaded.
 
     :raises files.Failed: the reload failed or had no effect.
     """
@@ -64,7 +64,7 @@ def load_certificate() -> bool:
 
 
 def reload_proxy() -> service_reload.Outcome:
-    """Reload pveproxy, and wait until every worker serves its file.
+    """Reload pveproxy, and wait until every worker serves the current certificate file.
 
     :raises files.Failed: the reload failed or had no effect.
     """
@@ -97,7 +97,10 @@ def _find_listener() -> str | None:
 
 
 def _read_file() -> tuple[str, str]:
-    """Return name and text of the file to serve: the administrator's if it has a key (pveproxy.pm)."""
+    """Return the name and text of the certificate file that pveproxy should serve.
+
+    That is the custom ``pveproxy-ssl.pem`` if it has a key, and otherwise ``pve-ssl.pem`` (pveproxy.pm).
+    """
     own = certificate.get_name()
     custom, key = (f"nodes/{files.host()}/pveproxy-ssl.{suffix}" for suffix in ("pem", "key"))
     try:
@@ -109,14 +112,17 @@ def _read_file() -> tuple[str, str]:
 
 
 def _has_custom_key(is_beside: bool) -> bool:
-    """Return whether the administrator's certificate has a key: at ``TLS_KEY_FILE``, or else beside it."""
+    """Return whether the custom certificate's key exists, at ``TLS_KEY_FILE`` if that is set.
+
+    :param is_beside: Whether ``pveproxy-ssl.key`` exists, which is the default place of the key.
+    """
     paths = _KEY_FILE.findall(files.read_text(files.path(DEFAULTS)))
     return os.path.isfile(files.path(paths[-1])) if paths else is_beside
 
 
 def _fetch_fingerprint(address: str) -> str | None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    # nothing is sent, and the caller compares the certificate
+    # No verification is needed: no data is sent, and the caller compares the fingerprint.
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
     try:

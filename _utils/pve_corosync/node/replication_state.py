@@ -1,6 +1,6 @@
-"""What ``pvesr status`` does not print of this node's replication jobs, read from Proxmox VE's files.
+"""Details of this node's replication jobs that ``pvesr status`` does not print, from Proxmox VE's files.
 
-What cannot be read is not known.
+A file that cannot be read gives None or an empty result, and no error.
 """
 
 from __future__ import annotations
@@ -14,11 +14,12 @@ from pve_corosync.tools import ssh
 
 #: ``{VMID: {"local/NODE": {"last_try": seconds, ...}}}`` (pve-guest-common, ``ReplicationState.pm``).
 JOB_STATES = "/var/lib/pve-manager/pve-replication-state.json"
-#: has the log of each job's latest attempt, named like the job.
+#: the folder with the log of each job's latest attempt. Each file is named after its job.
 LOG_FOLDER = "/var/log/pve/replicate"
-#: only a join saves the node's database here (pve-cluster, ``finish_join`` in ``Cluster/Setup.pm``).
+#: the folder to which a node's database is backed up when it joins a cluster, and at no other time
+#: (pve-cluster, ``finish_join`` in ``Cluster/Setup.pm``).
 JOIN_BACKUPS = "/var/lib/pve-cluster/backup"
-#: the bytes that are read of a log's end; a send adds a line each second.
+#: how many bytes are read from the end of a log. A running transfer adds a line each second.
 _LOG_TAIL = 65536
 _BACKUP_NAME = re.compile(r"config-([0-9]{1,12})\.sql\.gz")
 
@@ -33,7 +34,7 @@ def read_join_time() -> int | None:
 
 
 def read_last_tries() -> dict[str, dict[str, int]] | None:
-    """Return ``{VMID: {target: when the last attempt began}}`` of this node's jobs that have had one."""
+    """Return ``{VMID: {target: when the last attempt began}}`` of the jobs that have ever run."""
     try:
         return {
             vmid: {
@@ -57,7 +58,10 @@ def read_running_jobs() -> dict[tuple[int, int], str]:
 
 
 def read_cause(job: str) -> str:
-    """Return why a job's latest attempt has failed, or "". Its state has only the command that failed."""
+    """Return why a job's latest attempt has failed, from its log, or "".
+
+    The job's state file names only the command that failed.
+    """
     try:
         with open(files.path(f"{LOG_FOLDER}/{job}"), "rb") as file:
             file.seek(max(0, os.fstat(file.fileno()).st_size - _LOG_TAIL))
@@ -67,7 +71,7 @@ def read_cause(job: str) -> str:
 
 
 def list_interrupted_jobs() -> list[str]:
-    """Return the jobs that a restart of pve-cluster has made fail once, and that wait for their next try."""
+    """Return the jobs that have failed once because pve-cluster restarted, and that wait for their retry."""
     failed = {
         vmid
         for vmid, _target, state in _list_states()

@@ -1,6 +1,6 @@
-"""The samples that this node takes of its daemon while it guards, waits or times a write.
+"""Sampling Corosync's link statistics, for the write guard, for steps and for test writes.
 
-``cluster/networks/samples.py`` judges them.
+``cluster/networks/samples.py`` evaluates the samples.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.node import burst, daemon
 from pve_corosync.tools import corosync, pause_record
 
-#: seconds between two samples. A sound write has ended before the first.
+#: seconds before each sample. A healthy write to ``/etc/pve`` ends before the first sample is due.
 PAUSE_S = 0.6
 #: seconds to wait for the daemon.
 TIMEOUT_S = 1.0
 
 
 def take_sample(timeout: float = TIMEOUT_S) -> Sample:
-    """Return the links, counters and pauses of the daemon."""
+    """Return a sample of Corosync's link states, packet counters and scheduling pauses."""
     results = daemon.query("cmap", "stats", timeout=timeout)
     runtime = daemon.parse_runtime(results)
     stats = daemon.parse_output(corosync.cmap, results["stats"]) or {}
@@ -33,9 +33,10 @@ def take_sample(timeout: float = TIMEOUT_S) -> Sample:
 
 
 def add_bursts(sample: Sample, name: str, addresses: Mapping[str, str]) -> Sample:
-    """Return a sample with the result of a burst of echoes to each peer.
+    """Send a burst of ICMP echoes to each peer, and return the sample with the results added.
 
-    :param name: this node. :param addresses: ``{node: address}`` of the network.
+    :param name: This node's name.
+    :param addresses: ``{node: address}`` of the network to measure.
     """
     bursts = burst.start_bursts(name, [dict(addresses)])()
     return sample._replace(node=Node(name, sample.node.facts | {"bursts": bursts}))
@@ -43,7 +44,7 @@ def add_bursts(sample: Sample, name: str, addresses: Mapping[str, str]) -> Sampl
 
 @contextlib.contextmanager
 def sampling() -> Iterator[list[Sample]]:
-    """Yield a list that grows by a sample again and again, until the block ends."""
+    """Yield a list to which a thread keeps appending samples, until the ``with`` block ends."""
     samples: list[Sample] = []
     has_ended = threading.Event()
 
@@ -51,7 +52,7 @@ def sampling() -> Iterator[list[Sample]]:
         while not has_ended.wait(PAUSE_S):
             samples.append(take_sample())
 
-    run = contextvars.copy_context().run  # with the options of Salt, which files.root asks
+    run = contextvars.copy_context().run  # files.root reads Salt's options from this context
     threading.Thread(target=run, args=(keep_sampling,), daemon=True).start()
     try:
         yield samples

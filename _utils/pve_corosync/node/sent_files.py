@@ -1,8 +1,8 @@
-"""This node's note of the cluster files that were sent, and not seen to arrive.
+"""This node's record of the versions of ``/etc/pve/corosync.conf`` that were sent, but not seen to arrive.
 
-A step that is given up may leave its rename in Corosync's queue, to be delivered when the network works
-again. So the next plan uses higher versions, and accepts such a file. Messages keep their order: once a later
-write has arrived, no earlier one is pending.
+An aborted step may leave the rename of the new file in Corosync's queue, to be delivered when the network
+works again. So the next plan uses higher versions, and accepts such a late file. Corosync keeps messages in
+order: once a later write has arrived, no earlier write is pending.
 """
 
 from __future__ import annotations

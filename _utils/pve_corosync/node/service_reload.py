@@ -1,9 +1,9 @@
 """Reload one daemon of Proxmox VE, and wait until it is back.
 
-``systemctl reload`` only sends SIGHUP. The daemon ends its current work, executes itself anew under the same
-pid, loads its Perl modules for seconds, and only then catches that signal again (PVE/Daemon.pm). A signal in
-between ends it, and systemd takes that for a clean exit. So the daemon is back when its process has a new
-image and catches SIGHUP.
+``systemctl reload`` only sends SIGHUP. The daemon finishes its current work, re-executes itself under the
+same pid, and loads its Perl modules for some seconds. Only then does it catch SIGHUP again (PVE/Daemon.pm). A
+second SIGHUP before that kills the daemon, and systemd treats this as a clean exit. So the daemon is back
+once its process has re-executed itself and catches SIGHUP.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ Outcome = Literal["reloaded", "restarted"]
 
 
 class Postponed(files.Failed):
-    """The daemon has the signal and still runs. It reloads when its current work ends."""
+    """The daemon has received SIGHUP, but is still busy. It will reload when its current work ends."""
 
 
 def reload_service(name: str, patience: float = TIMEOUT_S) -> Outcome:
-    """Reload a running service after any earlier reload has ended, and start it if a reload has ended it.
+    """Wait for any earlier reload of a service, then reload it. If a reload has killed it, start it.
 
     :param patience: seconds for the daemon to end its current work.
     :raises files.Failed: systemd refused, or the daemon is not back in time.
@@ -58,7 +58,7 @@ def list_workers(name: str) -> set[str]:
 
 @contextlib.contextmanager
 def _lock(name: str) -> Iterator[None]:
-    """Keep other jobs of this node, such as a highstate beside a run, from reloading the service too."""
+    """Hold a lock, so that no other job on this node, such as a highstate, reloads the service meanwhile."""
     files.ensure_folder(files.path(files.RUN_DIR))
     with open(files.path(f"{files.RUN_DIR}/reload-{name}.lock"), "ab") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
@@ -66,12 +66,12 @@ def _lock(name: str) -> Iterator[None]:
 
 
 def _wait_until_ready(name: str) -> dict:
-    """Wait until a service has ended or can take a signal, and return its unit."""
+    """Wait until a service has stopped or can safely receive SIGHUP, and return its unit's state."""
     pid = 0
 
     def find_obstacle() -> str:
         nonlocal pid
-        if not _is_loading(pid):  # systemd is asked only then: that costs a process
+        if not _is_loading(pid):  # ask systemd only now, because each query starts a process
             unit = _read_unit(name)
             pid = unit["pid"]
             if unit["state"] not in ("reloading", "activating") and not _is_loading(pid):
@@ -83,16 +83,17 @@ def _wait_until_ready(name: str) -> dict:
 
 
 def _replace_image(name: str, pid: int, patience: float) -> None:
-    """Have a daemon execute itself anew, and wait until it has done so or has ended."""
+    """Make a daemon re-execute itself, and wait until it has done so or has exited."""
     command = ["systemctl", "reload-or-restart", system.full_name(name)]
     try:
-        # the open file belongs to the present image, and is empty once that is gone (fs/proc/task_mmu.c)
+        # An open /proc/PID/maps reads as empty once the process has re-executed itself (fs/proc/task_mmu.c).
         image = io.FileIO(files.path(f"/proc/{pid}/maps"))
     except (FileNotFoundError, ProcessLookupError):
         _run(command)
         return
     with image:
-        # a signal that the daemon has not acted on yet is as good as ours, and ours might come too late
+        # Send no second SIGHUP if one is pending. That one causes the reload too, and the second might arrive
+        # while the daemon is loading, and kill it.
         if not _has_unhandled_signal(pid) and _is_current(image):
             _run(command)
         text = "it has the signal, and reloads when its current work ends"
@@ -122,7 +123,7 @@ def _is_loading(pid: int) -> bool:
 
 
 def _has_unhandled_signal(pid: int) -> bool:
-    """Return whether a daemon has logged a signal, and works on. Only its log shows that."""
+    """Return whether a daemon has received SIGHUP and has not reloaded yet. Only its journal shows that."""
     command = ["journalctl", f"_PID={pid}", "--boot", "--since=-10min", "--output=cat", "--no-pager"]
     return system.has_pending_reload(subprocesses.run(command).out)
 

@@ -21,16 +21,19 @@ from pve_corosync.node import (
 from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import corosync, system
 
-#: memoises the local network in its process (PVE/Firewall.pm local_network). A reload re-executes it and
-#: keeps the rules; a stop or restart removes them (pve-firewall.service).
+#: This service caches the local network in its process (PVE/Firewall.pm local_network). A reload re-executes
+#: the service and keeps the rules; a stop or restart removes the rules (pve-firewall.service).
 FIREWALL = "pve-firewall"
-#: records the last reload of pve-firewall: when it and pve-cluster had started, and the node's address.
+#: the file that records the last reload of pve-firewall: the start times of pve-firewall and pve-cluster, and
+#: the node's address.
 STAMP = f"{files.STATE_DIR}/services-looked.json"
 #: these read .members on each request; they are reloaded to close their open connections.
 RELOADED = ("pvestatd", "pvedaemon", "pveproxy")
-#: exists while a reload is owed: a name has moved or a certificate is new.
+#: a marker file that exists while the services need a reload, because a node name has moved or a certificate
+#: is new.
 DUE = f"{files.STATE_DIR}/services-due"
-#: pvestatd acts on a signal only between its rounds of 10 s, and a storage that hangs prolongs them.
+#: seconds to wait for pvestatd to reload. It handles a signal only between its status updates, which run
+#: every 10 s and take longer if a storage hangs.
 PVESTATD_PATIENCE_S = 10.0
 
 
@@ -87,7 +90,7 @@ def reload(pillar: Any = None) -> dict:
 
 
 def mark_due() -> None:
-    """Note that the services need a reload, so that a run which is cut off leaves it to the next."""
+    """Record that the services need a reload, so that the next run does it if this run is interrupted."""
     files.ensure_folder(files.path(files.STATE_DIR))
     files.replace(files.path(DUE), b"the services need a reload\n")
 
@@ -98,7 +101,7 @@ def is_marked_due() -> bool:
 
 
 def find_leftover(pillar: Any = None) -> str:
-    """Return what a reload would put right though no address has changed, or "" if there is nothing."""
+    """Return why the services need a reload even though no address has changed, or "" if they need none."""
     if mismatch := pveproxy.describe_mismatch(pveproxy.read_served()):
         return mismatch
     if is_marked_due():
@@ -125,9 +128,9 @@ def read_own_address() -> str:
 def _reload_services(units: dict[str, dict], unwritable_reason: str) -> dict[str, dict]:
     """Reload or restart the services for which that is safe, all at once.
 
-    Return ``{name: {"done", "why"}}``; no ``why`` on success.
+    Return ``{name: {"done", "why"}}``. ``why`` is empty on success.
     """
-    from concurrent.futures import ThreadPoolExecutor  # few jobs need it
+    from concurrent.futures import ThreadPoolExecutor  # imported late, because few jobs need it
 
     reasons = {name: _find_reload_obstacle(name, unit, unwritable_reason) for name, unit in units.items()}
     report = {name: {"done": "left alone", "why": reason} for name, reason in reasons.items()}

@@ -1,4 +1,4 @@
-"""The port on which this node's ssh would connect to another node. ssh itself reads its configuration."""
+"""The port on which this node's ssh would connect to another node, according to ssh's configuration."""
 
 from __future__ import annotations
 

@@ -1,8 +1,11 @@
 """Finding this node's transfers that hang on a network, and ending the replications and imports among them.
 
-Proxmox VE sets no timeout on its ssh. After a cut, a sender holds the lock of all jobs for 15 minutes. An
-import waits for two hours, and then rolls back or destroys its volume, whoever uses that by then. Without a
-transfer, nothing here starts a program or waits.
+A transfer is a replication, a migration, a backup, or the ``pvesm import`` that receives a disk. An import is
+an *orphan* if its sender is gone.
+
+Proxmox VE sets no timeout on its ssh. After a network cut, a sender holds the lock of all replication jobs
+for 15 minutes. An import waits for two hours, and then rolls back or destroys its volume, even if a guest
+uses the volume by then. If no transfer is running, nothing here starts a program or waits.
 """
 
 from __future__ import annotations
@@ -23,9 +26,11 @@ from pve_corosync.tools.connections import Connection
 from pve_corosync.tools.tasks import can_stop_migration
 from pve_corosync.tools.transfers import Transfer, find_snapshot, find_target, is_migration_import
 
-#: a replication that has been silent for so many seconds is watched until it moves or counts as stalled.
+#: a replication without traffic for this many seconds is observed until data moves again, or it counts as
+#: stalled.
 SUSPECT_S = 1.0
-#: where QEMU or the kernel sends for a task: an insecure migration; a backup to SMB, NFS or a Backup Server.
+#: the remote ports of connections that QEMU or the kernel opens on behalf of a task: for an insecure
+#: migration, and for a backup to SMB, NFS or a Backup Server.
 _TASK_PORTS: dict[str, Collection[int]] = {"migration": range(60000, 60051), "backup": (445, 2049, 8007)}
 
 #: selects the transfers to check, such as ``transfers.find_imports``.
@@ -54,7 +59,11 @@ class _Sample:
 
 
 def list_stalls() -> list[Stall]:
-    """Return this node's transfers that hang. A migration whose task lives is listed only by its source."""
+    """Return this node's transfers that hang.
+
+    The import of a migration is listed only if it is an orphan. Otherwise the source node lists the
+    migration.
+    """
     return [*filter(_is_listed, find_stalls(transfers.find_transfers).values())]
 
 
@@ -63,14 +72,14 @@ def find_stalls(find: Finder) -> dict[Process, Stall]:
 
 
 def has_silent_import() -> bool:
-    """Return whether an import has received nothing for long enough to be examined. It asks no other node."""
+    """Return whether any import has received no data for ``STALL_S`` seconds. No other node is asked."""
     return any(sample.silent_s >= STALL_S for sample in _take_samples(transfers.find_imports).values())
 
 
 def end_orphans(test: bool = False) -> list[Stall]:
-    """End the imports that are proven to be orphans, and return them.
+    """End the imports whose sender is proven to be gone, and return them.
 
-    A replication into a guest of this node is one even while its data moves.
+    A replication into a guest that now belongs to this node is ended too, even while its data still moves.
     """
     samples = _take_samples(transfers.find_imports)
     host = files.host()
@@ -100,12 +109,12 @@ def count_orphans() -> int | None:
 def end_stranded(
     given_up: Collection[str] | None = (), test: bool = False
 ) -> tuple[list[Stall], list[Stall]]:
-    """End the replications and imports that hang for good; return them, and the stalls that are left.
+    """End the replications and imports that can never finish. Return ``(ended, still hanging)``.
 
-    A replication that hangs on the network which it still uses is left: it goes on after the repair, and a
-    new one could not do better.
+    A replication is not ended if it hangs on the network that replication still uses. It continues after the
+    repair, and a new attempt would hang too.
 
-    :param given_up: nodes whose stalled replications end on any network; None for all nodes.
+    :param given_up: The nodes whose stalled replications are ended on any network. None means all nodes.
     """
     samples = _take_samples(transfers.find_transfers)
     deadline = time.monotonic() + STALL_S
@@ -161,7 +170,11 @@ def _take_samples(find: Finder) -> dict[Process, _Sample]:
 def _select_connections(
     family: list[Process], transfer: Transfer, table: list[Connection]
 ) -> list[Connection]:
-    """Return a transfer's connections. One unanswered connection stalls a task, whatever its others do."""
+    """Return the TCP connections that show whether a transfer hangs.
+
+    If a task has unanswered connections, only those are returned: one is enough to stall the task. For a
+    backup, no others are ever returned.
+    """
     inodes = {inode for member in family for inode in member.list_sockets()}
     own = [row for row in table if row.inode in inodes]
     if transfer["task"]:
@@ -170,10 +183,10 @@ def _select_connections(
         own += [row for row in table if row.peer_port in ports and (row.peer in targets or not targets)]
     elif transfer["kind"] != "send":
         if not (login := transfers.read_login(family[0])):
-            return []  # somebody has typed it
+            return []  # somebody has started this import by hand
         of_sshd = (login["from"], login["from_port"], login["to_port"])
         own += [row for row in table if (row.peer, row.peer_port, row.port) == of_sshd]
-    age = min(member.age for member in family)  # to start a process is progress, too
+    age = min(member.age for member in family)  # starting a new process counts as progress, too
     own = [replace(row, silent_s=min(row.silent_s, age)) for row in own]
     unanswered = [*filter(is_unanswered, own)]
     if transfer["kind"] == "backup" or (transfer["task"] and unanswered):
@@ -189,7 +202,7 @@ def _examine_samples(samples: dict[Process, _Sample], find: Finder) -> dict[Proc
         results = {
             process: pool.submit(copy_context().run, _examine, sample) for process, sample in silent.items()
         }
-    # it may have moved or finished while its peer was asked
+    # a transfer may have resumed or finished while its peer was asked
     still_silent = {process for process, sample in _take_samples(find).items() if sample.silent_s >= STALL_S}
     return {
         process: stall
@@ -199,7 +212,7 @@ def _examine_samples(samples: dict[Process, _Sample], find: Finder) -> dict[Proc
 
 
 def _examine(sample: _Sample) -> Stall | None:
-    """Return the stall of a silent transfer; None if it waits for a disk, or if that is not known."""
+    """Return why and where a transfer without traffic hangs; None if it waits for a disk, or if unknown."""
     transfer = sample.transfer
     name = _find_peer(sample)
     if transfer["kind"] == "receive":
@@ -222,9 +235,12 @@ def _examine_connections(sample: _Sample, peer: TransferPeer | None) -> Cause | 
 
 
 def _examine_import(sample: _Sample, source: str) -> Cause | None:
-    """Return why an import hangs. It is orphaned only on proof: a source that cannot be asked gives none."""
+    """Return why an import hangs, or None.
+
+    The cause ``orphaned`` needs proof that the sender is gone. An unreachable source node alone is no proof.
+    """
     receive = sample.transfer
-    if source == files.host():  # its guest was recovered onto this node
+    if source == files.host():  # the import's guest was recovered onto this node
         return "orphaned"
     if not source:
         return _examine_connections(sample, None) if receive["job"] else None
@@ -234,19 +250,25 @@ def _examine_import(sample: _Sample, source: str) -> Cause | None:
     of_source = peer.list_processes()
     if of_source:
         is_abandoned = not has_sender(of_source, receive, snapshot, age)
-    else:  # a migration hands its guest over only after its last import
+    else:
+        # A migration hands its guest over only after its last import. So if the source is unreachable and the
+        # guest is here already, the import is a leftover.
         is_abandoned = peer.is_unreachable and find_owner(receive["guest"]) == files.host()
     if is_abandoned and snapshot:
         return "orphaned"
     cause = _examine_connections(sample, peer)
     if receive["job"] or not cause:
         return cause
-    # without Proxmox VE's snapshot, only the broken connection tells an orphan from somebody's slow script
+    # An import without Proxmox VE's snapshot may belong to somebody's slow script. It counts as an orphan
+    # only if its connection is broken too.
     return "orphaned" if is_abandoned else "unanswered"
 
 
 def _find_peer(sample: _Sample) -> str:
-    """Return the member at the other end, or "". Only a guest's own node replicates its disks."""
+    """Return the name of the node at the other end of a transfer, or "".
+
+    For an incoming replication that is the guest's node, because no other node replicates the guest's disks.
+    """
     transfer, process = sample.transfer, sample.family[0]
     if transfer["kind"] == "send":
         return replication_state.read_running_jobs().get((process.pid, process.started), "")

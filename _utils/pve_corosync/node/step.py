@@ -37,24 +37,27 @@ from pve_corosync.tools.corosync import OutputError
 
 log = logging.getLogger(__name__)
 
-#: pmxcfs writes the local files, and reloads the partition so many seconds later (dcdb.c).
+#: seconds between pmxcfs writing the local corosync.conf and its reload of Corosync (dcdb.c).
 RELOAD_DELAY = 1.0
-#: after this many seconds, that reload counts as missed on this node.
+#: if pmxcfs has not reloaded Corosync this many seconds after writing the file, the step reloads it.
 RELOAD_OVERDUE = 2.5
-#: seconds between two looks for that reload while it is due.
+#: seconds between two checks while a new file or a reload is expected.
 POLL_S = 0.03
-#: grace period after the step's deadline for a write or restart in progress. After that it keeps running, and
-#: the outcome reports this. The runner polls for the outcome for 33 s after the deadline (``api``:
-#: step_margin, outcome_patience); the final checks and the journal of a failed step take up to 14 s of that.
+#: grace period after the step's deadline for a write or restart in progress. After the grace period, the
+#: write or restart keeps running, and the outcome reports this. The runner polls for the outcome for 33 s
+#: after the deadline (``api``: step_margin, outcome_patience); the final checks and the journal of a failed
+#: step take up to 14 s of that.
 GRACE_S = 15.0
-#: the same for a write while HA is armed: a failover must still fit into its 60 s.
+#: the grace period for a write while HA is active. It is short, because a failover must still fit into the
+#: 60 s of HA's watchdog.
 ARMED_GRACE_S = 2.0
 #: seconds for a new link to connect, before a step that may block links counts as stuck.
 CONNECT_S = 1.5
 BUSY_DAEMON_S = 0.5
 #: seconds for knet to notice a blocked link, so that the rollback finds it down.
 RECOVERY_S = 5.0
-#: seconds to free the lock of a writer that was given up; pmxcfs may refuse that for 7 s after an outage.
+#: seconds for freeing the lock on ``/etc/pve/corosync.conf`` that an aborted write has left. pmxcfs may
+#: refuse that for 7 s after an outage.
 FREE_LOCK_S = 10.0
 
 
@@ -66,7 +69,7 @@ def execute_step(txn: str, step: dict, writer: str, phase: str) -> StepOutcome:
         raise files.BadArgument("act restart: phase 'files' or 'restart' is needed")
     budget = min(float(step.get("deadline_s") or 20.0), MAX_DEADLINE)
     with runs.locked("step", budget + GRACE_S):
-        # a repeated call waits for the first one, and then finds its outcome
+        # a repeated call waits for the first call to finish, and then returns the stored outcome
         if stored := runs.outcome(txn, int(step["number"]), phase):
             return stored
         data = runs.checked_conf(step["conf"])
@@ -109,7 +112,8 @@ class StepExecutor:
         self.path = files.path(files.LOCAL_CONF)
         self.start = time.monotonic()
         self.end = self.start + budget
-        # a daemon on an unstable network may not answer; the file and the addresses name the node, too
+        # On an unstable network the daemon may not answer. A short timeout is enough there, because the
+        # node's name can also be found from the step's file and the node's addresses.
         self.node = daemon.find_own_name(step["conf"], BUSY_DAEMON_S if step.get("block") else daemon.TIMEOUT)
         self.is_writer = bool(writer) and writer == self.node
         self.outcome = make_outcome(self.node, int(step["number"]), step["act"], phase, txn)
@@ -160,7 +164,7 @@ class StepExecutor:
     def run_local(self) -> None:
         """Write the local file, reload this partition, and wait. A refused file is rolled back."""
         before = self.write_local()
-        block = self.step.get("block")  # it leaves out a node whose Corosync is stopped
+        block = self.step.get("block")  # block["after_s"] omits nodes whose Corosync is stopped
         if block and self.node in block["after_s"] and self.reload_or_block(block):
             self.wait()
             return
@@ -175,7 +179,7 @@ class StepExecutor:
             self.fail(f"the running corosync did not take version {self.version}: {text}")
 
     def run_cluster(self) -> None:
-        """The writer replaces the cluster file; every node waits until its own daemon runs the version."""
+        """Replace ``/etc/pve/corosync.conf`` if this node is the writer; wait until Corosync runs it here."""
         before = files.read(self.path)
         if before is not None and before != self.data:
             self.back_up(before)  # pmxcfs is about to replace it
@@ -183,14 +187,14 @@ class StepExecutor:
         if self.is_writer:
             self.write_cluster()
         self.await_reload()
-        # a link on trial does not connect any more once a peer has blocked it
+        # Wait less if test writes follow: the link under test will never connect once a peer has blocked it.
         self.wait(max(TRIAL_S, self.remaining() / 3) if self.step.get("trial") else MAX_DEADLINE)
         if not self.outcome["missing"] and files.read(self.path) != self.data:
             text = "does not hold the bytes of the cluster file: see journalctl -u pve-cluster"
             self.fail(f"{self.path} {text}")
 
     def run_publish(self) -> None:
-        """The writer replaces the cluster file; every node waits until it reads the new content."""
+        """Replace ``/etc/pve/corosync.conf`` if this node is the writer; wait until this node can read it."""
         self.prepare_write()
         if self.is_writer:
             self.write_cluster()
@@ -254,9 +258,10 @@ class StepExecutor:
     # -- links that lose packets
 
     def reload_or_block(self, block: dict) -> bool:
-        """Reload, and block the unstable links if that has no effect in time; return whether it was taken.
+        """Reload Corosync, and block the unstable links if the reload has no effect in time.
 
-        Without these links the node forms a membership that works, if need be of itself.
+        Return whether the daemon runs the step's version. With these links blocked, the node can form a
+        working membership, if necessary as its only member.
         """
         if not block["after_s"][self.node]:
             self.block_links(block)
@@ -278,8 +283,12 @@ class StepExecutor:
             self.record_time("blocked")
 
     def try_links(self, trial: dict) -> None:
-        """Test the links that have taken over the traffic with writes; block them if they are at fault."""
-        is_ready = not (self.outcome["missing"] or self.outcome["error"])  # else they may take another link
+        """Make test writes over the links that have taken over the traffic.
+
+        If the writes fail because of the network, fail the step and block these links.
+        """
+        # If the step has not reached its goal, the test writes need not use the new links.
+        is_ready = not (self.outcome["missing"] or self.outcome["error"])
         awaited = self.list_awaited_peers().items() if is_ready else ()
         paths = {int(link): peers for link, peers in awaited if int(link) in trial["links"]}
         try:
@@ -288,7 +297,7 @@ class StepExecutor:
         except write_guard.NetworkFailed as exc:
             error, is_network = str(exc), True
         if not is_network:
-            if is_ready and error:  # the fault is in the nodes, so one write will do
+            if is_ready and error:  # the network is not at fault, so one successful write is enough
                 self.outcome["notes"].append(f"{error}, but nothing speaks against the network")
                 if why := etc_pve_client.why_no_write(max(RECOVERY_S, self.remaining())):
                     self.outcome["missing"] = [f"a write to /etc/pve ({why})"]
@@ -304,7 +313,7 @@ class StepExecutor:
 
     @contextlib.contextmanager
     def noting_block_failure(self) -> Iterator[None]:
-        """Go on without the block if it fails, as where nft is not installed."""
+        """Turn a failure to block links into a note in the outcome. For example, nft may not be installed."""
         try:
             yield
         except (OSError, files.Failed) as exc:
@@ -324,7 +333,8 @@ class StepExecutor:
         if before != self.data:
             runs.refuse_edited(self.path, before, self.may_replace)
             current_version = None if before is None else runs.version_of(before.decode("latin-1"))
-            # a restart may reuse the version and still join its peers; a reload could not be verified
+            # A restart step may keep the version, and the node still joins its peers. A reload needs a higher
+            # version, or its effect could not be verified.
             may_reuse_version = self.step["act"] == "restart" and self.may_replace
             if current_version is not None and (
                 current_version > self.version or (current_version == self.version and not may_reuse_version)
@@ -341,16 +351,17 @@ class StepExecutor:
         return before
 
     def prepare_write(self) -> None:
-        """Note the file that is about to be sent, and free the lock that an earlier step may have left.
+        """Record the file that is about to be sent, and free the lock that an earlier step may have left.
 
-        A writer that was given up keeps the lock of the cluster file for 120 s. Only its node can free it.
+        An aborted write keeps the lock on ``/etc/pve/corosync.conf`` for 120 s. Only the node that made the
+        write can free the lock earlier.
         """
         end = time.monotonic() + min(FREE_LOCK_S, self.remaining())
         while sent_files.read() and (left := end - time.monotonic()) > 0:
             try:
                 etc_pve_client.clean_up(left)
                 break
-            except etc_pve_client.NoAnswer:  # if the lock stays, the writer names it
+            except etc_pve_client.NoAnswer:  # if the lock stays, the write's error will report it
                 time.sleep(0.25)
         sent_files.add(self.data, self.version)
 
@@ -373,7 +384,8 @@ class StepExecutor:
     def await_reload(self) -> None:
         """Wait until the daemon runs the cluster file, and reload if pmxcfs does not.
 
-        Each question is a process and a connection, so the daemon is asked often only once that is due.
+        Each query of the daemon costs a process and a connection. So the daemon is polled quickly only once
+        the reload is due.
         """
         overdue = None
         while self.remaining() > 0 and not self.has_version():
@@ -404,8 +416,8 @@ class StepExecutor:
     def reload_until_running(self) -> tuple[list[str] | None, str]:
         """Reload until the daemon runs the version. Return the refusals (None on success) and last message.
 
-        A peer's reload can come before or after this node's file is written. So the running version decides,
-        and a first refusal is not final.
+        A peer's reload can come before or after this node's file is written. So success is judged by the
+        version that the daemon runs, and a refused reload is tried once more.
         """
         refusals: list[str] = []
         for _attempt in range(3):

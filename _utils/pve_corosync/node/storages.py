@@ -8,12 +8,14 @@ from collections.abc import Mapping
 from pve_corosync.node import files, subprocesses
 from pve_corosync.tools import storage, zfs
 
-#: Seconds for ``pvesm status``. They suffice for one server that is down.
+#: Timeout of ``pvesm status`` in seconds. It is long enough if one storage server is down.
 TIMEOUT = 15.0
 LIST_LOGICAL_VOLUMES = ["lvs", "--noheadings", "-o", "lv_name", "--"]
-#: A name has at most 255 bytes, and Linux allows at least 128 KiB of arguments.
+#: How many snapshot names fit on one command line: a name has at most 255 bytes, and Linux allows at least
+#: 128 KiB of arguments.
 SNAPSHOTS_PER_CALL = 400
-#: exists from a node's join until all disks of its guests were seen on it.
+#: A marker file that is created when this node joins a cluster, and removed once all disks of its guests have
+#: been found on it.
 DOUBT_FILE = f"{files.STATE_DIR}/disks-in-doubt"
 
 
@@ -36,12 +38,13 @@ def read_snapshots() -> str:
 
 
 def find_volumes(pools: Mapping[str, storage.Pool]) -> dict[str, dict[str, storage.Volume] | None]:
-    """Return ``{storage: its volumes}``; None for one that is absent, or not imported or mounted.
+    """Return ``{storage: its volumes}``, with None for a storage that is absent, not imported or unmounted.
 
-    It asks ZFS, LVM and the folders themselves: before its join, a node's ``pvesm`` does not know the
-    cluster's storages. What ZFS has received of a first copy is no volume.
+    ZFS, LVM and the folders are queried directly, because ``pvesm`` does not know the cluster's storages
+    before the node has joined. A ZFS dataset whose first copy is only partly received does not count as a
+    volume.
 
-    :raises files.Failed: one of them fails, or does not answer in time.
+    :raises files.Failed: a query fails, or does not answer in time.
     """
     result: dict[str, dict[str, storage.Volume] | None] = dict.fromkeys(pools)
     if on_zfs := {name: pool for name, pool in pools.items() if pool["type"] == "zfspool"}:
@@ -76,7 +79,7 @@ def _find_zfs_volumes(pools: Mapping[str, storage.Pool]) -> dict[str, dict[str, 
 
 
 def _read_properties(snapshots: list[str]) -> str:
-    """Return the rows of those snapshots that still exist: each replication deletes one."""
+    """Return the ``zfs list`` rows of these snapshots, except those that a replication has deleted."""
     rows = ""
     for start in range(0, len(snapshots), SNAPSHOTS_PER_CALL):
         batch = snapshots[start : start + SNAPSHOTS_PER_CALL]
@@ -88,9 +91,10 @@ def _read_properties(snapshots: list[str]) -> str:
 
 
 def check_needs(needs: list[str]) -> dict[str, bool | None]:
-    """Return whether this node has some paths and volume groups; None if that is not known.
+    """Return for each path or LVM volume group whether this node has it; None if that is not known.
 
-    An empty folder may be a bare mount point. Child processes do the looking, because a mount can hang.
+    An empty folder gives None, because it may be a mount point without its file system. The checks run in
+    child processes, because a mount can hang.
     """
     commands = {}
     for need in needs:
@@ -137,7 +141,7 @@ def _list_logical_volumes(place: str) -> list[str] | None:
 
 
 def _list_images(pool: storage.Pool) -> list[str] | None:
-    """Return the disks in a folder. On Btrfs, a raw image has no suffix there (BTRFSPlugin.pm)."""
+    """Return the disks in a folder. Btrfs stores a raw image without its suffix (BTRFSPlugin.pm)."""
     folder = files.path(pool["place"])
     if pool["place"] != storage.INSTALLED_FOLDER and not os.path.isdir(folder):
         return None
@@ -155,7 +159,7 @@ def _list_images(pool: storage.Pool) -> list[str] | None:
 
 
 def _list_folder(path: str) -> list[str]:
-    """Return the entries of a folder; none if there is no such folder. Unlike ``glob``, it can fail."""
+    """Return the entries of a folder, or [] if it is missing. Unlike ``glob``, this raises other errors."""
     try:
         return os.listdir(path)
     except (FileNotFoundError, NotADirectoryError):

@@ -1,4 +1,4 @@
-"""Stored JSON records, validated where they are read. A damaged one counts as missing, and a copy is kept."""
+"""Reading stored JSON records, with validation. A damaged record counts as missing, and is backed up."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pve_corosync.node import files
 
 log = logging.getLogger(__name__)
 
-#: between the name of a damaged file and its digest, in the name of its backup.
+#: the backup of a damaged file is named ``FILE.damaged-DIGEST``.
 _BACKUP_INFIX = ".damaged-"
 
 
@@ -48,7 +48,8 @@ def parse(data: bytes | str, schema: Any) -> Any:
 def read(path: str, schema: Any) -> Any:
     """Return the record in a file, or None if it is missing or damaged.
 
-    A damaged file stays in place. Its backup outlives the next write: see :func:`find_damaged`.
+    A damaged file stays in place. A backup is made, so that :func:`find_damaged` can report the damage even
+    after the file is overwritten.
     """
     data = files.read(path)
     if data is None:

@@ -6,7 +6,8 @@ from pve_corosync.node import subprocesses
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync
 
-#: so many of the last lines count. With ``--since``, journalctl 252 takes ``--lines`` for the first ones.
+#: how many of the last journal lines are examined. ``--lines`` cannot select them: combined with ``--since``,
+#: it returns the first lines in journalctl 252.
 LAST_LINES = 200
 
 

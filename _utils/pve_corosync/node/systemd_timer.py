@@ -25,9 +25,11 @@ class NotArmed(files.Failed):
 class SystemdTimer:
     """A delayed call: a transient systemd timer, and a record with the data for the call.
 
-    :param unit: the transient unit. :param record: the path of the record.
-    :param form: the record's schema.
-    :param old_record: the path that 74b1a18 to cbbb383 used; a record there outlives the timer.
+    :param unit: The name of the transient unit.
+    :param record: The path of the record, a JSON file.
+    :param schema: The record's schema.
+    :param old_record: The path that the commits 74b1a18 to cbbb383 used for the record. Unlike the timer, a
+        record there survives a reboot.
     """
 
     unit: str
@@ -89,10 +91,11 @@ class SystemdTimer:
 
 
 def _format_deadline(after: float) -> str:
-    """Return the option of systemd-run for a timer that elapses in so many seconds, whatever happens then.
+    """Return the systemd-run option for a timer that fires in ``after`` seconds and cannot be postponed.
 
-    ``--on-active`` counts anew at each ``systemctl daemon-reload`` (``timer_coldplug`` in systemd's timer.c),
-    and ``--on-calendar`` moves if the clock is set. ``--on-startup`` is a point on the monotonic clock.
+    ``--on-active`` restarts its count at each ``systemctl daemon-reload`` (``timer_coldplug`` in systemd's
+    timer.c), and ``--on-calendar`` moves if the clock is set. ``--on-startup`` is a fixed point on the
+    monotonic clock.
     """
     due = time.monotonic() + after
     query = ["systemctl", "show", "--property=UserspaceTimestampMonotonic", "--value"]
@@ -114,7 +117,7 @@ ROLLBACK = SystemdTimer(
     {"txn! layout!": response_schemas.text, "due quiet": response_schemas.number},
     f"{files.STATE_DIR}/back.json",
 )
-#: guards the writes during a change: :mod:`.write_guard`.
+#: starts the write guard, which tests writes to ``/etc/pve`` during a change: :mod:`.write_guard`.
 GUARD = SystemdTimer("pve-corosync-guard", f"{files.RUN_DIR}/guard.json", response_schemas.GUARD)
 
 
@@ -127,11 +130,12 @@ def cancel_rollback(txn: str | None = None) -> dict | None:
 
 
 def start_qdevice() -> None:
-    """After a start of corosync, start the quorum device's service if it is enabled, without waiting.
+    """After a start of corosync, start corosync-qdevice if it is enabled, without waiting.
 
-    systemd restarts it together with corosync, but stopping corosync stops it too, and starting corosync
-    leaves it stopped (measured: corosync 3.1.7). At the next split, the other side would get its vote. The
-    device's vote is read back with the quorum, so a service that fails to start is detected there.
+    systemd restarts corosync-qdevice together with corosync. But stopping corosync stops it too, and starting
+    corosync leaves it stopped (measured: corosync 3.1.7). At the next split, the other side would then get
+    the QDevice's vote. A failed start is detected later, when the QDevice's vote is read back with the
+    quorum.
     """
     if subprocesses.run(["systemctl", "is-enabled", "--quiet", QDEVICE_UNIT]).rc == 0:
         subprocesses.run(["systemctl", "start", "--no-block", QDEVICE_UNIT])

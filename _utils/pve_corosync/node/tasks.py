@@ -9,7 +9,7 @@ from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import system, tasks
 from pve_corosync.tools.tasks import Task
 
-#: the bytes that are read of a file's end; a migration adds a line each second.
+#: how many bytes are read from the end of a task log or the index. A migration logs a line each second.
 _TAIL = 262144
 
 
@@ -35,7 +35,7 @@ def has_work(table: ProcessTable) -> bool:
 
 
 def list_guest_starts(table: ProcessTable) -> list[Task]:
-    """Return the running tasks that start this node's guests in turn."""
+    """Return the running ``startall`` tasks, which start this node's guests one after the other."""
     return [task for task in list_running(table) if task.type == tasks.START_ALL]
 
 

@@ -1,4 +1,4 @@
-"""A timed write to ``/etc/pve``, with what tells a lossy network from a slow disk if it hangs."""
+"""A test write to ``/etc/pve``. If it hangs, evidence is gathered to tell packet loss from a slow disk."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ from pve_corosync.cluster.networks.samples import count_lost_pings, is_resending
 from pve_corosync.node import etc_pve_client, files, hung_requests, sampler
 from pve_corosync.tools import system
 
-#: the errors of a pmxcfs that has quorum; without, it is EACCES (dcdb.c dcdb_send_fuse_message).
+#: the errors with which pmxcfs refuses a write although it has quorum. Without quorum, the error is EACCES
+#: (dcdb.c dcdb_send_fuse_message).
 REFUSALS = (errno.EBUSY, errno.EIO, errno.EPERM, errno.ENOSPC)
 #: seconds between two tries of a write that was refused.
 RETRY_S = 0.5
@@ -20,10 +21,13 @@ IO_PRESSURE = "/proc/pressure/io"
 
 
 def time_write() -> dict[str, Any]:
-    """Return ``{"write_hangs"}``; if it does, also ``is_resending``, ``write_pings`` and ``io_pressure``.
+    """Make a test write to ``/etc/pve``, and return ``{"write_hangs": bool}``.
 
-    ``write_refused`` has the error if pmxcfs has quorum, and refuses every try for as long as a write may
-    take. After an error of its database, it does so until its restart (dcdb.c dcdb_deliver).
+    If the write hangs, the result also has ``is_resending`` (Corosync retransmits), ``write_pings`` (knet's
+    lost pings) and ``io_pressure``.
+
+    ``write_refused`` has the error if pmxcfs has quorum, but refuses every attempt for ``HANGING_S`` seconds.
+    After a database error, pmxcfs refuses all writes until it is restarted (dcdb.c dcdb_deliver).
 
     If too many requests hang already, no write is started, and writes count as hanging. Corosync is sampled
     all the same, because a network may begin to lose packets at any time.
@@ -42,7 +46,10 @@ def time_write() -> dict[str, Any]:
 
 
 def _try_writes() -> etc_pve_client.NoAnswer | None:
-    """Return the error of a write that is late or keeps being refused. Lost quorum is not one."""
+    """Return the error of a test write that times out or keeps being refused; otherwise None.
+
+    A refusal for lack of quorum does not count as an error.
+    """
     end = time.monotonic() + writes.HANGING_S
     refusal = None
     while (remaining := end - time.monotonic()) > 0:

@@ -1,4 +1,4 @@
-"""The node at the other end of a transfer: which one it is, and what it still has of that transfer."""
+"""Identifying the node at the other end of a transfer, and querying its processes and connections."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ ASK_TIMEOUT = 8.0
 
 
 class TransferPeer:
-    """Another member. It is asked over ssh at its name's address, and then at that of the transfer."""
+    """Another member, which is queried over SSH: at its node name's address, or else at ``address``."""
 
     def __init__(self, name: str, address: str = "") -> None:
         self.name = name
-        #: those that have not failed yet, so that an offline node is waited for once.
+        #: the addresses that have not proved unreachable yet, so that each costs only one timeout.
         self._addresses = [*dict.fromkeys(filter(None, (find_address(name), address)))]
         self._has_key = read_etc_pve(f"nodes/{name}/ssh_known_hosts") is not None
 
@@ -37,18 +37,21 @@ class TransferPeer:
         return not self._addresses
 
     def compare_connections(self, own: list[Connection]) -> Cause | None:
-        """Return why silent connections to it hang; None if they merely wait, or if that is not known."""
-        # a true answer has at least this login's own connection
+        """Return why this node's idle connections to the peer hang.
+
+        Return None if they merely wait, as for a slow disk, or if the cause is not known.
+        """
+        # a valid answer is never empty: it lists at least the SSH connection of this query
         if of_peer := connections.parse_connections(self._ask(connections.COMMAND)):
             return compare_ends(own, of_peer)
         return "unanswered" if self.is_unreachable else None
 
     def list_processes(self) -> list[ListedProcess]:
-        """Return root's processes outside its containers; none if they are not known."""
+        """Return root's processes on the peer, except those in containers; [] if the query fails."""
         return process_list.parse_processes(self._ask(process_list.COMMAND))
 
     def has_address(self, address: str) -> bool | None:
-        """Return whether it has an address; None if that is not known."""
+        """Return whether the peer has this address on an interface; None if the query fails."""
         try:
             interfaces = corosync.ip_addresses(self._ask(["ip", "-j", "address", "show"]))
         except corosync.OutputError:
@@ -58,7 +61,7 @@ class TransferPeer:
         return any(text.partition("/")[0] == address for texts in interfaces.values() for text in texts)
 
     def _ask(self, remote: list[str]) -> str:
-        """Return the output of a command on it; "" if that has failed."""
+        """Run a command on the peer, and return its output; "" if that fails."""
         while self._addresses:
             command = ssh.ssh_command(
                 self.name,
@@ -78,7 +81,10 @@ class TransferPeer:
 
 
 def find_member(address: str) -> str:
-    """Return the other member that has an address, or "". The network of migrations may be in no file."""
+    """Return the name of the other member that has an address, or "".
+
+    If no local file lists the address, the members are asked. That can happen with a migration network.
+    """
     known = primary_network.build_guard((), ())
     own = Node("", {"local": {"text": files.read_text(files.path(files.LOCAL_CONF))}})
     networks = [*own.configured.values(), known.names, known.published]
@@ -93,7 +99,8 @@ def find_member(address: str) -> str:
     answers = {name: future.result() for name, future in futures.items()}
     if name := next((name for name in members if answers[name]), ""):
         return name
-    # the pillar may be wrong: it counts only for a node that is offline, or that has lost its card
+    # The pillar may be wrong, so it is the last resort. Trust it only if the node is offline, or if all
+    # members have answered and none has the address, as after the loss of a network card.
     config = parse_pillar(last_pillar.load().get("pillar")).config
     name = _look_up(address, members, config.networks.values() if config else ())
     return name if name and (asked[name].is_unreachable or None not in answers.values()) else ""
@@ -116,7 +123,10 @@ def find_owner(guest: str) -> str:
 
 
 def find_address(node: str) -> str | None:
-    """Return the address of a node's name. During a move, the hosts file has it before ``.members``."""
+    """Return the address that a node's name resolves to.
+
+    The hosts file is preferred, because during a move it has the new address before ``.members`` does.
+    """
     known = primary_network.build_guard((), ())
     return known.names.get(node) or known.published.get(node)
 

@@ -16,7 +16,8 @@ from pve_corosync.tools.transfers import Transfer, identify_transfer, is_migrati
 
 log = logging.getLogger(__name__)
 
-#: seconds for ZFS to discard half a stream, or for a job to delete its snapshots.
+#: seconds to wait for a killed transfer to end: ZFS has to discard the incomplete stream, or the replication
+#: job has to delete its snapshots.
 END_TIMEOUT = 30.0
 
 
@@ -26,7 +27,10 @@ def list_transfers() -> list[Transfer]:
 
 
 def find_transfers(table: ProcessTable) -> dict[Process, Transfer]:
-    """Return this node's transfers by their processes. A job that a migration runs counts as that."""
+    """Return ``{process: transfer}`` for this node.
+
+    A replication job that a migration runs counts as part of that migration.
+    """
     transfers = _identify_processes(table, system.TASK_PREFIX) | find_imports(table)
     for pid, started in replication_state.read_running_jobs():
         process = processes.find_process(pid)
@@ -39,7 +43,11 @@ def find_transfers(table: ProcessTable) -> dict[Process, Transfer]:
 
 
 def find_imports(table: ProcessTable) -> dict[Process, Transfer]:
-    """Return the imports of replications and migrations. The words of the latter alone prove little."""
+    """Return the ``pvesm import`` processes that receive a disk for a replication or a migration.
+
+    A migration's import must also have been started over SSH without a terminal, because its command line
+    alone proves little.
+    """
     return {
         process: transfer
         for process, transfer in _identify_processes(table, "pvesm", "perl").items()
@@ -48,7 +56,7 @@ def find_imports(table: ProcessTable) -> dict[Process, Transfer]:
 
 
 def find_tunnels(table: ProcessTable) -> dict[Process, Transfer]:
-    """Return this node's ends of the live migrations to it. They show neither guest nor task."""
+    """Return the tunnel processes of the live migrations to this node. A tunnel names no guest or task."""
     return {
         process: Transfer(kind="migration", pid=process.pid, guest="", job="", volume="", task="")
         for process, argv in table.read_commands("qm", "perl").items()
@@ -57,7 +65,7 @@ def find_tunnels(table: ProcessTable) -> dict[Process, Transfer]:
 
 
 def find_migration_ends(table: ProcessTable) -> dict[Process, Transfer]:
-    """Return the tasks of the migrations from this node, and the imports and tunnels of those to it."""
+    """Return the tasks of the migrations from this node, and the imports and tunnels of incoming ones."""
     return find_tunnels(table) | {
         process: transfer
         for process, transfer in find_transfers(table).items()
@@ -66,7 +74,7 @@ def find_migration_ends(table: ProcessTable) -> dict[Process, Transfer]:
 
 
 def read_login(process: Process) -> dict[str, Any] | None:
-    """Return the ssh connection that has started a process; None without one, or if it has a terminal."""
+    """Return the SSH connection that started a process; None without one, or for a terminal login."""
     login = ssh.connection(process.read_variable("SSH_CONNECTION"))
     if not login or process.read_variable("SSH_TTY"):
         return None
@@ -74,16 +82,17 @@ def read_login(process: Process) -> dict[str, Any] | None:
 
 
 def end_receive(receiver: Process, volume: str) -> None:
-    """End a ``pvesm import`` without a change of its volume, and wait until the volume is free.
+    """Kill a ``pvesm import`` without letting it change its volume, and wait until the volume is free.
 
-    If it sees ``zfs recv`` fail, it rolls the volume back or destroys it, even under a running guest
-    (``volume_import`` in PVE/Storage/ZFSPoolPlugin.pm). So it dies first, by a signal that it cannot catch.
+    If ``pvesm`` sees ``zfs recv`` fail, it rolls the volume back or destroys it, even under a running guest
+    (``volume_import`` in PVE/Storage/ZFSPoolPlugin.pm). So ``pvesm`` is killed before its children, with a
+    signal that it cannot catch.
 
-    :param volume: the one on its command line.
-    :raises files.Failed: a process is still there.
+    :param volume: The volume ID on the import's command line.
+    :raises files.Failed: a process is still running after the timeout.
     """
     log.info("ending %s", " ".join(receiver.read_argv()))
-    receiver.send_signal(signal.SIGSTOP)  # it must start no further child
+    receiver.send_signal(signal.SIGSTOP)  # so that it starts no further child process
     family = ProcessTable().list_family(receiver)
     output = partial_volumes.find_output(family)
     for process in family:
@@ -94,11 +103,12 @@ def end_receive(receiver: Process, volume: str) -> None:
 
 
 def end_send(job: Process) -> None:
-    """End a job's ssh, and the senders of an insecure stream; wait until the job has recorded its failure.
+    """Kill the child processes that send a replication job's data; wait until the job records its failure.
 
-    The job itself goes on as after TCP's timeout: it deletes its new snapshots, and releases its locks.
+    These are the job's ssh, and the senders of an insecure stream. The job itself continues as it would after
+    a TCP timeout: it deletes its new snapshots, and releases its locks.
 
-    :raises files.Failed: a process is still there.
+    :raises files.Failed: the job is still running after the timeout.
     """
     table = ProcessTable()
     attempt = find_transfers(table).get(job)

@@ -1,8 +1,8 @@
-"""The test writes over links that have taken over the traffic.
+"""Test writes to ``/etc/pve``, which prove that the links that have taken over the traffic work.
 
-While such a link is down, knet sends on the next one, and the writes get through at once. A link that loses a
-fifth of its packets is down most of the time. So writes count only if the link was connected throughout,
-and has carried them: knet may leave a connected link unused.
+While such a link is down, knet sends on the next link, and the writes succeed at once. A link that loses a
+fifth of its packets is down most of the time. So the writes count only if the link was connected throughout,
+and if Corosync has really sent them on it: knet may leave a connected link unused.
 """
 
 from __future__ import annotations
@@ -18,11 +18,12 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.node import etc_pve_client, sampler
 from pve_corosync.node.wait import CHECK_TIMEOUT
 
-#: the seconds for all writes. Each lost token costs almost a second, and a sound link loses none.
+#: seconds for all test writes together. Each lost token costs almost a second, and a healthy link loses none.
 TRIAL_S = 10.0
-#: the number of the writes.
+#: the number of test writes in the first attempt.
 WRITES = 6
-#: by this factor the writes grow if a link has failed during them: a blip is forgiven, and luck is no proof.
+#: if a link goes down during the test, the test is repeated with this many times more writes. A brief fault
+#: is thus forgiven, but a bad link is unlikely to pass by luck.
 GROWTH = 4
 PAUSE_S = 0.2
 
@@ -31,9 +32,11 @@ Paths = Mapping[int, Iterable[str]]
 
 
 def run_trial(name: str, trial: Mapping[str, Any], paths: Paths) -> tuple[str, bool]:
-    """Make the test writes; return why they failed or "", and whether the network is to blame.
+    """Make the test writes, and return ``(error or "", whether the network is to blame)``.
 
-    :param name: this node. :param trial: that of the step.
+    :param name: This node's name.
+    :param trial: The step's ``trial``: the links to test, and each node's sockets on them.
+    :param paths: The peers to which each link must stay connected during the writes.
     """
     with sampler.sampling() as samples:
         error, bypassed = _write_over_links(paths)
@@ -48,7 +51,10 @@ def run_trial(name: str, trial: Mapping[str, Any], paths: Paths) -> tuple[str, b
 
 
 def measure_detours() -> dict[str, list[int]]:
-    """Make one write, and return ``traffic.find_detours`` of it. An idle node sends to one peer only."""
+    """Return ``{peer: links}`` on which Corosync sends instead of the preferred link.
+
+    One write is made to cause traffic, because an idle node sends to only one peer.
+    """
     before = sampler.take_sample().node
     etc_pve_client.why_no_write(sampler.TIMEOUT_S)
     return traffic.find_detours(before, sampler.take_sample().node)
@@ -88,7 +94,7 @@ def _write_over_links(paths: Paths) -> tuple[str, list[str]]:
 
 
 def _count_failures(node: Node, paths: Paths) -> int | None:
-    """Return how often the paths have gone down so far; None unless all are connected now."""
+    """Return how often these links to these peers have gone down so far; None if any of them is down now."""
     rows = [node.measured.get(peer, {}).get(number, {}) for number, peers in paths.items() for peer in peers]
     if not all(row.get("connected") for row in rows):
         return None
@@ -96,7 +102,7 @@ def _count_failures(node: Node, paths: Paths) -> int | None:
 
 
 def _write_samples(count: int, end: float) -> str:
-    """Write until a time on the monotonic clock; return why the writes did not get through, or ""."""
+    """Make ``count`` test writes, with retries until ``end`` (monotonic clock). Return the error or ""."""
     while True:
         try:
             etc_pve_client.write_samples(count, max(1.0, end - time.monotonic()))
@@ -104,6 +110,6 @@ def _write_samples(count: int, end: float) -> str:
             if time.monotonic() >= end:
                 reason = "" if exc.late else f" ({exc})"
                 return f"the test writes to /etc/pve did not get through within {TRIAL_S:g} s{reason}"
-            time.sleep(PAUSE_S)  # pmxcfs may be joining its group again
+            time.sleep(PAUSE_S)  # pmxcfs may be rejoining the cluster
         else:
             return ""

@@ -1,4 +1,4 @@
-"""Ending this node's notes of what a run has yet to undo, once somebody else has done it."""
+"""Removing this node's record that a run must turn HA back on, once somebody else has done so."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from pve_corosync.node import files, runs, subprocesses
 
 
 def drop_fulfilled_ha_note(node: Node) -> bool:
-    """Remove the note on HA if HA is in service; return whether it was removed.
+    """Remove the record that HA must be turned back on, if HA is on again. Return whether it was removed.
 
-    :param node: this node, with its present facts.
+    :param node: This node, with its current facts.
     """
     if not ha_undo.may_be_fulfilled(node):
         return False
     units = {ha_undo.UNITS.get(entry["function"]) for entry in node.undo["undo"]}
     queries = {unit: ["systemctl", "is-active", "--quiet", unit] for unit in units if unit}
     active = [unit for unit, result in subprocesses.run_all(queries, timeout=1.0).items() if result.rc == 0]
-    with contextlib.suppress(OSError):  # a read-only disk must not cost the facts
+    with contextlib.suppress(OSError):  # a read-only disk must not keep the node from reporting facts
         # a run may have written a new note since the facts were read
         is_same = (files.read_json(files.path(runs.UNDO)) or {}).get("since") == node.undo["since"]
         return is_same and ha_undo.is_undo_fulfilled(node, active) and files.remove(files.path(runs.UNDO))

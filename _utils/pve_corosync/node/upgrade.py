@@ -31,9 +31,9 @@ import types
 CORE = __name__.partition(".")[0]
 #: seconds to wait for imports in other threads.
 IMPORT_WAIT_S = 5.0
-#: seconds after a sync of Salt modules during which the core may still arrive.
+#: seconds after a sync of Salt modules during which the matching version of this package may still arrive.
 SYNC_S = 300.0
-#: seconds without a new file after which a sync has stopped copying.
+#: a sync counts as finished once it has copied no file for this many seconds.
 COPY_PAUSE_S = 10.0
 UNDER_WAY = "an upgrade is under way here, try again in some seconds"
 
@@ -41,9 +41,10 @@ UNDER_WAY = "an upgrade is under way here, try again in some seconds"
 def renew(module_globals: dict) -> None:
     """Drop this package's imported modules if its files on disk have changed.
 
-    :param module_globals: ``globals()`` of a file that Salt is loading. Salt executes it in the module
-        object of its previous version and would still offer removed functions, so the old ones are deleted.
-    :raises ImportError: the file was synced, but the core was not yet.
+    :param module_globals: ``globals()`` of a file that Salt is loading. Salt executes the file in the module
+        object of its previous version, and would still offer functions that were removed. So the old
+        functions are deleted.
+    :raises ImportError: the Salt module was synced, but this package (the *core*) was not yet.
     """
     if "_TRIED" in module_globals:
         return
@@ -64,7 +65,7 @@ def renew(module_globals: dict) -> None:
 
 
 def is_under_way(module_globals: dict) -> bool:
-    """Return whether a Salt module was synced and its core may still be pending."""
+    """Return whether a Salt module was just synced, and the sync of this package may still be pending."""
     return _is_core_pending(
         stat_sources(sys.modules[CORE].__path__[0]), _stat_siblings(module_globals["__file__"])
     )
@@ -125,7 +126,7 @@ def _reimport_package(folder: str) -> None:
     """Replace the imported package with the one in a folder, and drop all imported submodules."""
     spec = importlib.util.spec_from_file_location(CORE, os.path.join(folder, "__init__.py"))
     package = importlib.util.module_from_spec(spec)  # type: ignore[arg-type]
-    # first, so that a damaged archive takes nothing from running code
+    # Load the new package before dropping the old, so that a damaged archive cannot break running code.
     spec.loader.exec_module(package)  # type: ignore[union-attr]
     if not hasattr(package, "archive") and _is_archive_being_replaced(folder):
         raise ImportError(UNDER_WAY)
@@ -146,7 +147,10 @@ def _reimport_package(folder: str) -> None:
 
 
 def _is_archive_being_replaced(folder: str) -> bool:
-    """Return whether a sync is still copying single files. It deletes this process's archive last."""
+    """Return whether a sync is still replacing the imported archive of this package with single files.
+
+    The sync deletes the archive last.
+    """
     archive = getattr(sys.modules[CORE], "archive", None)
     if not archive or not os.path.exists(archive.path):
         return False

@@ -12,7 +12,8 @@ from pve_corosync.tools import corosync, pve
 
 #: timeout of one daemon check in ``wait``: cmapctl alone retries for 10 s while the daemon starts.
 CHECK_TIMEOUT = 3.0
-#: timeout for ``/etc/pve`` if it is not a condition: the result only helps to choose the next writer.
+#: timeout for checking ``/etc/pve`` if the caller does not wait for it to be writable. The result then only
+#: helps to choose the node that writes the next step's file.
 EVIDENCE_TIMEOUT = 1.0
 #: pauses between checks, as (elapsed limit, pause): short while the effect is due, longer once it is late.
 #: Each check starts three or four processes.
@@ -31,9 +32,9 @@ class WaitResult(TypedDict):
 
 
 def poll_until(find_obstacle: Callable[[], str], seconds: float, pause: float = 0.2) -> float:
-    """Poll until nothing is missing, and return the elapsed seconds.
+    """Call ``find_obstacle`` until it returns "", and return the elapsed seconds.
 
-    :param find_obstacle: returns one message with the unmet condition and the remedy, or "".
+    :param find_obstacle: A function that returns a message with the unmet condition and the remedy, or "".
     :raises files.Failed: on timeout, with the last message.
     """
     start = time.monotonic()
@@ -75,7 +76,7 @@ def wait(
     while True:
         is_last_check = time.monotonic() >= end
         reached = reached or daemon.read_running_version() == version
-        if reached or is_last_check:  # the other checks cost processes, so they run only now
+        if reached or is_last_check:  # the other checks start processes, so they wait for the version
             observed, write_error = _observe(writable)
             elapsed = time.monotonic() - start
             if quorum_lost_at is not None:
@@ -89,7 +90,8 @@ def wait(
             for part in met_since:
                 met_since[part] = None if part in dict(missing) else met_since[part] or elapsed
             if writable and not missing:
-                # checked last: a write in progress when quorum is lost makes the outage longer
+                # The test write comes last, because a write that is in progress when quorum is lost makes the
+                # outage longer.
                 write_error = etc_pve_client.why_no_write(max(CHECK_TIMEOUT, end - time.monotonic()))
                 observed["writable"] = not write_error
                 if write_error:

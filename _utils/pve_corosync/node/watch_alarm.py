@@ -1,7 +1,10 @@
-"""The program of :mod:`.node.watch_timer`: mail root while no check of the watch comes, and when one returns.
+"""The program that the alarm timer runs: mail root if the watch stops checking, and when it resumes.
 
-It needs the standard library only. The members cannot agree on a sender without a write to ``/etc/pve``. So
-each keeps the same record, as far as it can tell, and of those that can mail, the lowest node id sends.
+:mod:`.node.watch_timer` installs it. It needs only the standard library.
+
+Only one node should send each mail, but the members cannot agree on a sender without a write to ``/etc/pve``.
+So each node keeps its own record of the alarm, and applies the same rule: of the members that can send mail,
+the one with the lowest node id sends.
 """
 
 from __future__ import annotations
@@ -12,7 +15,7 @@ import time
 from dataclasses import dataclass
 
 if __name__ == "__main__":
-    # isolated (-I): nothing but the standard library is on the path, until this puts the package's root there
+    # Python runs isolated (-I), with only the standard library on its path. Add the package's parent folder.
     sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 
 from pve_corosync.cluster import conf_copies
@@ -23,15 +26,15 @@ from pve_corosync.tools import corosync
 
 #: seconds between two alarms.
 REPEAT_S = 86400
-#: seconds in which a sync has copied all files.
+#: the longest time in seconds that a sync needs to copy all files.
 SYNC_S = 60
-#: when the last alarm was due, and the id of the node that was to send it.
+#: the record of the last alarm: when it was due, and the id of the node that had to send the mail.
 _SCHEMA = {"time! sender!": number}
 
 
 @dataclass(frozen=True)
 class Membership:
-    """The node ids of this node, and of all that it sees."""
+    """The node id of this node, and the ids of all members of its Corosync membership."""
 
     own: int
     members: list[int]
@@ -43,12 +46,14 @@ class Membership:
 def mail_if_due(limit_s: float, package: str = "") -> None:
     """Send the alarm or the all-clear, if one is due and this node is its sender.
 
-    :param package: the folder of the minion's code. The units of 0.12.0 start this file there, and name none.
-    :raises files.Failed, OSError: the next call tries again.
+    :param package: The folder of this package in the minion's cache. It is empty if a unit of release 0.12.0
+        is the caller, which starts this file directly from that folder.
+    :raises files.Failed, OSError: the mail or the record has failed. The next call tries again.
     """
     synced = files.changed(f"{package}/__init__.py") if package else None
     if synced and not os.path.exists(f"{package}/node/watch_alarm.py"):
-        if abs(time.time() - synced) > SYNC_S:  # a downgrade, to a release that could never remove the timer
+        # The code was downgraded to a release that does not know the timer, and cannot remove it.
+        if abs(time.time() - synced) > SYNC_S:
             watch_timer.remove(test=False)
         return
     record = stored_records.read(files.path(watch_timer.RECORD), _SCHEMA)
@@ -56,7 +61,8 @@ def mail_if_due(limit_s: float, package: str = "") -> None:
     if silence >= limit_s:
         if not record or abs(time.time() - record["time"]) >= REPEAT_S:
             _raise_alarm(silence, lacks_code=synced == 0)
-    elif record and (runs.watch_looked() or 0) > record["time"]:  # a boot ends no alarm
+    elif record and (runs.watch_looked() or 0) > record["time"]:
+        # A reboot also resets the silence, but only a new check by the watch ends the alarm.
         _end_alarm(record["sender"])
 
 
@@ -64,7 +70,7 @@ def _raise_alarm(silence: float, lacks_code: bool) -> None:
     seen = _query_membership()
     sender = seen.choose_sender()
     path = files.path(watch_timer.RECORD)
-    # first, or a full disk floods the mailbox
+    # Write the record before sending. Otherwise a node with a full disk would mail at every call.
     files.write_json(path, {"time": time.time(), "sender": sender})
     if sender == seen.own:
         try:
@@ -75,7 +81,10 @@ def _raise_alarm(silence: float, lacks_code: bool) -> None:
 
 
 def _end_alarm(last_sender: int) -> None:
-    """A node that has joined since the alarm knows nothing of it, so the alarm's sender goes first."""
+    """Send the all-clear if this node is its sender, and remove the record of the alarm.
+
+    The node that sent the alarm is preferred, because a node that has joined since has no record of it.
+    """
     seen = _query_membership()
     sender = last_sender if last_sender in seen.members else seen.choose_sender()
     if sender == seen.own:
@@ -84,7 +93,7 @@ def _end_alarm(last_sender: int) -> None:
 
 
 def _query_membership() -> Membership:
-    """Ask Corosync. If that does not answer, this node is on its own."""
+    """Return the current membership. If Corosync does not answer, this node counts as the only member."""
     quorum = daemon.parse_output(corosync.quorum, daemon.query("quorum")["quorum"]) or {}
     own = quorum.get("nodeid", 0)
     return Membership(own, [own, *quorum.get("members", ())])

@@ -1,7 +1,7 @@
-"""The systemd timer by which a node notices that the watch has stopped checking it.
+"""The alarm timer: a systemd timer by which a node notices that the watch has stopped checking it.
 
-It starts :mod:`.node.watch_alarm`, and needs neither minion nor master. It runs from a copy of the package,
-because a sync that deletes the code also ends the watch.
+The timer starts :mod:`.node.watch_alarm`, and needs neither minion nor master. That program runs from a copy
+of the package, because a sync that deletes the package also stops the watch, which must raise the alarm.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ TIMER = "pve-corosync-watch-alarm.timer"
 TIMER_FILE = f"/etc/systemd/system/{TIMER}"
 SERVICE_FILE = TIMER_FILE.replace(".timer", ".service")
 PROGRAM = f"{files.STATE_DIR}/watch-alarm.pyz"
-#: exists from an alarm until the checks return.
+#: the record of an alarm. It exists until the watch checks this node again.
 RECORD = f"{files.STATE_DIR}/watch-alarm.json"
-#: the nodeids of the members that could not send the alarm, as the watch has seen them.
+#: the file with the node ids of the members that cannot send mail, according to the watch.
 MEMBERS_WITHOUT_MAIL = f"{files.STATE_DIR}/watch-members-without-mail.json"
-#: Salt's own Python changes its path with an upgrade of Salt.
+#: preferred to Salt's own Python, whose path changes with an upgrade of Salt.
 SYSTEM_PYTHON = "/usr/bin/python3"
 
 _TIMER_TEXT = """\
@@ -55,9 +55,9 @@ _MAIN_TEXT = 'import runpy\nrunpy.run_module("pve_corosync.node.watch_alarm", ru
 
 
 def measure_silence() -> float | None:
-    """Return for how many seconds no check has come; None if this node has never expected one.
+    """Return the seconds since the watch last checked this node; None if no check was ever expected.
 
-    Only the time since the boot, and since the timer was installed, counts.
+    The count starts no earlier than the boot, or the installation of the timer.
     """
     since = max(runs.watch_looked() or 0, files.changed(files.path(TIMER_FILE)))
     return time.time() - max(since, files.booted()) if since else None
@@ -68,7 +68,7 @@ def list_members_without_mail() -> list[int]:
 
 
 def install(test: bool) -> bool:
-    """Have the timer run, now and after each boot; return whether that takes a change."""
+    """Install, enable and start the alarm timer. Return whether anything had to change."""
     package = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
     program = files.path(PROGRAM)
     python = SYSTEM_PYTHON if os.path.exists(SYSTEM_PYTHON) else sys.executable
@@ -92,7 +92,7 @@ def install(test: bool) -> bool:
 
 
 def remove(test: bool) -> bool:
-    """Take the timer and its record away; return whether there is one."""
+    """Remove the alarm timer and its files. Return whether it was installed."""
     present = [path for path in (TIMER_FILE, SERVICE_FILE) if files.read(files.path(path)) is not None]
     if present and not test:
         if TIMER_FILE in present:
@@ -105,8 +105,8 @@ def remove(test: bool) -> bool:
 
 @functools.lru_cache(maxsize=1)
 def _build_program(package: str, _stats: frozenset[tuple[str, object]]) -> bytes:
-    """Return an archive that Python can run; the same code gives the same bytes."""
-    import zipfile  # every call for facts loads this file
+    """Return an executable zip archive of the package. The same code always gives the same bytes."""
+    import zipfile  # imported late, because every corosync.facts loads this module
 
     data = io.BytesIO()
     with zipfile.ZipFile(data, "w") as archive:

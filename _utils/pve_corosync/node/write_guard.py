@@ -1,8 +1,23 @@
-"""The guard of this node's writes during a change: a program in a transient unit, without Salt or a master.
+"""The write guard: a service that takes this node off the new network if that fails during a change.
 
-It writes to ``/etc/pve`` and samples the links once a second (``networks.write_guard`` has the rule). If the
-guarded network fails, it blocks that network's links and notes the failure in its record, which ends a step.
-If no run rolls back then, it starts this node's rollback. It ends when no other network has a link.
+A failback or a link edit moves Corosync's traffic to another network, here called the *guarded network*. If
+that network then loses packets, knet keeps returning to it, and writes to ``/etc/pve`` hang. So does the
+reload that would undo the change, and HA may reset the node. Each node therefore runs this file as a program
+in a transient systemd unit, which needs no minion and no master to detect the fault.
+
+The files work together like this:
+
+- ``run/write_guards.py`` starts and ends the guards of all nodes, through ``corosync.guard_writes``.
+- This file writes to ``/etc/pve`` and samples the links (``node/sampler.py``) once a second.
+- ``cluster/networks/write_guard.py`` decides from the samples whether the guarded network has failed.
+- If so, ``node/link_block.py`` blocks the links on that network, provided that other links can take over.
+  Corosync then sends on the backup link.
+- The guard also sets ``failed`` in its record, the JSON file of ``systemd_timer.GUARD``. It has then *fired*.
+  A running step sees that through :func:`check_run` and stops, and the run rolls back.
+- If no run rolls back in time, the guard starts this node's rollback (``masterless/rollback_timer.py``).
+
+The guard ends when its record is deleted, when Corosync has left the guarded network, or when no other
+network has a link. A guard that has never blocked a link also ends after ``LIFETIME_S``.
 """
 
 from __future__ import annotations
@@ -16,7 +31,7 @@ import time
 from collections.abc import Callable
 
 if __name__ == "__main__":
-    # isolated (-I): nothing but the standard library is on the path, until this puts the package's root there
+    # Python runs isolated (-I), with only the standard library on its path. Add the package's parent folder.
     sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 
 from pve_corosync.addresses import canonical
@@ -31,14 +46,16 @@ log = logging.getLogger(__name__)
 
 #: seconds between two samples, and between two writes.
 PAUSE_S = 1.0
-#: a block is renewed with each sample. It outlives a guard that is killed by so many seconds.
+#: seconds after which a block of the links expires. Each sample renews the block, so it expires only if the
+#: guard is killed.
 BLOCK_S = 30.0
-#: seconds in which a guard that has ended still tries to remove what hanging writes have left.
+#: seconds for which the program waits at its end, so that its writer thread can clean up after interrupted
+#: writes to ``/etc/pve``.
 CLEANUP_S = 60.0
 
 
 class NetworkFailed(files.Failed):
-    """The guarded network has failed."""
+    """The write guard has found that the network to which the change moves Corosync has failed."""
 
     code = WRITES_STALLED
 
@@ -47,21 +64,24 @@ class NetworkFailed(files.Failed):
 
 
 def arm(record: dict) -> None:
-    """Start the guard, in place of any other."""
-    GUARD.stop()  # one that was released may still be ending
+    """Start the write guard with this record, and replace any guard that is running."""
+    GUARD.stop()  # the process of a released guard may still be running
     release()
     record = record | {"address": canonical(record["sockets"][0][0])}
     GUARD.arm(record, [sys.executable, "-I", "-S", os.path.abspath(__file__), files.root()], after=0.1)
 
 
 def release() -> None:
-    """End the guard and its block, if there is one."""
+    """Delete the guard's record, which makes a running guard exit, and lift its block of the links."""
     GUARD.delete_record()
     link_block.lift(link_block.OF_GUARD)
 
 
 def release_unless_fired() -> bool:
-    """End the guard, and return whether it stays. One that has fired ends once its network is left."""
+    """End the guard, unless its network has failed. Return True if the guard keeps running.
+
+    A guard whose network has failed ends by itself, once Corosync no longer prefers that network.
+    """
     has_fired = bool((GUARD.read_record() or {}).get("failed"))
     if not has_fired:
         release()
@@ -69,14 +89,17 @@ def release_unless_fired() -> bool:
 
 
 def check_run() -> None:
-    """Raise :class:`NetworkFailed` if the run that holds this node must not go on."""
+    """Raise :class:`NetworkFailed` if the guarded network has failed, and the current run moves to it."""
     record, lock = GUARD.read_record(), runs.holder()
     if record and lock and write_guard.is_interrupted(record, lock):
         raise NetworkFailed(record)
 
 
 def check_address(address: str) -> None:
-    """Raise :class:`NetworkFailed` if this node's name must not move to an address."""
+    """Raise :class:`NetworkFailed` if the guarded network has failed, and this is the node's address on it.
+
+    The node's name must not move to such an address.
+    """
     record = GUARD.read_record()
     if record and record.get("failed") and record["address"] == address:
         raise NetworkFailed(record)
@@ -89,18 +112,18 @@ class Guard:
         self.record = record
         self.rule = write_guard.GuardRule(record["address"])
         self.began = time.monotonic()
-        #: when the oldest write began that is not followed by a success.
+        #: when the first test write since the last success began; None if the latest write succeeded.
         self.unwritten_since: float | None = None
         self.has_ended = threading.Event()
         self.is_rolling_back = False
 
     @property
     def is_writing(self) -> bool:
-        """Whether the verdict still depends on writes."""
+        """Whether test writes are needed: Corosync sends on the guarded network, which has not failed."""
         return self.rule.state == "watching"
 
     def run(self) -> None:
-        """Guard until the rule ends the guard, or the record is deleted."""
+        """Make test writes and sample the links, until the guard has to end or its record is deleted."""
         writer = threading.Thread(target=self._keep_writing, daemon=True)
         writer.start()
         try:
@@ -111,7 +134,7 @@ class Guard:
         writer.join(CLEANUP_S)
 
     def check(self) -> bool:
-        """Take one sample, and act on it; return whether the guard goes on."""
+        """Sample the links once, and react if the network has failed. Return False if the guard must end."""
         if not GUARD.read_record():
             return False
         hangs = time.monotonic() - (self.unwritten_since or time.monotonic()) >= FAILED_AFTER_S
@@ -129,15 +152,18 @@ class Guard:
         return not self.rule.is_over(time.monotonic() - self.began)
 
     def end(self) -> None:
-        """Lift the block, and free the node of a run that the guard has stopped."""
+        """Release the guard and its block, and drop the run lock of a run that the guard has stopped."""
         release()
-        with runs.locked("run", 10.0):  # the lock of a dead run would keep the names from following
+        with runs.locked("run", 10.0):  # The lock of a dead run would prevent the rollback of the node names.
             if (lock := runs.holder()) and write_guard.is_interrupted(self.record, lock):
                 runs.give_back(lock["txn"])
         self.has_ended.set()
 
     def _has_one_network(self) -> bool:
-        """Return whether the last step's file has arrived, which a daemon that does not answer may run."""
+        """Return whether the local corosync.conf has links only on the guarded network.
+
+        That is the file of the change's last step. A daemon that does not answer may have loaded it already.
+        """
         with contextlib.suppress(OSError, ConfError):
             text = files.read_text(files.path(files.LOCAL_CONF))
             return not write_guard.has_spare_link(text, self.record["address"])
@@ -157,7 +183,9 @@ class Guard:
             link_block.lift(link_block.OF_GUARD)
 
     def _roll_back_if_due(self) -> None:
-        if self.is_rolling_back or not self.rule.peers:  # alone, it would only outgrow the others' version
+        # A node without connected peers does not roll back: that would only raise its config_version above
+        # that of the other nodes.
+        if self.is_rolling_back or not self.rule.peers:
             return
         lock, now = runs.holder(), time.time()
         if write_guard.is_rollback_due(self.record, self.rule.state, lock, now):
@@ -167,7 +195,11 @@ class Guard:
             self.is_rolling_back = True
 
     def _keep_writing(self) -> None:
-        """Write until the verdict. Then free the lock of the cluster file, as only this node can."""
+        """Make a test write each second, until the network fails or the guard ends.
+
+        After a failure, free the lock on ``/etc/pve/corosync.conf`` that an interrupted write of this node
+        may have left. No other node can free that lock.
+        """
         while not self.record.get("failed") and not self.has_ended.wait(PAUSE_S):
             if self.is_writing:
                 self.unwritten_since = self.unwritten_since or time.monotonic()
@@ -178,7 +210,7 @@ class Guard:
 
 
 def _succeeds(send: Callable[..., object], *args: object) -> bool:
-    """Wait for ``/etc/pve`` as long as it takes, and return whether it has carried out a request."""
+    """Send a request to ``/etc/pve``, wait for up to the guard's lifetime, and return whether it worked."""
     with contextlib.suppress(etc_pve_client.NoAnswer):
         send(*args, write_guard.LIFETIME_S)
         return True
@@ -186,7 +218,7 @@ def _succeeds(send: Callable[..., object], *args: object) -> bool:
 
 
 def _attempt(act: Callable[[], None]) -> None:
-    """Log an error and go on: a node without nft can still roll back."""
+    """Call a function, and only log its error. A node that lacks nft must still be able to roll back."""
     try:
         act()
     except (OSError, files.Failed) as exc:
