@@ -46,8 +46,9 @@ class LocalTaskWait:
     def await_tasks(self) -> None:
         """Wait until no task is left that a restart of pve-cluster would break, or the time is used up.
 
-        :raises files.Failed: the time is used up, and the move is a planned change. A move away from a failed
-            network only adds a note.
+        A move away from a failed network waits only for ``startall``, and adds a note if the time is used up.
+
+        :raises files.Failed: the time is used up, and the move is a planned change.
         """
         begun = time.monotonic() - self.waited_s
         while busy := self._list_tasks():
@@ -76,7 +77,7 @@ class LocalTaskWait:
     def _has_network_failed(self) -> bool:
         """Return whether a peer is unreachable on the current primary network, or on an abandoned one.
 
-        A network is abandoned if this node's address on it is among the layout's ``abandoned_addresses``.
+        A network is abandoned if the pillar's layout relies on it, and the target layout leaves it.
         """
         guard = primary_network.build_guard((), ())
         left = {guard.published.get(guard.node), *self.layout.abandoned_addresses}

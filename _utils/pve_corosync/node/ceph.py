@@ -46,8 +46,9 @@ def drop_removed_flags() -> None:
 
     If such an OSD gets the flag again, the operator has set it, and no run may remove it.
 
-    Ceph may not answer in an outage. So the query has a short timeout, and is made only if the record is
-    older than :data:`RECHECK_S`. That also protects the new record of a run that has not set the flag yet.
+    Ceph may not answer in an outage. So the query has a short timeout, and is made at the earliest
+    :data:`RECHECK_S` after the last query or change of the record. That delay also protects the new record of
+    a run that has not set the flag yet.
     """
     path = files.path(UNDO)
     if not (osds := read_undo_record()) or 0 <= time.time() - files.changed(path) < RECHECK_S:

@@ -16,9 +16,10 @@ TIMEOUT = 1.0
 def report_firewall(node: Node, cluster_fw: bytes) -> dict[str, Any]:
     """Return this node's firewall facts.
 
-    ``manages_firewall`` says whether this project has firewall rules here. ``restrictions`` lists the rules
-    that can shut a member out, if there are any. ``has_open_ports`` is present if a link is on a public
-    network and no firewall protects its ports.
+    ``manages_firewall`` says whether this project has firewall rules here; it is None if ``/etc/pve`` is not
+    mounted. ``restrictions`` lists those of the rules that can shut a member out, if there are any.
+    ``has_open_ports`` is present if this node has quorum, a link is on a public network, and no firewall
+    protects Corosync's ports.
     """
     has_table = own_table.has_file()
     has_rules = has_table or bool(firewall_additions.read_cluster_fw(cluster_fw))

@@ -17,7 +17,8 @@ Edit = Callable[[bytes], bytes]
 
 #: the lock that Proxmox VE's API holds to write cluster.fw (PVE/Firewall.pm lock_clusterfw_conf).
 LOCK = "firewall-cluster"
-#: timeout of a write in seconds. It includes waiting for the lock, and for pmxcfs to rejoin the cluster.
+#: timeout of a write in seconds. It includes waiting for the lock, and for pmxcfs to join its Corosync
+#: process group again.
 WRITE_TIMEOUT = 30.0
 #: pve-firewall reads its files every 10 s.
 LOAD_TIMEOUT = 25.0
@@ -34,7 +35,7 @@ def read_host_options() -> dict[str, bool]:
 
 
 def is_management_set_named(cluster_fw: bytes) -> bool:
-    """Return whether a rule of the cluster, this node or its guests uses the IP set ``management``."""
+    """Return whether a rule of the cluster, this node or its guests refers to the IP set ``management``."""
     if firewall.names_management_set(cluster_fw):
         return True
     names = [get_host_fw()]

@@ -47,8 +47,8 @@ def find_all(layout: Layout, node: Node, admitted: Collection[str], test: bool) 
     wrong = [row for row in stored if layout.networks.get(row.network, {}).get(row.node) == row.value]
     corrected = replace_addresses(layout.networks, wrong)
     new = _list_nodes_to_ask(corrected, node, admitted)
-    # If the rules admit an address that is recorded as foreign, ask its node again: a rebuild admits the
-    # addresses that it finds on the reinstalled node.
+    # A rebuild admits the pillar's addresses that the reinstalled node has, even if they are recorded as
+    # foreign. So if the rules admit such an address, the record may be outdated: ask that node again.
     surplus = {*admitted} - map_addresses(corrected).keys()
     new.update(row.node for row in wrong if ip.canonical(row.value) in surplus)
     for member in (node, *member_addresses.ask_members(new - {node.name})):

@@ -15,7 +15,9 @@ TASK_LOCKS = ("backup", "snapshot", "snapshot-delete", "clone")
 
 
 def find_stale_locks(configs: Mapping[str, str]) -> dict[str, str]:
-    """Return ``{VMID: lock}`` of the locked guests whose lock cannot belong to any running task.
+    """Return ``{VMID: lock}`` of the guests whose lock cannot belong to a task that runs on this node.
+
+    Only the lock ``migrate`` and the :data:`TASK_LOCKS` are considered.
 
     :param configs: ``{VMID: configuration}``.
     """

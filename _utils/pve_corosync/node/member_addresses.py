@@ -20,7 +20,7 @@ LinkEnd = tuple[str, str]
 
 
 def read_used_addresses(node: Node, networks: Networks, present: Networks) -> UsedAddresses:
-    """Return the members' addresses that are in use for Corosync's links, the node names and migration.
+    """Return the members' addresses that Corosync's links, the node names, migration and replication use.
 
     The links are those of the running daemon and of both copies of corosync.conf.
 

@@ -57,7 +57,10 @@ def record_volume(requested: str, path: str) -> None:
 
 
 def list_volumes() -> list[str]:
-    """Return the recorded half-written volumes that have not been changed or replaced since."""
+    """Return the recorded half-written volumes that have not been replaced since.
+
+    An image file is also left out once it has been written to, and a device after a reboot.
+    """
     return [row["volume"] for row in _read_unchanged()]
 
 

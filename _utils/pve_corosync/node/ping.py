@@ -53,7 +53,7 @@ def ping_all(node: Node, networks: list[dict[str, str]], extra_s: float = 0) -> 
     for addresses in networks:
         if source := addresses.get(node.name):
             # If the pillar's address is mistyped, ping from the node's real address in that subnet. If the
-            # network card is lost, the node has no such address.
+            # network card is lost, the node has no address in the subnet, and the ping fails.
             if node.lacks(source):
                 source = next(iter(list_addresses_near(node, addresses.values())), source)
             paths += [(source, address, peer) for peer, address in addresses.items() if peer != node.name]

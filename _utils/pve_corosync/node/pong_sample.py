@@ -20,8 +20,8 @@ SAMPLE_S = 0.7
 def mark_counting(node: Node, read_at: float) -> None:
     """Set ``counting`` in the facts of each disconnected link that has a high pong count.
 
-    ``counting`` is True if the link answers its pings. If there is no such link, the function returns at
-    once.
+    ``counting`` is True if the link answers its pings. If no link with a high pong count is disconnected, the
+    function returns at once.
 
     :param read_at: When the node's links were read, on the monotonic clock.
     """

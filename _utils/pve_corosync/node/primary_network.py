@@ -198,7 +198,7 @@ def restart(address: str, timeout: float, always: bool, force: Collection[str] =
     write_guard.check_address(wanted[name])
     if reason := cluster_file.find_write_obstacle():
         raise files.Failed(f"{reason}: that comes before a restart of pve-cluster")
-    # pmxcfs accepts writes here, so it is in local mode, and not merely waiting for Corosync.
+    # A writable pmxcfs that reports no cluster is in local mode, and not merely waiting for Corosync.
     if not cluster_file.read_members()["cluster"]:
         raise files.Failed(
             "pmxcfs runs in local mode (pmxcfs -l), so pve-cluster is not restarted: when that work is done,"

@@ -1,4 +1,7 @@
-"""The port on which this node's ssh would connect to another node, according to ssh's configuration."""
+"""The port on which this node's ssh would connect to another node.
+
+The port comes from ``ssh -G``, so ssh itself interprets its configuration.
+"""
 
 from __future__ import annotations
 

@@ -187,14 +187,14 @@ class StepExecutor:
         if self.is_writer:
             self.write_cluster()
         self.await_reload()
-        # Wait less if test writes follow: the link under test will never connect once a peer has blocked it.
+        # Wait less if test writes follow: the link under test cannot connect while a peer blocks it.
         self.wait(max(TRIAL_S, self.remaining() / 3) if self.step.get("trial") else MAX_DEADLINE)
         if not self.outcome["missing"] and files.read(self.path) != self.data:
             text = "does not hold the bytes of the cluster file: see journalctl -u pve-cluster"
             self.fail(f"{self.path} {text}")
 
     def run_publish(self) -> None:
-        """Replace ``/etc/pve/corosync.conf`` if this node is the writer; wait until this node can read it."""
+        """Replace ``/etc/pve/corosync.conf`` if this node is the writer; wait for the new content here."""
         self.prepare_write()
         if self.is_writer:
             self.write_cluster()
@@ -260,8 +260,10 @@ class StepExecutor:
     def reload_or_block(self, block: dict) -> bool:
         """Reload Corosync, and block the unstable links if the reload has no effect in time.
 
-        Return whether the daemon runs the step's version. With these links blocked, the node can form a
-        working membership, if necessary as its only member.
+        Return whether the reload has brought the daemon to the step's version. If ``block["after_s"]`` is 0
+        for this node, block the links at once and return False, without a reload.
+
+        With these links blocked, the node can form a working membership, if necessary as its only member.
         """
         if not block["after_s"][self.node]:
             self.block_links(block)
@@ -285,7 +287,8 @@ class StepExecutor:
     def try_links(self, trial: dict) -> None:
         """Make test writes over the links that have taken over the traffic.
 
-        If the writes fail because of the network, fail the step and block these links.
+        If the writes fail because of the network, fail the step. Block these links too, unless that would cut
+        off a peer.
         """
         # If the step has not reached its goal, the test writes need not use the new links.
         is_ready = not (self.outcome["missing"] or self.outcome["error"])

@@ -14,8 +14,8 @@ LIST_LOGICAL_VOLUMES = ["lvs", "--noheadings", "-o", "lv_name", "--"]
 #: How many snapshot names fit on one command line: a name has at most 255 bytes, and Linux allows at least
 #: 128 KiB of arguments.
 SNAPSHOTS_PER_CALL = 400
-#: A marker file that is created when this node joins a cluster, and removed once all disks of its guests have
-#: been found on it.
+#: A marker file that is created when this node joins a cluster, or when ``pve_guests.missing_disks`` misses a
+#: disk. It is removed once all disks of this node's guests have been found here.
 DOUBT_FILE = f"{files.STATE_DIR}/disks-in-doubt"
 
 
@@ -26,8 +26,8 @@ def read_states(timeout: float = TIMEOUT, config: str = "") -> dict[str, bool]:
     ``--storage``, so one mount that hangs leaves the state of all unknown.
 
     :param config: the content of ``storage.cfg``.
-    :raises files.Failed: it fails, or does not answer in time.
-    :raises OutputError: it prints something else than its table.
+    :raises files.Failed: ``pvesm`` fails, or does not answer in time.
+    :raises OutputError: ``pvesm`` prints something other than its table.
     """
     timeout = storage.extend_status_timeout(timeout, storage.parse_storages(config, files.host()).values())
     return storage.parse_states(subprocesses.output(["pvesm", "status"], timeout))
@@ -141,7 +141,7 @@ def _list_logical_volumes(place: str) -> list[str] | None:
 
 
 def _list_images(pool: storage.Pool) -> list[str] | None:
-    """Return the disks in a folder. Btrfs stores a raw image without its suffix (BTRFSPlugin.pm)."""
+    """Return the disks in a folder. On Btrfs, a raw image's entry has no suffix (BTRFSPlugin.pm)."""
     folder = files.path(pool["place"])
     if pool["place"] != storage.INSTALLED_FOLDER and not os.path.isdir(folder):
         return None

@@ -95,7 +95,7 @@ def _format_deadline(after: float) -> str:
 
     ``--on-active`` restarts its count at each ``systemctl daemon-reload`` (``timer_coldplug`` in systemd's
     timer.c), and ``--on-calendar`` moves if the clock is set. ``--on-startup`` is a fixed point on the
-    monotonic clock.
+    monotonic clock. Only if systemd does not report its start time is ``--on-active`` used.
     """
     due = time.monotonic() + after
     query = ["systemctl", "show", "--property=UserspaceTimestampMonotonic", "--value"]

@@ -110,6 +110,6 @@ def _write_samples(count: int, end: float) -> str:
             if time.monotonic() >= end:
                 reason = "" if exc.late else f" ({exc})"
                 return f"the test writes to /etc/pve did not get through within {TRIAL_S:g} s{reason}"
-            time.sleep(PAUSE_S)  # pmxcfs may be rejoining the cluster
+            time.sleep(PAUSE_S)  # pmxcfs may be joining its Corosync process group again
         else:
             return ""

@@ -14,7 +14,8 @@ holds the new release by then. A downgrade works too, if the older release's mod
 then, a module that needs the new core reports that an upgrade is under way.
 
 The archive in which setup serves the core (``setup/archive_importer.py``) only shortens that gap: Salt syncs
-it just as late (salt/utils/extmods.py). This file is also served beside it, and must import nothing of it.
+it just as late (salt/utils/extmods.py). This file is also served beside the archive, and must import
+nothing from the archive.
 """
 
 from __future__ import annotations

@@ -52,7 +52,8 @@ def mail_if_due(limit_s: float, package: str = "") -> None:
     """
     synced = files.changed(f"{package}/__init__.py") if package else None
     if synced and not os.path.exists(f"{package}/node/watch_alarm.py"):
-        # The code was downgraded to a release that does not know the timer, and cannot remove it.
+        # Unless a sync is still copying files, the code was downgraded to a release that does not know the
+        # timer, and cannot remove it.
         if abs(time.time() - synced) > SYNC_S:
             watch_timer.remove(test=False)
         return

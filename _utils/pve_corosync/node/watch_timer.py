@@ -1,7 +1,7 @@
 """The alarm timer: a systemd timer by which a node notices that the watch has stopped checking it.
 
 The timer starts :mod:`.node.watch_alarm`, and needs neither minion nor master. That program runs from a copy
-of the package, because a sync that deletes the package also stops the watch, which must raise the alarm.
+of the package. A sync that deletes the package also stops the watch, and the alarm must still work then.
 """
 
 from __future__ import annotations

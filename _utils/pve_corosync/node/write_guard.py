@@ -1,9 +1,9 @@
-"""The write guard: a service that takes this node off the new network if that fails during a change.
+"""The write guard: a service that takes Corosync off the new network if that network fails during a change.
 
-A failback or a link edit moves Corosync's traffic to another network, here called the *guarded network*. If
-that network then loses packets, knet keeps returning to it, and writes to ``/etc/pve`` hang. So does the
-reload that would undo the change, and HA may reset the node. Each node therefore runs this file as a program
-in a transient systemd unit, which needs no minion and no master to detect the fault.
+A planned change, such as a failback, can move Corosync's traffic to another network, here called the *guarded
+network*. If that network then loses packets, knet keeps returning to it, and writes to ``/etc/pve`` hang. So
+does the reload that would undo the change, and HA may reset the node. Each node therefore runs this file as a
+program in a transient systemd unit, which needs no minion and no master to detect the fault.
 
 The files work together like this:
 
@@ -11,13 +11,13 @@ The files work together like this:
 - This file writes to ``/etc/pve`` and samples the links (``node/sampler.py``) once a second.
 - ``cluster/networks/write_guard.py`` decides from the samples whether the guarded network has failed.
 - If so, ``node/link_block.py`` blocks the links on that network, provided that other links can take over.
-  Corosync then sends on the backup link.
+  Corosync then sends on one of those, such as the backup link.
 - The guard also sets ``failed`` in its record, the JSON file of ``systemd_timer.GUARD``. It has then *fired*.
   A running step sees that through :func:`check_run` and stops, and the run rolls back.
 - If no run rolls back in time, the guard starts this node's rollback (``masterless/rollback_timer.py``).
 
-The guard ends when its record is deleted, when Corosync has left the guarded network, or when no other
-network has a link. A guard that has never blocked a link also ends after ``LIFETIME_S``.
+The guard ends when its record is deleted, when Corosync's configuration stops preferring the guarded network,
+or when no other network has a link. A guard that has never blocked a link also ends after ``LIFETIME_S``.
 """
 
 from __future__ import annotations
@@ -49,8 +49,8 @@ PAUSE_S = 1.0
 #: seconds after which a block of the links expires. Each sample renews the block, so it expires only if the
 #: guard is killed.
 BLOCK_S = 30.0
-#: seconds for which the program waits at its end, so that its writer thread can clean up after interrupted
-#: writes to ``/etc/pve``.
+#: the most seconds that the program waits at its end, so that its writer thread can clean up after
+#: interrupted writes to ``/etc/pve``.
 CLEANUP_S = 60.0
 
 
@@ -96,7 +96,7 @@ def check_run() -> None:
 
 
 def check_address(address: str) -> None:
-    """Raise :class:`NetworkFailed` if the guarded network has failed, and this is the node's address on it.
+    """Raise :class:`NetworkFailed` if the guarded network has failed, and the address is this node's on it.
 
     The node's name must not move to such an address.
     """
@@ -119,7 +119,7 @@ class Guard:
 
     @property
     def is_writing(self) -> bool:
-        """Whether test writes are needed: Corosync sends on the guarded network, which has not failed."""
+        """Whether test writes are needed: Corosync prefers the guarded network, which has not failed."""
         return self.rule.state == "watching"
 
     def run(self) -> None:
@@ -154,7 +154,9 @@ class Guard:
     def end(self) -> None:
         """Release the guard and its block, and drop the run lock of a run that the guard has stopped."""
         release()
-        with runs.locked("run", 10.0):  # The lock of a dead run would prevent the rollback of the node names.
+        # A peer that rolls back asks this node to move its name too (``corosync.follow_layout``). The lock of
+        # a dead run would make that call fail.
+        with runs.locked("run", 10.0):
             if (lock := runs.holder()) and write_guard.is_interrupted(self.record, lock):
                 runs.give_back(lock["txn"])
         self.has_ended.set()
@@ -197,8 +199,8 @@ class Guard:
     def _keep_writing(self) -> None:
         """Make a test write each second, until the network fails or the guard ends.
 
-        After a failure, free the lock on ``/etc/pve/corosync.conf`` that an interrupted write of this node
-        may have left. No other node can free that lock.
+        If the network has failed, free the lock on ``/etc/pve/corosync.conf`` that an interrupted write of
+        this node may have left. No other node can free that lock.
         """
         while not self.record.get("failed") and not self.has_ended.wait(PAUSE_S):
             if self.is_writing:
