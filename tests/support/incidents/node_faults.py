@@ -98,7 +98,7 @@ class CalmJudge:
 
     def _are_networks_sound(self):
         sim = self.sim
-        is_hidden = any(net in sim.no_echo or net in sim.echo_rates for net in sim.no_test_ports)
+        is_hidden = any(sim.hides_loss(net, "pve1", "pve2") for net in sim.no_test_ports)
         if is_hidden and sim.slow_disks.keys() >= {*self.world.running}:
             return False
         cut = sim.dead - {self.uncabled}

@@ -179,12 +179,15 @@ class Newcomer:
 
 
 @contextlib.contextmanager
-def open_newcomer(count=3, design="guide"):
-    """Yield a :class:`Newcomer` at a sound cluster, which has no pillar."""
+def open_newcomer(count=3, design="guide", has_firewall=False):
+    """Yield a :class:`Newcomer` at a sound cluster, which has no pillar.
+
+    :param has_firewall: as for ``Premises``.
+    """
     with (
         open_master(ScenarioMaster) as master,
         build_world(Sequence.parse(f"{design}/{count}/generated")) as world,
     ):
         master.world = world
         world.pillar.clear()
-        yield Newcomer(Premises(world), master)
+        yield Newcomer(Premises(world, has_firewall), master)

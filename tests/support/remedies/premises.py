@@ -12,6 +12,7 @@ from tests.support.remedies.guests import Guests
 from tests.support.simulator import simulation
 from tests.support.simulator.simulated_cluster import ARMED
 from tests.support.simulator.simulated_daemon import Daemon
+from tests.support.simulator.simulated_firewall import FIREWALL_ON
 
 #: the network of link 0 and of the names.
 RING = "private"
@@ -21,8 +22,16 @@ STATES = ("sound", "down", "repaired", "off")
 
 
 class Premises:
-    def __init__(self, world):
+    """The cluster of a world, with its guests and two machines for a QDevice.
+
+    :param has_firewall: Proxmox's firewall is on without any rule, and the public network is routed.
+    """
+
+    def __init__(self, world, has_firewall=False):
         self.world, self.sim, self.pillar = world, world.sim, world.pillar
+        if has_firewall:
+            world.nodes.cluster_fw = FIREWALL_ON
+            self.sim.routed = frozenset({"public"})
         self.guests = Guests(world)
         self.gone = set()  # the nodes that never come back
         self.device = self.sim.add_arbiter("203.0.113.7", "arbiter")  # as the pillar would name it

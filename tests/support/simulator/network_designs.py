@@ -18,6 +18,7 @@ from pve_corosync.plan.request import build_request
 
 from tests.support.simulator import simulation
 from tests.support.simulator.simulated_cluster import SimulatedCluster
+from tests.support.simulator.simulated_firewall import FIREWALL_ON
 
 #: the networks are named like their interfaces, as ``corosync.pillar`` names them.
 ADDRESSES = {
@@ -29,7 +30,6 @@ ADDRESSES = {
     "ring1": "10.11.0.{}",
     "bulk": "10.20.0.{}",
 }
-CLUSTER_FW = "[OPTIONS]\nenable: 1\n"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -127,7 +127,8 @@ class Site(contextlib.ExitStack):
         self.pillar = generate_pillar(self.sim.observed()["nodes"])
         self._reader = SimulatedCluster(build_request(load_config(self.pillar)), self.sim)
         self._reader.datacenter_cfg = design.datacenter_cfg
-        self._reader.cluster_fw = CLUSTER_FW
+        self._reader.cluster_fw = FIREWALL_ON
+        self.sim.is_firewall_lenient = True
         self.pillar = generate_pillar(self._gather_facts())
         if pillar != "generated":
             self.pillar["layouts"].pop("degraded", None)

@@ -1,10 +1,11 @@
-"""This project's firewall rules on simulated nodes: the programs that load them, and the packets that pass.
+"""The firewalls of simulated nodes: the programs that load their rules, and the packets that pass.
 
 The product's own module writes the rules. A table is judged line by line, by a parser of its own. The lab's
-stand-in for pve-firewall judges cluster.fw, once it has rules of the firewall state. Those never stop
+stand-in for pve-firewall judges cluster.fw, with or without the rules of the firewall state. It never stops
 Corosync: both ends send from one port, so connection tracking takes each packet for a reply (measured).
 """
 
+import dataclasses
 import functools
 import ipaddress
 import json
@@ -15,6 +16,8 @@ from pve_corosync.tools import firewall_effect
 from lab.standins.firewall_lib import ruleset
 
 CLUSTER_FW = "firewall/cluster.fw"
+#: that file with Proxmox's firewall on. It drops echoes, and admits SSH only from the subnet of a node's name.
+FIREWALL_ON = "[OPTIONS]\nenable: 1\n"
 TABLE_FILE = "/etc/pve-corosync/firewall.nft"
 UNIT = "pve-corosync-firewall.service"
 UNIT_LINK = f"/etc/systemd/system/multi-user.target.wants/{UNIT}"
@@ -82,6 +85,16 @@ def _list_pve_rules(cluster_fw, host_fw, own_address):
     return ruleset.list_rules(ruleset.parse(cluster_fw), ruleset.parse(host_fw), subnet, [])
 
 
+@functools.lru_cache(maxsize=1024)
+def _passes_pve_rules(pve_files, protocol, source, destination):
+    """Return whether pve-firewall accepts an echo ("icmp") or a connection to the SSH port ("tcp")."""
+    rules = _list_pve_rules(*pve_files)
+    if protocol == "icmp":
+        for_echoes = [rule for rule in rules if rule.protocol in ("", "icmp")]
+        rules = [dataclasses.replace(rule, protocol="") for rule in for_echoes]
+    return ruleset.is_accepted(rules, "IN", source, destination, SSH_PORT)
+
+
 @functools.lru_cache
 def _describe_rules(table_text, cluster_fw):
     table = _parse_table(table_text)
@@ -95,6 +108,11 @@ class Firewalls:
 
     #: networks that are open to the Internet, unless a node has a firewall.
     exposed: frozenset = frozenset()
+    #: networks on which the hoster's firewall drops SSH. No rule on a node opens them.
+    no_ssh: frozenset = frozenset()
+    #: whether pve-firewall passes echoes, and SSH until it has the rules of the firewall state. A ``Site``
+    #: begins so, to have a cluster.fw for its failovers to edit. Setting ``cluster_fw`` ends it.
+    is_firewall_lenient = False
 
     def report_firewall(self, name):
         """Return the facts ``restrictions`` and ``has_open_ports`` of a node, if it has them."""
@@ -129,20 +147,34 @@ class Firewalls:
         """Return whether a node accepts SSH from an address; by default, at the address of its name."""
         if not _passes_table(self._read_table_text(name), "tcp", source, SSH_PORT):
             return False
-        if not self.has_cluster_fw_rules(name):
+        if self.is_firewall_lenient and not self.has_cluster_fw_rules(name):
             return True
-        files, own = self.daemons[name].etc_pve, self.daemons[name].published
-        rules = _list_pve_rules(files[CLUSTER_FW], files.get(f"nodes/{name}/host.fw") or "", own)
-        return ruleset.is_accepted(rules, "IN", source, destination or own, SSH_PORT)
+        return self._passes_pve_firewall("tcp", source, name, destination or self.daemons[name].published)
+
+    def admits_echo(self, net, one, two):
+        """Return whether the second node receives the echo requests of the first one on a network."""
+        if net in self.no_echo:
+            return False
+        if self.is_firewall_lenient or not self.daemons[two].etc_pve.get(CLUSTER_FW):
+            return True
+        return self._passes_pve_firewall("icmp", self.address(net, one), two, self.address(net, two))
+
+    def _passes_pve_firewall(self, protocol, source, name, destination):
+        pve_files = self._read_pve_files(name)
+        return not pve_files[0] or _passes_pve_rules(pve_files, protocol, source, destination)
+
+    def _read_pve_files(self, name):
+        """Return a node's cluster.fw, its host.fw, and the address of its name."""
+        files = self.daemons[name].etc_pve
+        host_fw = files.get(f"nodes/{name}/host.fw") or ""
+        return files.get(CLUSTER_FW) or "", host_fw, self.daemons[name].published
 
     def admits_master(self, name):
         """Return whether a node receives its jobs over a connection that is older than pve-firewall's rules.
 
         Connection tracking does not know that connection, so it needs a rule of its own (measured).
         """
-        files, own = self.daemons[name].etc_pve, self.daemons[name].published
-        rules = _list_pve_rules(files.get(CLUSTER_FW) or "", files.get(f"nodes/{name}/host.fw") or "", own)
-        for rule in rules:
+        for rule in _list_pve_rules(*self._read_pve_files(name)):
             is_for_jobs = rule.sport == PUBLISH_PORT or not rule.protocol
             is_from_master = ipaddress.ip_address(MASTER) in ipaddress.ip_network(rule.source)
             if rule.direction == "IN" and is_for_jobs and is_from_master:
@@ -151,7 +183,9 @@ class Firewalls:
 
     def admits_peer_ssh(self, net, one, two):
         """Return whether the second node accepts SSH from the first one on a network."""
-        if not self.has_firewall_rules(two):
+        if net in self.no_ssh:
+            return False
+        if two not in self.daemons or not (self.read_table(two) or self.daemons[two].etc_pve.get(CLUSTER_FW)):
             return True
         return self.admits_ssh(self.address(net, one), two, self.address(net, two))
 

@@ -57,6 +57,7 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
     @cluster_fw.setter
     def cluster_fw(self, text):
         self._write_everywhere(CLUSTER_FW, text)
+        self.sim.is_firewall_lenient = False
 
     def find_open_subnet(self, name):
         """The fact ``open_subnet``; every simulated subnet is a /24."""

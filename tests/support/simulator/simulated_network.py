@@ -159,8 +159,10 @@ class Networks:
 
     def seems_sound(self, net, one, two):
         """Whether a network is sound, or its filters let neither echoes nor test packets show its loss."""
-        is_hidden = net in self.no_test_ports and (net in self.no_echo or net in self.echo_rates)
-        return self.alive(net, one, two) if is_hidden else self.is_sound(net, one, two)
+        return self.alive(net, one, two) if self.hides_loss(net, one, two) else self.is_sound(net, one, two)
+
+    def hides_loss(self, net, one, two):
+        return net in self.no_test_ports and (net in self.echo_rates or not self.admits_echo(net, one, two))
 
     def burst(self, net, one, two):
         """What the UDP exchange shows. It ignores a router's report, so it finds either kind of limit."""
@@ -179,7 +181,7 @@ class Networks:
 
     def measure_echoes(self, net, one, two):
         """What the product's burst of echoes returns; None if it has no result."""
-        if net in self.no_echo or not self.alive(net, one, two):
+        if not self.alive(net, one, two) or not self.admits_echo(net, one, two):
             return None
         if self.get_round_trip_ms(net) > 1000 * burst.GREETINGS * burst.GREETING_S:
             return None
