@@ -248,9 +248,12 @@ class _Choice:
     def _is_in_vain(self, layout: Layout) -> bool:
         """Return whether a layout relies on a new link over a routed network that did not answer.
 
-        A firewall may block only ssh there. That is worth a try without any quorum, unless ssh once worked.
+        A firewall that drops SSH and pings still passes a link. So while a node is cut off, only a network
+        that is known to be down is ruled out. The run tests the link's port before it risks any quorum.
         """
-        silent = self.networks.unanswered if self.diagnosis.quorate else self.networks.unanswered & self.down
+        silent = self.networks.unanswered
+        if self.diagnosis.is_split() or not self.diagnosis.quorate:
+            silent = silent & self.down
         new = [self.usage[link.network] for link in layout.links.values() if link.network in silent]
         return any(self._is_new(usage) and not _is_abandoned(layout, usage) for usage in new)
 

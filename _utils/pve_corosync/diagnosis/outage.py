@@ -19,7 +19,7 @@ from pve_corosync.diagnosis.diagnosis import (
     pick_command,
     summarize_findings,
 )
-from pve_corosync.diagnosis.failover_choice import choose_failover
+from pve_corosync.diagnosis.failover_choice import choose_failover, has_traffic_on
 from pve_corosync.diagnosis.failover_search import Failover, Reason
 from pve_corosync.findings import Finding
 from pve_corosync.messages import MESSAGES, format_message
@@ -120,10 +120,10 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
             for node, reason in failover.skip_reasons.items()
         ]
         text = format_message("failover/without", way=text, price=skipped)
-    notes = []
+    notes = _describe_silent_networks(diagnosis, networks)
     if unreachable := [node for node in failover.skip_reasons if node not in diagnosis.nodes]:
         key = "failover/later-there" if diagnosis.on_node else "failover/later"
-        notes = diagnosis.node_command(unreachable, commands.REJOIN).format_note(key, nodes=unreachable)
+        notes += diagnosis.node_command(unreachable, commands.REJOIN).format_note(key, nodes=unreachable)
     if not diagnosis.on_node:
         skipped = [node for node in failover.skip_reasons if node in diagnosis.nodes]
         if broken := [node for node in skipped if not diagnosis.nodes[node].fresh]:
@@ -137,6 +137,18 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
             on_master = commands.to_layout(failover.layout, diagnosis.wanted, not is_live, skip=failover.skip)
             notes += Command(on_master).format_note("failover/master")
     return f"{text}:", replace(command, notes=notes)
+
+
+def _describe_silent_networks(diagnosis: Diagnosis, targets: list[str]) -> list[str]:
+    """Return the notes on what a failover cannot promise, if its networks did not answer on SSH."""
+    silent = [name for name in targets if name in diagnosis.networks.unanswered]
+    down = diagnosis.failed_networks
+    if not silent or not down:
+        return []
+    notes = [format_message("failover/silent", networks=silent, down=list(down))]
+    if has_traffic_on(diagnosis, down):
+        notes.append(format_message("failover/silent/traffic", networks=silent, down=list(down)))
+    return notes
 
 
 def _offer_stop(diagnosis: Diagnosis) -> list[str]:

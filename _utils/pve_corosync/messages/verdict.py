@@ -94,6 +94,8 @@ failover/traffic | Move the traffic off {networks:and}
 failover/without | {way}, without {price}
 failover/every | {way}, on every node
 failover/on-master | {way}, on the master
+failover/silent | {networks:and} {networks:does|do} not answer on SSH, but a firewall usually passes Corosync all the same. If the failover finds {networks:it|them} down too, repair {down:and}.
+failover/silent/traffic | Names, migration and replication need SSH. The failover opens Proxmox's firewall for it; if another one blocks it, they stay broken on {down:and}.
 failover/price | {nodes:and} {nodes:stays|stay} without quorum until {nodes:it is|they are} repaired.
 failover/later | Once {nodes:and} {nodes:is|are} back:
 failover/later-there | Once {nodes:and} {nodes:is|are} back, type there:
