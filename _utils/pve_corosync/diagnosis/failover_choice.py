@@ -249,11 +249,11 @@ class _Choice:
         """Return whether a layout relies on a new link over a routed network that did not answer.
 
         A firewall that drops SSH and pings still passes a link. So while a node is cut off, only a network
-        that is known to be down is ruled out. The run tests the link's port before it risks any quorum.
+        that is known to be down or to drop UDP is ruled out. The run tests the port before it risks quorum.
         """
         silent = self.networks.unanswered
         if self.diagnosis.is_split() or not self.diagnosis.quorate:
-            silent = silent & self.down
+            silent = silent & (self.down | self.networks.filtered)
         new = [self.usage[link.network] for link in layout.links.values() if link.network in silent]
         return any(self._is_new(usage) and not _is_abandoned(layout, usage) for usage in new)
 

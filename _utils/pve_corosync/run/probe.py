@@ -417,11 +417,27 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
         later = run.until(NOTICE_S, lambda: run.backend.gather()[0], noticed)
         verdict = judge(links, later, *tested)
     verdict["findings"] += errors(judge_stability(run, links, later or observed, tested[0]))
+    if later:
+        later = _record_silent_networks(request.view(observed), links, later, tested[0])
     summary = verdict["summary"]
     run.backend.write_journal("probed", summary=summary, ways=verdict["ways"])
     run.backend.report_progress(summary)
     run.mark_forced(verdict["findings"])
     return [*verdict["findings"], found("link-probed", links=list(links), words={"summary": summary})], later
+
+
+def _record_silent_networks(
+    seen: Cluster, links: dict[str, LinkTest], later: Cluster, results: dict
+) -> Cluster:
+    """Return the later facts with the test of the networks that did not answer on SSH.
+
+    Nothing else shows that such a network is down, and the run's verdict must not name it again.
+    """
+    unanswered = reach.view_networks(seen).unanswered
+    for key, link in links.items():
+        if link.network in unanswered:
+            later = record_exchange(later, link.addresses, results.get(key) or {})
+    return later
 
 
 def _drop_known_gaps(view: reach.NetworkView, links: dict[str, LinkTest], results: dict) -> dict:

@@ -125,6 +125,7 @@ def test_nothing_changes_if_the_network_is_really_down(rent, pillar, actor):
     else:
         (report,) = world.type(world.ask_status()["command"])
         assert (report["result"], list_errors(report)) == ("refused", ["port-filtered"])
+        assert (report["verdict"]["kind"], report["verdict"]["command"]) == ("cut-off", "")
 
     assert "pve_probe.links" in world.called
     assert "corosync.step" not in world.called

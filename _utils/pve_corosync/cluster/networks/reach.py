@@ -25,6 +25,7 @@ from pve_corosync.cluster.networks.quality import (
     blame_down_link,
     combine,
     is_disturbing,
+    is_filtered,
     list_bursts,
     list_disturbing_paths,
     measure_path,
@@ -343,6 +344,16 @@ class NetworkView:
             if state is not NetworkState.UP
             and paths.is_unanswered(self.cluster, _get_ends(self.usage[name], pair))
         }
+
+    @cached_property
+    def filtered(self) -> set[str]:
+        """The networks on which two nodes have tried a UDP exchange, and got neither a reply nor an echo."""
+        filtered = set()
+        for name, pairs in self.pairs.items():
+            for ends in (self.get_ends(name, pair) for pair in pairs):
+                if is_filtered(self.cluster, ends) and not list_bursts(self.cluster, ends):
+                    filtered.add(name)
+        return filtered
 
     def rename(self, by_link: dict[str, list[Pair]]) -> dict[str, list[Pair]]:
         """Return a result of ``Topology.dead``, with a network that the pillar lacks named by its subnet."""
