@@ -3,10 +3,16 @@
 progress  Status names status only while something ends by itself.
 progress  A printed argument is one that its command takes.
 no harm   No command that a screen has printed costs the cluster its quorum, unless the screen says so.
+
+The operators ask for one more rule when status has no advice left, because it needs copies of the cluster:
+
+advice    If a node lacks quorum, and neither status's advice nor waiting restores it, a bare failover does
+          not restore it either. A console that cannot reach its peers is exempt.
 """
 
 import functools
 import inspect
+import itertools
 import re
 import shlex
 
@@ -15,6 +21,7 @@ from pve_corosync.render.screen_blocks import format_remedy
 
 from tests.support.incidents.rules import BrokenRule, list_quorate
 from tests.support.simulator.simulated_minion import load_folder
+from tests.support.world_copy import try_in_copy
 
 STATUS = "corosync.status"
 #: the verdicts on what ends by itself: an upgrade, and a rollback by the nodes.
@@ -30,6 +37,13 @@ REPORTERS = dict.fromkeys(("watch", "watch_look", "journal", "report", "fleet", 
 REPORTERS["rebuild_asked"] = "rebuild"
 #: the arguments by which an operator accepts the loss of quorum.
 ACCEPTED_LOSS = re.compile(r"force=\S*reboot-quorum|corosync\.restart|strategy=restart")
+#: the failover without a layout: on the master, and on each console.
+BARE_FAILOVER = "salt-run corosync.failover"
+CONSOLE_FAILOVER = "salt-call --local corosync.apply degraded=True"
+#: the seconds after which locks have expired and links have counted their pongs.
+WAIT_S = 1000
+#: the commands of status that may be needed after that wait.
+COMMANDS_AFTER_WAIT = 3
 
 
 def list_texts(report):
@@ -128,6 +142,50 @@ class ScreenJudge:
         remedy, self.remedy = self.remedy, None
         if remedy and self.hardware == self._describe_hardware() and not list_quorate(self.world.sim):
             raise BrokenRule("no harm", f"the printed command has cost the cluster its quorum: {remedy}")
+
+    def judge_advice(self):
+        """Judge the rule of advice. The operator has typed all that status names."""
+        world = self.world
+        lacking = [name for name in world.present if not world.sim.has_quorum(name)]
+        if not lacking or not (world.has_master or self._can_consoles_meet()):
+            return
+        # most failovers change nothing here, so the second copy is rarely needed
+        restored = self._find_restored(lacking, self._fail_over)
+        if restored and (denied := restored - self._find_restored(lacking, self._wait_and_obey)):
+            nodes = ", ".join(sorted(denied))
+            raise BrokenRule("advice", f"a bare failover gives {nodes} quorum, and status does not")
+
+    def _can_consoles_meet(self):
+        sim, passes_ssh = self.world.sim, self.world.nodes.passes_ssh
+        pairs = itertools.permutations(self.world.running, 2)
+        return all(any(passes_ssh(network, *pair) for network in {*sim.nets.values()}) for pair in pairs)
+
+    def _find_restored(self, lacking, act):
+        """Return the nodes that have regained quorum after an act on a copy of the cluster."""
+        world = self.world
+
+        def attempt():
+            world.on_change = world.on_effect = world.on_report = lambda *_report: None
+            act()
+            return " ".join(filter(world.sim.has_quorum, lacking))
+
+        answer = try_in_copy(world, attempt)
+        if not {*answer.split()} <= {*lacking}:
+            raise BrokenRule("advice", f"the copy of the cluster has failed: {answer}")
+        return {*answer.split()}
+
+    def _fail_over(self):
+        self.world.type(BARE_FAILOVER if self.world.has_master else CONSOLE_FAILOVER, self.world.present)
+
+    def _wait_and_obey(self):
+        world = self.world
+        world.nodes.sleep(WAIT_S)
+        world.fire_timers()
+        world.settle()
+        for console in ([None] if world.has_master else world.present) * COMMANDS_AFTER_WAIT:
+            verdict = world.ask_status(console)
+            if world.has_master or verdict["command"].startswith("salt-call"):
+                world.follow(verdict["command"], verdict.get("on") or [console])
 
     def _describe_hardware(self):
         sim = self.world.sim

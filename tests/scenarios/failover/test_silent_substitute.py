@@ -6,10 +6,11 @@ A firewall that drops SSH and pings there still passes a new link. But the netwo
 import contextlib
 
 import pytest
+from pve_corosync.diagnosis import failover_choice
 
 pytest.importorskip("salt")
 
-from tests.support.incidents.rules import list_quorate
+from tests.support.incidents.rules import BrokenRule, list_quorate
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.watch_duty import WATCH
 from tests.support.incidents.world import build_world
@@ -130,4 +131,17 @@ def test_nothing_changes_if_the_network_is_really_down(rent, pillar, actor):
     assert "pve_probe.links" in world.called
     assert "corosync.step" not in world.called
     assert [daemon.local for daemon in world.sim.daemons.values()] == files
+    assert list_quorate(world.sim) == ["pve1", "pve3"]
+
+
+def test_the_rule_of_advice_finds_a_status_that_denies_a_working_failover(rent, monkeypatch):
+    world = rent("Proxmox's firewall")
+    cut_off(world, "pve2")
+    world.screen_judge.judge_advice()
+
+    monkeypatch.setattr(failover_choice._Choice, "_is_in_vain", lambda _choice, _layout: True)
+    with pytest.raises(BrokenRule) as broken:
+        world.screen_judge.judge_advice()
+
+    assert broken.value.rule == "advice" and "gives pve2 quorum" in str(broken.value)
     assert list_quorate(world.sim) == ["pve1", "pve3"]

@@ -23,7 +23,8 @@ IN_CI = [
 def choose_marks(situation):
     if situation in map(Situation.parse, IN_CI):
         return [pytest.mark.slow]
-    if situation == Situation(situation.task, situation.cluster):  # a sound cluster as we recommend it
+    recommended = Situation(situation.task, situation.cluster, firewall=situation.firewall)
+    if situation == recommended:
         return [pytest.mark.nightly]
     return [pytest.mark.nightly, pytest.mark.weekly]
 

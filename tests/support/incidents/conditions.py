@@ -5,10 +5,12 @@ import random
 import re
 
 from tests.support.incidents.sequence import DESIGNS
+from tests.support.simulator.simulated_firewall import FIREWALL_ON
 
 #: ``{pattern: method of Conditions}``
 EVENTS = {
     r"echoes are filtered(?: on (\w+))?": "filter_echoes",
+    r"Proxmox's firewall is on": "enable_firewall",
     r"(\w+) passes (\d+) echoes a second": "limit_echoes",
     r"(\w+) closes the test ports": "close_test_ports",
     r"(\w+) has jumbo frames": "use_jumbo_frames",
@@ -28,6 +30,9 @@ class Conditions:
 
     def filter_echoes(self, network):
         self.world.sim.no_echo |= {network} if network else {*self.world.design.networks}
+
+    def enable_firewall(self):
+        self.world.nodes.cluster_fw = FIREWALL_ON
 
     def limit_echoes(self, network, rate):
         self.world.sim.limit_echoes(network, int(rate))

@@ -354,10 +354,13 @@ class Player(
         typed = []
         visited = set()  # the consoles on which the last one was typed
         in_vain = None  # the command that has just changed nothing
+        tested = set()  # the commands that have found a silent network down; their screens know more
         while True:
             screen = self.reports[-1] if typed and self.reports else {}
-            is_followed = who != "operator" or screen.get("result") == "waiting"
+            is_followed = who != "operator" or screen.get("result") == "waiting" or in_vain in tested
             advice = self._read_advice(screen.get("verdict") if is_followed else None) or self._ask_status()
+            if advice in tested:
+                break
             if advice and advice == in_vain and self._can_know(advice[1]):
                 raise BrokenRule("progress", f"{advice[0]} has just changed nothing, and is named again")
             if not advice or advice == in_vain:
@@ -379,13 +382,26 @@ class Player(
                 self._type(*advice)
             if self.is_disturbed:
                 return typed
-            if (codes := self._list_refusals()) and self._can_know(advice[1]):
+            if self._has_found_silent_network_down():
+                tested.add(advice)
+            elif (codes := self._list_refusals()) and self._can_know(advice[1]):
                 raise BrokenRule("progress", f"{advice[0]} was named, and is refused: {', '.join(codes)}")
             in_vain = advice if before == self._describe_cluster() else None
         if self.world.has_master:
             self.world.type("salt-run corosync.fleet")
         self.expect("working")
+        self.world.screen_judge.judge_advice()
         return typed
+
+    def _has_found_silent_network_down(self):
+        """Return whether only the port test has refused a failover in an outage, on a routed network's cut.
+
+        Status cannot tell that cut from a firewall, which would pass the link.
+        """
+        sim, routed, running = self.world.sim, self.sequence.routed, self.world.running
+        if not routed or self._list_refusals() != ["port-filtered"] or running in sim.partitions():
+            return False
+        return not all(sim.alive(routed, *pair) for pair in itertools.combinations(running, 2))
 
     def _list_refusals(self):
         """Return the errors of the first screen that has refused the last command."""

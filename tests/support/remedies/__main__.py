@@ -15,7 +15,9 @@ from tests.support.remedies.situations import list_situations, play
 
 def main():
     parser = argparse.ArgumentParser(prog="python -m tests.support.remedies", description=__doc__)
-    parser.add_argument("patterns", nargs="*", default=["*"], help="TASK/CLUSTER/PILLAR/HA/STATE, with *")
+    parser.add_argument(
+        "patterns", nargs="*", default=["*"], help="TASK/CLUSTER/PILLAR/HA/STATE/FIREWALL, with *"
+    )
     parser.add_argument("--no-cuts", action="store_true", help="do not cut the ring after each step")
     options = parser.parse_args()
     logging.disable(logging.WARNING)  # Salt would print the nodes' warnings at the exit

@@ -87,6 +87,7 @@ class Newcomer:
         if verdict := report["verdicts"].get("prod"):
             self._follow({"do": "status", "retcode": 1, "verdict": verdict, "findings": []})
             self.obey_status(until="pillar-changed")
+        self.premises.world.screen_judge.judge_advice()
         assigned = [minion for minion in self.premises.world.node_of if self.master.read_top(minion)]
         highstate = f"salt {','.join(assigned)} state.apply"
         has_quorum = all(map(self.sim.has_quorum, self.remaining))
@@ -96,7 +97,9 @@ class Newcomer:
         self.sim.gone.clear()
         self.premises.set_dead(*self.sim.dead - {RING})
         self.premises.world.nodes.sleep(600)
-        assert self.obey_status()["ok"] == ends_well
+        verdict = self.obey_status()
+        self.premises.world.screen_judge.judge_advice()
+        assert verdict["ok"] == ends_well
         assert all(map(self.sim.has_quorum, self.remaining))
         daemons = [self.sim.daemons[name] for name in self.remaining]
         assert len({text for row in daemons for text in (row.text, row.local, row.cluster)}) == 1

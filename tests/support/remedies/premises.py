@@ -134,14 +134,15 @@ class Premises:
 
 
 @contextlib.contextmanager
-def open_premises(cluster="2", pillar="protect", has_ha=True, state="sound"):
+def open_premises(cluster="2", pillar="protect", has_ha=True, state="sound", has_firewall=False):
     """Yield the :class:`Premises` of a cluster on the guide's networks.
 
     :param cluster: the number of nodes, and Q for a QDevice. :param pillar: ``plain`` or ``protect``.
     :param has_ha: the nodes report that HA is armed; none is reset.
+    :param has_firewall: as for :class:`Premises`; a highstate has added this project's rules since.
     """
     with build_world(Sequence.parse(f"guide/{cluster[0]}/generated")) as world:
-        premises = Premises(world)
+        premises = Premises(world, has_firewall)
         if pillar == "protect":
             text = world.run("corosync.pillar", "pve*", protect=True)["data"]
             world.pillar.update(yaml.safe_load(text)["corosync"])

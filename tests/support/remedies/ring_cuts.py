@@ -1,17 +1,13 @@
 """The ring fails in the middle of a task: a failover must work wherever a network would help.
 
-The cut happens in a forked process, so that the task goes on in a world that has not seen it.
+The cut happens in a copy, so that the task goes on in a world that has not seen it.
 """
 
 import itertools
-import os
-import shutil
-import tempfile
-import traceback
 
 from pve_corosync.findings import errors
 
-from tests.support.incidents.rules import BrokenRule
+from tests.support.world_copy import try_in_copy
 
 #: the commands that the operator types after the cut, each as status names it.
 COMMANDS = 3
@@ -19,31 +15,7 @@ COMMANDS = 3
 
 def try_cut(premises):
     """Return what goes wrong if the network that Corosync sends on fails now; "" if nothing does."""
-    cache = premises.world.cache
-    with tempfile.TemporaryDirectory() as saved:
-        shutil.copytree(cache, saved, dirs_exist_ok=True)
-        reader, writer = os.pipe()
-        pid = os.fork()
-        if not pid:
-            _report_cut(premises, writer)
-        os.close(writer)
-        with open(reader, encoding="utf-8") as pipe:
-            problem = pipe.read()
-        status = os.waitpid(pid, 0)[1]
-        shutil.rmtree(cache)
-        shutil.copytree(saved, cache)
-    return problem or f"the process has ended with {status}" * bool(status)
-
-
-def _report_cut(premises, writer):
-    try:
-        os.write(writer, _cut_ring(premises).encode())
-    except BrokenRule as error:
-        os.write(writer, str(error).encode())
-    except BaseException:
-        os.write(writer, traceback.format_exc().encode())
-    finally:
-        os._exit(0)
+    return try_in_copy(premises.world, lambda: _cut_ring(premises))
 
 
 def _cut_ring(premises):

@@ -1,4 +1,7 @@
-"""A task on a cluster in some state, and how it ends. The notation is ``TASK/CLUSTER/PILLAR/HA/STATE``."""
+"""A task on a cluster in some state, and how it ends.
+
+The notation is ``TASK/CLUSTER/PILLAR/HA/STATE/FIREWALL``.
+"""
 
 import functools
 import itertools
@@ -20,6 +23,7 @@ class Situation(NamedTuple):
     pillar: str = "protect"  #: or ``plain``
     ha: str = "ha"  #: or ``no-ha``
     state: str = "sound"
+    firewall: str = "firewall"  #: Proxmox's, on from the start; or ``open``
 
     @classmethod
     def parse(cls, text):
@@ -32,7 +36,8 @@ class Situation(NamedTuple):
 def list_situations():
     situations = []
     for name, task in TASKS.items():
-        for values in itertools.product(task.clusters, ("protect", "plain"), ("ha", "no-ha"), STATES):
+        choices = task.clusters, ("protect", "plain"), ("ha", "no-ha"), STATES, ("firewall", "open")
+        for values in itertools.product(*choices):
             situation = Situation(name, *values)
             has_no_node_to_be_off = task.takes_last and situation.cluster[0] == "2"
             has_no_ring_to_remove = (name, situation.pillar) == ("remove_ring", "plain")
@@ -50,8 +55,9 @@ def list_documented_forces():
 
 def play(situation, cuts_ring=True):
     """Have the operator carry out the task, and then obey status. Return what has gone wrong, and him."""
+    has_ha, has_firewall = situation.ha == "ha", situation.firewall == "firewall"
     with open_premises(
-        situation.cluster, situation.pillar, situation.ha == "ha", situation.state
+        situation.cluster, situation.pillar, has_ha, situation.state, has_firewall
     ) as premises:
         operator = Operator(premises)
         problems = []
@@ -66,6 +72,7 @@ def play(situation, cuts_ring=True):
             is_done = TASKS[situation.task].carry_out(operator)
             operator.on_effect("the last step")
             operator.obey(STATUS)
+            premises.world.screen_judge.judge_advice()
             if not is_done():
                 problems.append("dead end: status is content, and the task is not done")
         except Stuck as stuck:
