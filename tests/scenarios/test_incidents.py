@@ -213,6 +213,8 @@ MENDED = {
         cable fails on pve2; lan fails""",
     "one node is cut off, and Proxmox's firewall silences the substitute": """guide/3/bare/routed=public:
         Proxmox's firewall is on; private fails on pve2; the watch checks""",
+    "the only link loses packets, and the routed substitute is down": """guide/3/bare/routed=public:
+        public fails; private loses 30 %""",
     "the pillar has a new link on a routed network that one node has lost": """guide/4/old/routed=public:
         public fails on pve1; add_ring public""",
     "a node without quorum keeps a link to one of the others": """home lab, spare card/3/bare/routed=bulk:

@@ -399,7 +399,8 @@ class Player(
         Status cannot tell that cut from a firewall, which would pass the link.
         """
         sim, routed, running = self.world.sim, self.sequence.routed, self.world.running
-        if not routed or self._list_refusals() != ["port-filtered"] or running in sim.partitions():
+        is_outage = running not in sim.partitions() or any(map(sim.is_disturbed, running))
+        if not (routed and is_outage and self._list_refusals() == ["port-filtered"]):
             return False
         return not all(sim.alive(routed, *pair) for pair in itertools.combinations(running, 2))
 

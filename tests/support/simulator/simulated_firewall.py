@@ -16,7 +16,7 @@ from pve_corosync.tools import firewall_effect
 from lab.standins.firewall_lib import ruleset
 
 CLUSTER_FW = "firewall/cluster.fw"
-#: that file with Proxmox's firewall on. It drops echoes, and admits SSH only from the subnet of a node's name.
+#: that file with the firewall on, which drops echoes, and admits SSH only from the subnet of a node's name.
 FIREWALL_ON = "[OPTIONS]\nenable: 1\n"
 TABLE_FILE = "/etc/pve-corosync/firewall.nft"
 UNIT = "pve-corosync-firewall.service"
