@@ -8,7 +8,7 @@ ends-quorum | {cause}, and a reload of the cluster's corosync.conf would end tha
 ends-quorum/edit | {cause} in /etc/corosync/corosync.conf. Changing the links, or restarting pve-cluster, would replace that file and end the quorum
     -> bring {away:and} back first. If {away[0]} is gone for good, repeat the edits of the local file {in_file}, and then type: {salt-run:corosync.remove {away[0]}}
 ends-quorum/reinstalled | {cause} in /etc/corosync/corosync.conf. {reinstalled[0]} is freshly installed, and cannot join while /etc/pve/corosync.conf lacks that edit
-    -> repeat the edits of the local file {in_file}, and then type: {salt-run:corosync.rebuild {reinstalled[0]}}. If {reinstalled[0]} is gone for good, type instead: {salt-run:corosync.remove {reinstalled[0]}}
+    -> repeat the edits of the local file {in_file}, and then type: {salt-run:corosync.rebuild {reinstalled[0]}}; if {reinstalled[0]} is gone for good, type instead: {salt-run:corosync.remove {reinstalled[0]}}
 copy-dropped/running | {where}: Corosync runs with these changes of version {version}, which a run would discard: {differs:;}
     -> to keep them, repeat them {in_file}
 ends-quorum/join | {cause}, and the join of {joining} would end that quorum
