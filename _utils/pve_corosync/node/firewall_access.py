@@ -77,7 +77,7 @@ def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]],
     if node not in current or (current[node] == wanted[node] and not end):
         return AccessPlan()
     own_addresses = list_addresses()
-    if _is_lasting(wanted[node], end, pillar):
+    if _is_lasting(wanted[node], data, pillar):
         old, new = (_find_subnet(addresses[node], own_addresses) for addresses in (current, wanted))
         plan = _plan_lasting_move(data, old, None if wanted[node] == end else new)
         return plan if is_filtering(data) else AccessPlan(diff=plan.diff)
@@ -110,28 +110,32 @@ def _plan_lasting_move(data: bytes, old_subnet: str | None, new_subnet: str | No
     )
 
 
-def _is_lasting(address: str, end: str | None, pillar: Any) -> bool:
+def _is_lasting(address: str, data: bytes, pillar: Any) -> bool:
     """Return whether this node's name needs no entries at an address: it has returned, or moved for good.
 
     A move is for good if the pillar's layout has the address. But that layout can itself be a failover:
     ``degraded`` is one. So is a layout that keeps a link on the old network or has a public address, as long
     as the pillar has another one to return to.
 
-    :param end: the address at which the entries end, if there are any.
+    A failover that has become permanent keeps its entries, because the whole subnet of the substitute would
+    gain access without them. The pillar then has no layout to return to, and the entries admit the address.
+
+    :param data: cluster.fw.
     """
     from pve_corosync.pillar.config import parse_pillar  # few jobs need the parser
 
+    node = files.host()
+    end = firewall_access.find_end(data, node)
     if address == end:
         return True
     config = parse_pillar(pillar).config or parse_pillar(last_pillar.load().get("pillar")).config
     if not config or config.default_layout == commands.FAILOVER:
         return False
-    node = files.host()
     layout = config.get_layout()
     if layout.primary_addresses.get(node) != address:
         return False
     if all(other.primary_addresses.get(node) != end for other in config.layouts.values()):
-        return True
+        return not (end and firewall_access.is_admitted(data, address))
     return ip.private(address) and all(link.addresses.get(node) != end for link in layout.links.values())
 
 
@@ -147,7 +151,7 @@ def list_expired_nodes(pillar: Any = None) -> list[str]:
     if not current or not needing:
         return []
     expired = sorted(needing - published.keys())
-    if node in needing and _is_lasting(current, firewall_access.find_end(data, node), pillar):
+    if node in needing and _is_lasting(current, data, pillar):
         listed = hosts.names(files.read(files.path("/etc/hosts")) or b"", [node])[node]
         expired += [node] if current in listed else []
     if node in expired and not firewall_access.is_filtering(data):  # nobody's access waits for a reload

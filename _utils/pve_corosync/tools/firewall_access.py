@@ -67,6 +67,12 @@ def list_sources(entries: Iterable[str]) -> list[str]:
     return [source for source in dict.fromkeys(sources) if firewall.parse_entry(source) and source != NOBODY]
 
 
+def is_admitted(data: bytes, address: str) -> bool:
+    """Return whether the set accepts an address, by an entry of a failover or by a lasting one."""
+    added = [network for entry in read_entries(data) if (network := firewall.parse_entry(entry))]
+    return firewall.is_covered(address, added) or not find_uncovered(data, [address])
+
+
 def is_filtering(data: bytes) -> bool:
     """Return whether the file has the firewall drop what no rule accepts."""
     options = firewall.options(data)

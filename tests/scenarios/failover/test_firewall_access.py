@@ -251,6 +251,36 @@ def test_the_masters_failback_ends_the_access_of_the_old_subnet_too(build):
     assert site.run("failback")["retcode"] == 0 and site.cluster_fw == ON
 
 
+@pytest.mark.parametrize(
+    "management", ["", "[IPSET management]\n198.51.100.0/28\n"], ids=["plain", "own set"]
+)
+@pytest.mark.parametrize(
+    ("design", "old", "new"), [("guide", "private", "public"), ("home lab", "lan", "cable")]
+)
+def test_a_failover_that_becomes_permanent_changes_nobodys_access(build, design, old, new, management):
+    site = build(design)
+    site.configure(ON + management)
+    site.sim.dead.add(old)
+    site.world.settle()
+    assert site.run("failover")["retcode"] == 0
+    site.pillar["layouts"] = {"nominal": {"links": {0: {"network": new}}, "primary": new}}
+    for command in ("failback test=True", "failback", "status"):
+        report = site.run(command)
+        assert (report["retcode"], find_opened(report)) == (0, [])
+    site.highstate()
+    assert site.can_nodes_connect() and site.list_visitors() == site.on_all(old)
+
+
+def test_the_entries_end_when_the_network_returns_with_another_subnet(build):
+    site = build()
+    site.run("failover degraded")
+    for number, name in enumerate(site.names, 1):
+        address = site.pillar["nodes"][name]["addresses"]["private"] = f"10.99.0.{number}"
+        site.sim.renumber("private", name, address)
+    site.world.settle()
+    assert site.run("failback")["retcode"] == 0 and site.cluster_fw == ON
+
+
 def test_a_new_primary_network_in_the_pillar_gets_the_access_and_preview_and_run_say_so(build):
     site = build("home lab, cable as link 1")
     site.pillar["layouts"]["nominal"]["primary"] = "cable"
