@@ -13,10 +13,8 @@ from pve_corosync.conf.links import PRECISION
 from pve_corosync.conf.startup_settings import list_enabled_options
 from pve_corosync.diagnosis.link_bonds import check_bonds
 from pve_corosync.findings import Finding, found
-from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.protection import find_free_number, list_second_links
 from pve_corosync.rules.networks import put_load_first
-from pve_corosync.rules.nodes import in_clear
 from pve_corosync.tools.package_versions import OLD_FILE_FIX, is_older
 
 #: keys of ``quorum`` with which one of two nodes keeps quorum without an arbiter.
@@ -35,9 +33,7 @@ FAULTS = {
 }
 
 
-def list_recommendations(
-    layouts: dict[str, Layout], cluster: Cluster, coming: dict[str, Any]
-) -> list[Finding]:
+def list_recommendations(cluster: Cluster, coming: dict[str, Any]) -> list[Finding]:
     """Return the findings, all of severity ``info``.
 
     :param coming: of ``next_outage.build_report``.
@@ -51,9 +47,6 @@ def list_recommendations(
     ]
     findings += _check_rehearsal(coming)
     findings += _check_latency_precision(cluster)
-    for name, layout in layouts.items():
-        if name != cluster.layout.name:
-            findings += in_clear(cluster.toward(layout))
     return findings
 
 

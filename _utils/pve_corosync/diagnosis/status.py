@@ -95,7 +95,7 @@ def build_status(
         if diagnosed["kind"] == "healthy":
             cluster = observed.toward(layouts[wanted], skip)
             findings += check_pillar_fit(layouts, cluster)
-            findings = ordered(findings + list_recommendations(layouts, cluster, diagnosed["next"]))
+            findings = ordered(findings + list_recommendations(cluster, diagnosed["next"]))
         findings = config.add_warnings(findings)
     else:
         diagnosed = verdict.of_pillar(name, report["state"], render_errors + pillar_errors)

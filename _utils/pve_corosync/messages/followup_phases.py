@@ -14,6 +14,8 @@ phase-failed/ssh | {node} has not moved its names: {error}
     -> {again}
 links-not-ready | layout {layout}: {open:;}
     -> first: {again}
+datacenter-stays-secure | datacenter.cfg: the line `{key}` stays secure, because the node names do not return to the network on which it was insecure
+    -> nothing to do; if their new network needs no encryption either, edit that line in /etc/pve/datacenter.cfg
 datacenter-network-none/gone | datacenter.cfg: {used_by} stays on the network of the node names, because {network} is gone
     -> to give it a network again, set in /etc/pve/datacenter.cfg: `{used_by}: secure,network={successor}`
 datacenter-unread | {node}: the networks of datacenter.cfg could not be checked: {error}
@@ -67,12 +69,18 @@ names-to/done | {network}, {restarted}{data}
 names-to/already | already {network}, nothing was changed
 names-to/services | {network}, but services still need a reload
 names-to/data | {network}, but the network of replication in datacenter.cfg could not be changed
+names-to/insecure | datacenter.cfg could not be set to `secure`, so the names were not moved
 names-to/failed | /etc/hosts could not be changed on every node; pve-cluster was not restarted
 names-to/stopped | stopped at {node}; the next nodes were not touched
 data-network | check and update datacenter.cfg
 data-network/replaced | ; datacenter.cfg: replication and migration leave {networks}
 data-network/restored | ; datacenter.cfg: replication and migration return to {networks}
+data-network/encryption-on | ; datacenter.cfg: `insecure` is set to `secure` until the names return
+data-network/encryption-off | ; datacenter.cfg: `insecure` is restored
+data-network/encryption-on/test | ; would set `insecure` to `secure` in datacenter.cfg until the names return
+data-network/encryption-off/test | ; would restore `insecure` in datacenter.cfg
 move-refused | {users} cannot move: {node} reaches {peers:and} at {old:and}, but not at {new:and}. Repair that network, or add {add:force=primary-dead}
+move-refused/subnet | {users} cannot return to `network={subnet}` in datacenter.cfg: {node} reaches {peers:and} at {old:and}, but not at {new:and}. Repair that network, or give it up by deleting it from the pillar
 move-refused/silent | {users} cannot move: {node} gets no answer from {new:or}. Repair that network, or add {add:force=primary-dead}
 move-refused/firewall | {users} cannot move: {node} gets no answer from SSH at {new:or}. If that network is up, Proxmox VE's firewall drops it: accept SSH between the nodes there, as the state corosync.firewall does
 move-refused/names | the node names

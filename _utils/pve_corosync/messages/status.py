@@ -17,6 +17,8 @@ link-bond/lacp | link {link} ({network}) is on {bond} with slow LACP on {nodes:a
     -> link {link} needs fast LACP: set `bond-lacp-rate fast` for {bond} on {nodes:and}, and on the switch
 link-bond/ovs | link {link} ({network}) is on {bond} with slow LACP on {nodes:and}; dropping a failed card takes 90 s, and HA resets nodes after 60
     -> link {link} needs fast LACP: add `other_config:lacp-time=fast` to ovs_options of {bond} on {nodes:and}, and set it on the switch
+network-unused | {network} is down between {between}, and no layout uses it
+    -> if it will not return, delete its addresses below corosync:nodes
 network-unlisted | no failover can move {users} off {subnet}, because the pillar lacks that network
     -> add it to each node's `addresses`: {which}
 layout-no-fallback | leave_lossy_links has no effect: no link of layout {layout} has a fallback link

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 
 from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.networks.move_guard import OVERRIDE, Addresses
 from pve_corosync.node import cluster_file, etc_pve_client, files, primary_network, stored_records
-from pve_corosync.tools import datacenter
+from pve_corosync.tools import datacenter, insecure_lines
 
 CONFIG = "datacenter.cfg"
 RECORD = datacenter.RECORD
@@ -47,10 +48,21 @@ def switch_networks(
     except stored_records.DamagedRecord:
         replaced = {}
         damaged = RECORD
-    own = primary_network.list_own_addresses() if replaced else []
-    gone = datacenter.list_gone_subnets(replaced, own, networks, OVERRIDE in force)
-    new, still_replaced = datacenter.follow(old, replaced, layout, home, left, networks, regained, gone)
-    if new != old:
+    subnets = {key: row for key, row in replaced.items() if datacenter.get_subnet(row)}
+    secured = {key: row for key, row in replaced.items() if key not in subnets}
+    encrypted, is_before_names = old, False
+    stays_secure: list[str] = []
+    if secured or datacenter.insecure(datacenter.settings(old)):
+        places = _locate_names(layout, home, left, networks, names, test)
+        encrypted, secured, stays_secure = insecure_lines.follow_names(old, secured, places)
+        is_before_names = places.is_failover and files.host() in places.moving and not test
+    own = primary_network.list_own_addresses() if subnets else []
+    gone = datacenter.list_gone_subnets(subnets, own, networks, OVERRIDE in force, _is_down)
+    new, still_replaced = encrypted, subnets
+    if not is_before_names:  # data that leaves a subnet follows the names, so they must move first
+        new, still_replaced = datacenter.follow(new, subnets, layout, home, left, networks, regained, gone)
+    still_replaced = still_replaced | secured
+    if new != encrypted:
         guard = primary_network.build_guard(names or (), force)
         if test and names and names != guard.names:  # a preview: the names have not moved yet
             guard = primary_network.build_guard(names, force, is_planned=True)
@@ -72,9 +84,34 @@ def switch_networks(
     forgotten = {key: row for key, row in replaced.items() if key not in still_replaced}
     if forgotten and new == old:
         result["forgotten"] = sorted(forgotten)
-    if gone and (rows := datacenter.describe_gone_subnets(new, forgotten, own, networks)):
+    forgotten_subnets = {key: row for key, row in forgotten.items() if key in subnets}
+    if gone and (rows := datacenter.describe_gone_subnets(new, forgotten_subnets, own, networks)):
         result["gone"] = rows
+    if encrypted != old:
+        result["encryption"] = "on" if secured else "off"
+    if stays_secure:
+        result["stays_secure"] = stays_secure
     return result
+
+
+def _locate_names(
+    layout: str,
+    home: str,
+    left: Collection[str],
+    networks: Sequence[Addresses],
+    names: Addresses | None,
+    test: bool,
+) -> insecure_lines.NamePlaces:
+    """Return where the node names are. The preview of a return takes all names as returned."""
+    guard = primary_network.build_guard(names or (), ())
+    listed = [address for network in networks for address in network.values()]
+    places = insecure_lines.NamePlaces(guard.published, names or guard.names, layout, home, left, listed)
+    is_preview = test and guard.node in places.moving and not places.is_failover
+    return replace(places, published=places.wanted) if is_preview else places
+
+
+def _is_down(addresses: Addresses) -> bool:
+    return primary_network.build_guard(addresses, ()).misses_peer(addresses)
 
 
 def _describe_damage(name: str) -> str:

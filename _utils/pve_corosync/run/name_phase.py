@@ -74,6 +74,11 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
     tasks = TaskWait(run, observed, lambda: _check_cluster(run, *run.gather()))
     if movers and not tasks.await_reported(sorted({*hosts, *movers})):
         return run.ends("failed", format_message("names-to/busy"))
+    data = changes["datacenter"] = ""
+    if movers and node_rules.needs_encryption(run.request.view(observed)):
+        data, is_encrypted = _data_network(run, observed, changes)
+        if not is_encrypted:
+            return run.ends("failed", format_message("names-to/insecure"))
     wait = run.settings["phase_timeout"] + move_guard.ADMISSION_TIMEOUT
     if hosts and run.do(format_message("names-to", network=network), hosts, "pve_node.names", call, wait)[1]:
         return run.ends("failed", format_message("names-to/failed"))
@@ -81,12 +86,12 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
         run.report["ha"] = {"action": "none", "text": format_message("ha-stays")}
     if stopped := _restart_in_turn(run, observed, {name: wanted[name] for name in movers}, tasks):
         return run.ends("failed", format_message("names-to/stopped", node=stopped))
-    data = changes["datacenter"] = ""
     followed = True
     has_data_settings = phases.may_have_data_settings(run.request.view(observed))
     # a failback also checks the record of what a failover has replaced
     if has_data_settings or run.request.layout.name == run.request.config.default_layout:
-        data, followed = _data_network(run, observed, changes)
+        moved_data, followed = _data_network(run, observed, changes)
+        data += moved_data
     if has_data_settings or data:
         run.add_findings(*_datacenter(run))
     reloaded = False
@@ -178,11 +183,13 @@ def _data_network(run: Phase, observed: Cluster, changes: Changes, test: bool = 
         run.mark_unchanged()
     texts = []
     for row in good.values():
-        changes["datacenter"] = row["diff"]
-        run.add_findings(*datacenter.report_gone_subnets(row))
+        changes["datacenter"] = changes.get("datacenter", "") + row["diff"]
+        run.add_findings(*datacenter.report_forgotten_lines(row))
         for change in ("replaced", "restored"):
             if row[change]:
                 texts.append(format_message(f"data-network/{change}{'/test' * test}", networks=row[change]))
+        if encryption := row.get("encryption"):
+            texts.append(format_message(f"data-network/encryption-{encryption}{'/test' * test}"))
     return "".join(texts), not bad
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 import ipaddress
 import json
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from pve_corosync import addresses as ip
 from pve_corosync import conf
@@ -19,6 +19,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.texts import split_lines
 
 _USERS = ("migration", "replication")
+OLD_KEY = "migration_unsecure"
 
 
 def settings(text: str) -> dict[str, dict]:
@@ -33,14 +34,14 @@ def settings(text: str) -> dict[str, dict]:
         key, separator, value = line.partition(":")
         if line.startswith("#") or not separator or key.strip() not in _USERS:
             continue
-        properties[key.strip()] = _properties(value)
+        properties[key.strip()] = parse_value(value)
     if old := re.findall(r"(?m)^migration_unsecure:\s*([01])\s*$", text):
         kind = "insecure" if old[-1] == "1" else "secure"
         properties["migration"] = {"type": kind} | properties.get("migration", {})
     return properties
 
 
-def _properties(value: str) -> dict[str, str]:
+def parse_value(value: str) -> dict[str, str]:
     parts = [part.strip() for part in value.split(",") if part.strip()]
     return dict((part if "=" in part else f"type={part}").split("=", 1) for part in parts)
 
@@ -158,16 +159,18 @@ def follow(
         start, end = lines[-1].span(1)
         value = text[start:end]
         own = replaced.get(user)
-        now = _properties(value)
-        if own and now not in (_properties(REPLACED), _properties(own["value"])):
+        now = parse_value(value)
+        if own and now not in (parse_value(REPLACED), parse_value(own["value"])):
             own = None
         if not own:
             if not leads_to(now.get("network", ""), left):
                 continue
             own = {"value": value, "layout": home, "addresses": find_addresses(now["network"], networks)}
             own["pillar"] = _list_addresses(networks)
-        if own["layout"] == layout or leads_to(_get_subnet(own), regained):
-            value = value if _get_subnet(own) in gone else own["value"]
+        subnet = get_subnet(own)
+        is_given_up = layout == home and subnet in gone and not leads_to(subnet, _list_addresses(networks))
+        if own["layout"] == layout or leads_to(subnet, regained) or is_given_up:
+            value = value if subnet in gone else own["value"]
         else:
             value = REPLACED
             still[user] = own
@@ -175,8 +178,8 @@ def follow(
     return text, still
 
 
-def _get_subnet(row: dict) -> str:
-    return _properties(row["value"]).get("network", "")
+def get_subnet(row: dict) -> str:
+    return parse_value(row["value"]).get("network", "")
 
 
 def _list_addresses(networks: Iterable[dict[str, str]]) -> list[str]:
@@ -184,22 +187,33 @@ def _list_addresses(networks: Iterable[dict[str, str]]) -> list[str]:
 
 
 def list_gone_subnets(
-    replaced: dict[str, dict], own: Collection[str], networks: Sequence[dict[str, str]], is_forced: bool
+    replaced: dict[str, dict],
+    own: Collection[str],
+    networks: Sequence[dict[str, str]],
+    is_forced: bool,
+    is_down: Callable[[dict[str, str]], bool],
 ) -> list[str]:
-    """Return the replaced subnets that the nodes do not have any more.
+    """Return the replaced subnets that the cluster has given up.
 
-    This node has no address in them. If the pillar still has one, a card may only have failed, and the guard
-    against moves decides; with ``force``, nothing else would.
+    The pillar lacks such a subnet, and either this node has no address in it, or it is down. If the pillar
+    still has the subnet, a card may only have failed, and the guard against moves decides. With ``force``
+    there is no guard, so a missing address is enough.
 
-    :param own: this node's addresses, with their prefix lengths. :param networks: empty if not known.
+    :param own: this node's addresses, with their prefix lengths.
+    :param networks: those of the pillar; empty if not known.
+    :param is_down: tests the recorded ``{node: address}`` of a subnet.
     """
     present = [text.partition("/")[0] for text in own]
-    return [
-        subnet
-        for subnet in map(_get_subnet, replaced.values())
-        if not leads_to(subnet, present)
-        and (is_forced or (networks and not leads_to(subnet, _list_addresses(networks))))
-    ]
+    gone = []
+    for subnet, row in {get_subnet(row): row for row in replaced.values()}.items():
+        is_unlisted = bool(networks) and not leads_to(subnet, _list_addresses(networks))
+        if leads_to(subnet, present):
+            is_gone = is_unlisted and is_down(row.get("addresses") or {})
+        else:
+            is_gone = is_unlisted or is_forced
+        if is_gone:
+            gone.append(subnet)
+    return gone
 
 
 def describe_gone_subnets(
@@ -216,9 +230,9 @@ def describe_gone_subnets(
     for key, row in forgotten.items():
         added = set(_list_addresses(networks)).difference(row["pillar"]) if row.get("pillar") else set()
         subnets = {ip.network(address) for address in own if address.partition("/")[0] in added}
-        if present.get(key) == _properties(REPLACED):
+        if present.get(key) == parse_value(REPLACED):
             successor = subnets.pop() if len(subnets) == 1 else ""
-            rows.append({"key": key, "network": _get_subnet(row), "successor": successor})
+            rows.append({"key": key, "network": get_subnet(row), "successor": successor})
     return rows
 
 
@@ -237,15 +251,16 @@ def map_replaced_subnets(text: str, record: str) -> dict[str, str]:
         return {
             subnet: str(row["layout"])
             for user, row in json.loads(record or "{}").items()
-            if (subnet := _get_subnet(row)) and present.get(user) == _properties(REPLACED)
+            if (subnet := get_subnet(row)) and present.get(user) == parse_value(REPLACED)
         }
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
         return {}
 
 
-def report_gone_subnets(answer: dict) -> list[Finding]:
-    """Return a finding for each row of ``gone`` in an answer of ``pve_node.data_network``."""
-    return [
+def report_forgotten_lines(answer: dict) -> list[Finding]:
+    """Return a finding for each line that ``pve_node.data_network`` does not restore, by its answer."""
+    secure = [found("datacenter-stays-secure", key=key) for key in answer.get("stays_secure", ())]
+    return secure + [
         found(
             "datacenter-network-none",
             "gone",
@@ -274,5 +289,6 @@ def _blank_other_keys(text: str) -> str:
     """Return the file with every line emptied but those of migration and replication: ``http_proxy`` may hold
     a password, and a diff can list an unchanged line as removed and added."""
     return "".join(
-        f"{line}\n" if line.partition(":")[0].strip() in _USERS else "\n" for line in split_lines(text)
+        f"{line}\n" if line.partition(":")[0].strip() in (*_USERS, OLD_KEY) else "\n"
+        for line in split_lines(text)
     )

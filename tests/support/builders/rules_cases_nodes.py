@@ -416,14 +416,15 @@ def node_of_the_nodelist_that_is_gone(goal, world):
 
 @breaks("info migration-clear", name="degraded", data={"users": ["migration", "replication"]})
 def guests_that_would_go_in_clear(goal, world):
+    goal |= {"name": "moved", "home": "moved", "abandoned_addresses": []}  # a failover would encrypt them
     for row in world["nodes"].values():
         row["datacenter"] = datacenter.settings("migration: insecure\nreplication: insecure")
 
 
 @breaks("warning migration-clear", name="degraded", data={"users": ["migration", "replication"]})
 def guests_that_go_in_clear(goal, world):
-    guests_that_would_go_in_clear(goal, world)
     for row in world["nodes"].values():
+        row["datacenter"] = datacenter.settings("migration: insecure\nreplication: insecure")
         row["names"] = {name: [PUBLIC[name]] for name in row["names"]}
         for name, entry in row["pmxcfs"]["members"]["nodelist"].items():
             entry["ip"] = PUBLIC[name]

@@ -7,7 +7,6 @@ from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice
 from pve_corosync.messages import format_finding, format_message
 from pve_corosync.pillar.config import load_config, parse_pillar
-from pve_corosync.tools import datacenter
 
 from tests.support import golden
 from tests.support.builders.clusters import as_cluster
@@ -107,8 +106,8 @@ def test_one_of_two_that_keeps_quorum_by_itself_needs_no_arbiter(key, on):
 def test_no_recommendation_is_shown_during_an_outage(dead):
     world = observed()
     for row in world["nodes"].values():
-        row["datacenter"] = datacenter.settings("migration: insecure")
-    assert "migration-clear" in recommend(world=world)[1]
+        row["package"] = PVE | {"version": "3.1.10-pve1"}
+    assert "package-fault" in recommend(world=world)[1]
     if dead == "quorum":
         for row in world["nodes"].values():
             row["quorum"] |= {"quorate": False, "total": 1}
@@ -203,13 +202,12 @@ def test_the_screen_has_a_line_for_each_recommendation_the_urgent_first():
     world = observed()
     for row in world["nodes"].values():
         row["package"] = PVE | {"version": "3.1.10-pve1"}
-        row["datacenter"] = datacenter.settings("migration: insecure")
     report, found = recommend(world=world, past=())
     width = 2 * render.WIDTH if golden.OTHER else render.WIDTH  # only the real words must fit a line
     lines = render.format_report({"do": "status"} | report, width)
     tips = lines[next(n for n, line in enumerate(lines) if line.startswith("TIP")) :]
-    assert all(line.startswith("TIP ") for line in tips) and len(tips) == 5
-    assert len(found.keys() - {"latency-hidden"}) == 5
+    assert all(line.startswith("TIP ") for line in tips) and len(tips) == 4
+    assert len(found.keys() - {"latency-hidden"}) == 4
     untested = format_message("ports-untested", layout="degraded")
     assert tips[0] == f"TIP {untested}: salt-run corosync.probe degraded"
     _text, add_link = format_finding("link-alone", "", {"layout": "nominal", "network": "public", "link": 1})

@@ -37,11 +37,12 @@ def select_warnings(findings):
     ],
 )
 def test_a_move_to_a_public_primary_network_warns_of_unencrypted_migration(text, who):
-    made = plan_to(layout("degraded"), having(text))
+    for_good = layout("degraded") | {"name": "moved", "home": "moved", "abandoned_addresses": []}
+    made = plan_to(for_good, having(text))
     found = select_warnings(made.findings)
     assert [item["severity"] for item in found] == ([] if who is None else ["info"]) and made.steps
     if who:
-        assert found[0]["data"] == {"layout": "degraded", "users": who}
+        assert found[0]["data"] == {"layout": "moved", "users": who}
         assert (
             "--migration type=secure" in found[0]["remedy"]
             or "--replication type=secure" in found[0]["remedy"]
@@ -49,11 +50,11 @@ def test_a_move_to_a_public_primary_network_warns_of_unencrypted_migration(text,
     assert select_warnings(plan_to(layout(), having(text)).findings) == []
 
 
-def test_status_warns_of_unencrypted_migration_beforehand_and_stays_healthy():
+def test_a_failover_gets_no_warning_because_it_makes_the_line_secure():
     found = status.build_status("prod", parse_pillar(pillar()), as_cluster(having("migration: insecure")), [])
     assert (found["retcode"], found["verdict"]["kind"]) == (0, "healthy")
-    (item,) = select_warnings(found["findings"])
-    assert item["severity"] == "info" and item["data"]["layout"] == "degraded"
+    assert select_warnings(found["findings"]) == []
+    assert select_warnings(plan_to(layout("degraded"), having("migration: insecure")).findings) == []
 
 
 def test_after_the_failover_unencrypted_migration_is_a_warning():
@@ -68,7 +69,7 @@ def test_after_the_failover_unencrypted_migration_is_a_warning():
 def test_private_addresses_and_old_nodes_cause_no_warning():
     """Nodes of an earlier release do not tell datacenter.cfg."""
     assert select_warnings(plan_to(layout("degraded"), observed()).findings) == []
-    goal = layout("degraded")
+    goal = layout("degraded") | {"name": "moved", "home": "moved", "abandoned_addresses": []}
     for name, address in (("pve1", "172.20.0.1"), ("pve2", "fd00::2")):
         goal["networks"]["public"][name] = address
     assert select_warnings(plan_to(goal, having("migration: insecure")).findings) == []

@@ -61,6 +61,12 @@ class MoveGuard:
         peers = [peer for peer in addresses if peer != self.node and peer not in self.offline]
         return all(self._ping(addresses, peers).values())
 
+    def misses_peer(self, addresses: Addresses) -> bool:
+        """Return whether a peer in this node's quorum does not answer on a network, even if it gets time."""
+        peers = [peer for peer in addresses if peer != self.node and peer not in self.offline]
+        silent = [peer for peer, answer in self._ping(addresses, peers).items() if not answer]
+        return not all(self._ping(addresses, silent, FIRST_ANSWER_S).values())
+
     def check_restart(self) -> str:
         """Check a restart of pve-cluster, which publishes the address in the hosts file.
 
@@ -122,8 +128,9 @@ class MoveGuard:
         if not lost:
             return ""
         old, new = ([addresses[peer] for peer in lost] for addresses in (source, target))
-        key = self._choose_message("move-refused", [answers.get(peer, False) for peer in lost])
-        return format_message(key, users=users, node=self.node, peers=lost, old=old, new=new)
+        key = "move-refused/subnet" if subnet else "move-refused"
+        key = self._choose_message(key, [answers.get(peer, False) for peer in lost])
+        return format_message(key, users=users, node=self.node, peers=lost, old=old, new=new, subnet=subnet)
 
     def _choose_message(self, key: str, answers: Iterable[bool | None]) -> str:
         is_firewall = self.admission is not Admission.UNFILTERED and False not in answers

@@ -1,0 +1,126 @@
+"""Migration that is ``insecure`` without a network never follows the node names in a failover."""
+
+import pytest
+from pve_corosync.tools import datacenter
+
+INSECURE = "migration: insecure\n"
+SECURE = "migration: secure\n"
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def open_cluster(design_world):
+    """Return a function that opens the guide's cluster, which is judged after every change."""
+
+    def open_judged(text=INSECURE, pillar="generated"):
+        world = design_world(f"guide/3/{pillar}")
+        world.nodes.datacenter_cfg = text
+        start_pmxcfs = world.sim.start_pmxcfs
+
+        def judge_and_start(name):
+            check_encrypted(world)
+            start_pmxcfs(name)
+
+        world.sim.start_pmxcfs = judge_and_start
+        world.on_change = world.on_effect = lambda: check_encrypted(world)
+        return world
+
+    return open_judged
+
+
+def list_name_networks(world):
+    daemons = world.sim.daemons.values()
+    return {world.sim.nets[at] for daemon in daemons for at in (daemon.published, daemon.hosts[daemon.name])}
+
+
+def check_encrypted(world):
+    if "public" in list_name_networks(world):
+        assert datacenter.insecure(datacenter.settings(world.nodes.datacenter_cfg)) == []
+
+
+def set_down(world, *networks):
+    world.sim.dead = {*networks}
+    world.settle()
+
+
+def run_highstate(world, name):
+    states = world.highstate(name)
+    assert [state["comment"] for state in states.values() if not state["result"]] == []
+    return states["pve_node.primary"]
+
+
+def list_codes(report):
+    return [item["code"] for item in report["findings"]]
+
+
+@pytest.mark.parametrize(
+    ("text", "pillar"),
+    [
+        (INSECURE, "generated"),
+        ("migration_unsecure: 1\n", "bare"),
+        ("migration: insecure,network=10.66.0.0/24\nreplication: type=insecure\n", "generated"),
+    ],
+)
+def test_the_line_is_secure_for_as_long_as_a_name_is_away(open_cluster, text, pillar):
+    world = open_cluster(text, pillar)
+    set_down(world, "private")
+    preview = world.type("salt-run corosync.failover test=True")[0]
+    assert "migration-clear" not in list_codes(preview) and world.nodes.datacenter_cfg == text
+    assert world.run("corosync.failover")["retcode"] == 0
+    assert list_name_networks(world) == {"public"}
+    assert not run_highstate(world, "pve1")["changes"]
+    set_down(world)
+    assert world.run("corosync.failback")["retcode"] == 0
+    assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (text, {})
+
+
+def test_the_consoles_do_the_same(open_cluster):
+    world = open_cluster()
+    world.has_master = False
+    set_down(world, "private")
+    assert world.type("salt-call --local corosync.apply degraded=True", world.running)[-1]["retcode"] == 0
+    assert list_name_networks(world) == {"public"}
+    set_down(world)
+    assert world.type("salt-call --local corosync.apply nominal names=True", ["pve1"])[0]["retcode"] == 0
+    assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (INSECURE, {})
+
+
+def test_highstates_secure_the_line_with_the_first_name_and_restore_it_with_the_last(open_cluster):
+    world = open_cluster()
+    for layout, expected in (("degraded", [True, False, False]), ("nominal", [False, False, True])):
+        world.pillar["layout"] = layout
+        assert ["datacenter" in run_highstate(world, name)["changes"] for name in world.running] == expected
+    assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (INSECURE, {})
+
+
+def test_the_line_stays_secure_with_a_warning_if_the_names_stay(open_cluster):
+    world = open_cluster()
+    set_down(world, "private")
+    world.run("corosync.failover")
+    world.pillar["layouts"] = {"nominal": {"links": {0: {"network": "public"}}, "primary": "public"}}
+    report = world.run("corosync.failback")
+    assert report["retcode"] == 0
+    assert [item["data"] for item in report["findings"] if item["code"].startswith("datacenter-")] == [
+        {"key": "migration"}
+    ]
+    assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (SECURE, {})
+
+
+def test_no_name_moves_if_the_line_cannot_be_changed(open_cluster):
+    world = open_cluster()
+    world.nodes.returns["pve_node.data_network", "pve1"] = "the lock of datacenter.cfg is held"
+    set_down(world, "private")
+    assert world.run("corosync.failover")["retcode"] == 1
+    assert world.sim.has_quorum("pve1") and list_name_networks(world) == {"private"}
+    world.nodes.returns.clear()
+    assert world.follow(world.ask_status()["command"])["retcode"] == 0
+    assert list_name_networks(world) == {"public"}
+
+
+def test_a_failover_that_leaves_the_names_alone_changes_no_line(design_world):
+    world = design_world("recommended/3/generated")
+    world.nodes.datacenter_cfg = INSECURE
+    set_down(world, "ring0", "ring1")
+    assert world.run("corosync.failover")["retcode"] == 0
+    assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (INSECURE, {})
