@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Any
 
 from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.cluster import Pair
-from pve_corosync.cluster.layouts.active_layout import list_replaced_networks
+from pve_corosync.cluster.layouts.active_layout import list_regained_networks, list_replaced_networks
 from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.cluster.networks import load
 from pve_corosync.commands import Console, call
@@ -180,8 +180,24 @@ def _advise_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> Conclus
     notes = _describe_unanswered(diagnosis)
     if not (diagnosis.active_layout or list_replaced_networks(diagnosis.topology.cluster)):
         return Conclusion(KIND, _describe_repair(diagnosis, down), notes=notes)
+    if _are_given_up(diagnosis, down):
+        fields = _describe_failure(diagnosis, down) | {"layout": diagnosis.wanted}
+        command = diagnosis.layout_command(diagnosis.wanted)
+        return diagnosis.conclude(KIND, "dead-link/given-up", command, notes, **fields)
     text = _describe_failback(diagnosis, down)
     return Conclusion(KIND, text, diagnosis.layout_command(diagnosis.wanted), notes, after_repair=[*down])
+
+
+def _are_given_up(diagnosis: Diagnosis, down: Collection[str]) -> bool:
+    """Return whether the failback would be accepted now, and would leave no user on some networks."""
+    home = diagnosis.observed.toward(diagnosis.layouts[diagnosis.wanted], diagnosis.skip)
+    needed = home.layout.used_networks.union(list_regained_networks(home))
+    usage = diagnosis.networks.usage
+    if diagnosis.planned_text or not needed.isdisjoint(down):
+        return False
+    if any(usage[name].has_movable_users or usage[name].has_fixed_users for name in down if name in usage):
+        return False
+    return not outage.list_obstacles(diagnosis, diagnosis.search_to(diagnosis.wanted))
 
 
 def _describe_failback(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> str:

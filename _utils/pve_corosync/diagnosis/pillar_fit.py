@@ -7,9 +7,10 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.networks import substitutes
+from pve_corosync.cluster.networks import reach, substitutes
 from pve_corosync.commands import FAILOVER
 from pve_corosync.findings import Finding, found
+from pve_corosync.messages import join_pairs
 from pve_corosync.pillar import link_options, lossy_links
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.tools import datacenter
@@ -21,9 +22,31 @@ def check_pillar_fit(layouts: Mapping[str, Layout], cluster: Cluster) -> list[Fi
     :param cluster: seen from the pillar's layout, which is active.
     """
     findings = [*_check_unlisted_networks(cluster), *_check_lossy_links(cluster.layout)]
+    findings += _check_idle_networks(layouts, cluster)
     if FAILOVER in layouts and cluster.layout.name != FAILOVER:
         findings += _check_failover_layout(layouts[FAILOVER], cluster)
     return findings
+
+
+def list_idle_networks(layouts: Mapping[str, Layout], cluster: Cluster) -> list[str]:
+    """Return the spare networks that no layout names and nothing uses.
+
+    A network that was given up is one of them, for as long as the pillar has its addresses.
+    """
+    named = {network for layout in layouts.values() for network in layout.used_networks}
+    usage = reach.view_networks(cluster).usage
+    return [
+        name for name in substitutes.list_spares(cluster) if name not in named and not usage[name].is_used
+    ]
+
+
+def _check_idle_networks(layouts: Mapping[str, Layout], cluster: Cluster) -> Iterator[Finding]:
+    """The pillar lists no network that is down and unused, since a failover would count on that network."""
+    cut = reach.view_networks(cluster).cut
+    for network in list_idle_networks(layouts, cluster):
+        if network in cut:
+            between = join_pairs(cut[network], cluster.layout.nodes)
+            yield found("network-unused", network=network, words={"between": between})
 
 
 def _check_lossy_links(layout: Layout) -> Iterator[Finding]:

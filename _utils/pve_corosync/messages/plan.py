@@ -49,6 +49,8 @@ primary-dead | {network}, the primary network of layout {layout}, is down betwee
     -> repair {network}, then check: {salt-run:corosync.status}; to use the other links of the layout: {add:force=primary-dead} (the run then ends with `layout-not-reached`)
 primary-dead/avoided | layout {layout} would use {network} again, which is still down between {between}
     -> repair {network}, then check: {salt-run:corosync.status}
+primary-dead/data | layout {layout} would restore `network={subnet}` for {keys:or} in datacenter.cfg, but {network} is still down between {between}
+    -> if {network} will not return, give that up: delete {network} from all layouts and from the addresses below corosync:nodes; otherwise repair {network}
 primary-dead/preferred | layout {layout} would make Corosync prefer {network}, which is down between {between}
     -> repair {network}, then check: {salt-run:corosync.status}
 primary-dead/later | {network}, the primary network of layout {layout}, is down between {between}; the plan ends when the nodes are connected

@@ -171,6 +171,7 @@ dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and
 counting | {cluster} has quorum. Link {link} ({network}) answers again, and Corosync reconnects it within {seconds} s.
 dead-link/risk | ; only one link is left
 dead-link/failed-over | {cluster} failed over to {target} at {time} and has quorum, but {cause}{risk}. When {networks:and} {networks:is|are} repaired, fail back:
+dead-link/given-up | {cluster} has quorum{place}, but {cause}. Layout {layout} does not use {networks:and}, so end the failover now:
 dead-link/home | {sentence} Then fail back:
 dead-link/until-then | {sentence} Until then, fail over:
 dead-link/move | {cluster} has quorum{place}, but {cause}, which stops {users:and}{risk}. Fail over:

@@ -111,7 +111,9 @@ def format_remedy(item: Finding, report: Report) -> str:
     if report.get("do") in ("status", "confirm"):
         return item["remedy"].replace(force, f"a run with {force}")
     can_force = item["severity"] == "error" and item["forceable"] and not item["data"].get("forced")
-    if not can_force or force in item["remedy"]:
+    # forcing a line back into datacenter.cfg gains nothing, and stops migration
+    is_only_harmful = item["code"] == "primary-dead" and "subnet" in item["data"]
+    if not can_force or is_only_harmful or force in item["remedy"]:
         return item["remedy"]
     return "; or ".join(filter(None, [item["remedy"], f"go on anyway: {force}"]))
 

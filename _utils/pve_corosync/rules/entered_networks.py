@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterable, Iterator
+from typing import Any
 
 from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.cluster import Cluster, Pair
@@ -15,6 +16,7 @@ from pve_corosync.cluster.topology import Links, address_sets, links_in
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import join_pairs
 from pve_corosync.pillar.link_options import rank_links
+from pve_corosync.tools import datacenter
 
 
 class Role(enum.Enum):
@@ -52,9 +54,30 @@ def check_entered_networks(cluster: Cluster) -> Iterator[Finding]:
         pairs = view.cut.get(network, []) if role is Role.REGAINED or _is_planned_move(view, role) else []
         if network == cluster.layout.primary and not pairs:
             pairs = _list_cut_skipped(view, network)
-        if pairs:
-            words = {"layout": cluster.layout.name, "between": join_pairs(pairs, cluster.layout.nodes)}
-            yield found("primary-dead", role.value, words=words, network=network, pairs=[*map(list, pairs)])
+        if not pairs:
+            continue
+        words = {"layout": cluster.layout.name, "between": join_pairs(pairs, cluster.layout.nodes)}
+        data: dict[str, Any] = {"network": network, "pairs": [*map(list, pairs)]}
+        if line := _find_restored_line(cluster, network):
+            yield found("primary-dead", "data", words=words, **data, **line)
+        else:
+            yield found("primary-dead", role.value, words=words, **data)
+
+
+def _find_restored_line(cluster: Cluster, network: str) -> dict[str, Any]:
+    """Return a replaced line's ``subnet`` and possible ``keys``, if only datacenter.cfg needs a network."""
+    layout = cluster.layout
+    if network in layout.used_networks:
+        return {}
+    for node in cluster.members.values():
+        for subnet in node.replaced_subnets:
+            if datacenter.leads_to(subnet, layout.networks[network].values()):
+                secure = datacenter.parse_value(datacenter.REPLACED)
+                return {
+                    "subnet": subnet,
+                    "keys": [key for key, row in node.datacenter.items() if row == secure],
+                }
+    return {}
 
 
 def has_begun(goal: Links, maps: Iterable[Links]) -> bool:

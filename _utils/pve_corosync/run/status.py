@@ -9,6 +9,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import rebase_config
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks import reach
+from pve_corosync.diagnosis.pillar_fit import list_idle_networks
 from pve_corosync.diagnosis.status import build_status
 from pve_corosync.diagnosis.verdict import DIRE
 from pve_corosync.findings import Finding
@@ -19,7 +20,7 @@ from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.guest_disks import add_missing_disks
 from pve_corosync.run.stalled_transfers import add_stalls
-from pve_corosync.run.survey import Purpose, complete_facts, examine_writes, time_writes
+from pve_corosync.run.survey import Purpose, add_pings, complete_facts, examine_writes, time_writes
 
 #: after so many seconds, status does not wait for a write that only confirms a fault. The wait for an
 #: offline node takes as long.
@@ -58,6 +59,9 @@ def examine_cluster(
     else:
         examined = checks.add_exit_facts(request, backend, observed)  # they include a timed write
         examined = examine_writes(request, backend, examined)
+        idle = list_idle_networks(config.layouts, request.view(examined))
+        if idle and report["verdict"]["kind"] == "healthy":
+            examined = add_pings(request, backend, examined, idle)
     if examined is not observed:
         report = build_status(name, pillar, examined, findings, skip=skip, **history)
     return report, examined

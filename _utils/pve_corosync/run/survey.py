@@ -32,11 +32,11 @@ def complete_facts(
     :param findings: those that came with the facts. :param is_patient: as for ``gaps.list_late``.
     """
     if not gaps.can_hurry(request, observed, purpose, findings):
-        observed = _add_exchange(request, backend, _add_pings(request, backend, observed))
+        observed = _add_exchange(request, backend, add_pings(request, backend, observed))
     observed = time_writes(request, backend, observed, purpose)
     required = gaps.list_required(request, observed, purpose)
     if required:
-        observed = _add_pings(request, backend, observed, required)
+        observed = add_pings(request, backend, observed, required)
     late = gaps.list_late(request, observed, purpose, is_patient)
     return exchange.await_late_answers(backend, observed, late) if late else observed
 
@@ -45,10 +45,10 @@ def _add_exchange(request: Request, backend: NodeCaller, observed: Cluster) -> C
     """Measure the doubtful networks with UDP. A fault that only this shows makes the unused ones matter."""
     measured = exchange.measure_doubtful(backend, observed, observed.toward(request.layout, request.skip))
     is_news = quality.has_lost_test_packets(measured) and not quality.has_lost_test_packets(observed)
-    return _add_pings(request, backend, measured) if is_news else measured
+    return add_pings(request, backend, measured) if is_news else measured
 
 
-def _add_pings(
+def add_pings(
     request: Request, backend: NodeCaller, observed: Cluster, networks: Collection[str] | None = None
 ) -> Cluster:
     """Ping networks without a link. One that is up answers at once, one that is down takes 0.6 s."""

@@ -73,6 +73,7 @@ def _derive_recorded(record: LayoutRecord, layouts: Layouts) -> Layout | None:
 def list_regained_networks(cluster: Cluster) -> list[str]:
     """Return the networks that the recorded layout left, and that this layout relies on again.
 
+    A layout relies on the networks of its links and names, and on those that it restores in datacenter.cfg.
     After a layout that the pillar defines, these exclude optional links, and the primary network: a rescue
     may need it, so ``rules.entered_networks`` judges it by its role.
     """
@@ -83,13 +84,8 @@ def list_regained_networks(cluster: Cluster) -> list[str]:
         return list_replaced_networks(cluster)
     if not record or (record.derived is False and record.layout == layout.name):
         return []
-    names = record.list_left(layout.networks)
-    if record.base:  # a link or the names were there, and this layout does without them
-        former = [*record.base["links"], record.base["primary"]]
-        addresses = {address for row in former for address in row["addresses"].values()}
-        needed = {layout.primary, *(link.network for link in layout.links.values())}
-        needed.update(list_replaced_networks(cluster))
-        names = [n for n in names if n in needed or addresses.isdisjoint(layout.networks[n].values())]
+    needed = layout.used_networks.union(list_replaced_networks(cluster))
+    names = [name for name in record.list_left(layout.networks) if name in needed]
     if record.derived is False:
         optional = {link.network for link in layout.links.values() if link.optional}
         names = [name for name in names if name != layout.primary and name not in optional]
