@@ -404,6 +404,19 @@ def play_swapped_server(operator):
     assert world.nodes.published()["pve2"] == "10.66.0.23"
 
 
+@situation(RUNBOOK, "The network will not return")
+def play_permanent_failover(operator):
+    world = operator.start("guide/2/generated")
+    operator.cut("private")
+    operator.run("salt-run corosync.failover")
+    world.pillar["layouts"] = {"nominal": {"links": {0: {"network": "public"}}, "primary": "public"}}
+    for row in world.pillar["nodes"].values():
+        del row["addresses"]["private"]
+    operator.type("salt-run corosync.failback", "reached")
+    assert operator.type("salt-run corosync.status", "ok")["verdict"]["kind"] == "healthy"
+    assert operator.read_links() == ["public"]
+
+
 @situation(RUNBOOK, "Addresses have changed")
 def play_new_addresses(operator):
     for line in ("salt-run corosync.failback", "salt-call --local corosync.apply nominal degraded=True"):

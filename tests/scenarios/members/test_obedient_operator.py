@@ -17,6 +17,7 @@ IN_CI = [
     "move_ring/2/plain/ha/down",
     "rename_card/2/plain",
     "swap_server/2/protect/ha/down",
+    "give_up_ring/2",
 ]
 
 

@@ -176,6 +176,7 @@ class Operator:
             self._wait(f"boots {name}")
 
     def repair(self, *networks):
+        networks = [network for network in networks if network not in self.premises.gone]
         if not self.world.sim.dead.isdisjoint(networks):
             self.world.sim.dead -= {*networks}
             self._wait(f"repairs {', '.join(networks)}")

@@ -33,7 +33,7 @@ class Premises:
             world.nodes.cluster_fw = FIREWALL_ON
             self.sim.routed = frozenset({"public"})
         self.guests = Guests(world)
-        self.gone = set()  # the nodes that never come back
+        self.gone = set()  # the nodes and networks that never come back
         self.device = self.sim.add_arbiter("203.0.113.7", "arbiter")  # as the pillar would name it
         self.spare_device = self.sim.add_arbiter("203.0.113.8", "spare")
         self.arbiter = self.sim.arbiters[self.device["host"]]

@@ -335,6 +335,22 @@ def swap_server(operator):
 
 
 @task()
+def give_up_ring(operator):
+    """runbook.md, "The network will not return"."""
+    premises = operator.premises
+    premises.world.nodes.datacenter_cfg += "migration: secure,network=10.66.0.0/24\n"
+    premises.gone.add(RING)
+    premises.set_dead(RING)
+    operator.obey("salt-run corosync.failover")
+    operator.pillar["layouts"] = {"nominal": {"links": {0: {"network": "public"}}, "primary": "public"}}
+    for row in operator.pillar["nodes"].values():
+        del row["addresses"][RING]
+    for line in commands("The network will not return"):
+        operator.obey(line)
+    return lambda: premises.list_links() == ["public"] and not premises.world.nodes.replaced
+
+
+@task()
 def uninstall(operator):
     operator.obey(UNINSTALL)
     return lambda: True
