@@ -33,6 +33,8 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "both links flap, and the only sound network is in an edit of the pillar": """guide/2/generated:
+        the pillar is protected; operator; public flaps; private flaps; renumber private; private fails""",
     "a node quits on its old file while another has yet to boot": """guide/3/old:
         pve3 goes off; private fails; the watch checks;
         the power returns pve1=235 pve2=190 pve3=170 private=135 public=215""",
