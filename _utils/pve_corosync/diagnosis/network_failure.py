@@ -193,7 +193,7 @@ def _are_given_up(diagnosis: Diagnosis, down: Collection[str]) -> bool:
     home = diagnosis.observed.toward(diagnosis.layouts[diagnosis.wanted], diagnosis.skip)
     needed = home.layout.used_networks.union(list_regained_networks(home))
     usage = diagnosis.networks.usage
-    if diagnosis.planned_text or not needed.isdisjoint(down):
+    if diagnosis.planned_text or diagnosis.unreachable or not needed.isdisjoint(down):
         return False
     if any(usage[name].has_movable_users or usage[name].has_fixed_users for name in down if name in usage):
         return False

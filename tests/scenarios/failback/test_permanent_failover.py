@@ -117,6 +117,17 @@ def test_a_highstate_keeps_the_failover_and_status_says_to_end_it_now(fail_over,
     check_settled(world)
 
 
+def test_a_node_that_is_off_comes_before_the_end_of_the_failover(fail_over):
+    world = fail_over(count=3)
+    world.pillar["layouts"]["nominal"] = ON_PUBLIC
+    world.power_off("pve3")
+    world.settle()
+    assert world.ask_status()["kind"] == "silent"
+    world.boot("pve3")
+    world.settle()
+    assert world.follow(world.ask_status()["command"])["retcode"] == 0
+
+
 def test_the_watch_sends_no_mail_afterwards(fail_over):
     world = fail_over("protect")
     line = Timeline(world)
