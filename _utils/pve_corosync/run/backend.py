@@ -15,7 +15,7 @@ ResponseCallback = Callable[[str, dict], None]
 
 
 class NodeCaller(Protocol):
-    """The part of :class:`RunBackend` that a measurement needs."""
+    """The subset of :class:`RunBackend` that is needed to measure the networks."""
 
     @property
     def jid(self) -> str: ...
@@ -26,7 +26,8 @@ class NodeCaller(Protocol):
 class RunBackend(Protocol):
     """The backend of any run: node calls, a clock, the journal and progress output."""
 
-    #: writes urgent progress, such as a notice about slow nodes; ``ProgressBackend`` sets it.
+    #: shows an urgent line of progress, such as a notice about slow nodes. ``ProgressBackend`` replaces this
+    #: function with that of its screen.
     warn: Callable[[str], None]
 
     @property
@@ -53,14 +54,15 @@ class RunBackend(Protocol):
         on_response: ResponseCallback | None = None,
         grace: float | None = None,
     ) -> dict[str, dict]:
-        """Call a function on nodes in parallel and return ``{node: return event}``.
+        """Call a Salt function on nodes in parallel, and return ``{node: return event}``.
 
-        Times out ``wait`` seconds after the call, or ``grace`` seconds after the latest response if there was
-        one. ``heard(node, event)`` is called as each response arrives.
+        :param wait: The seconds after the call at which to stop waiting.
+        :param on_response: Called with the node's name and its return event as each response arrives.
+        :param grace: Once any node has responded, stop waiting this many seconds after the latest response.
         """
 
     def has_lost_lock(self) -> bool:
-        """Return whether this run has lost the cluster lock to another."""
+        """Return whether another process has taken the cluster's lock from this run."""
 
     def read_origin_layouts(self) -> list[str]:
         """Return the layouts that were active before the last run, if that run stopped halfway."""
@@ -75,7 +77,7 @@ class RunBackend(Protocol):
         """Return the seconds since the start."""
 
     def sleep(self, seconds: float, /) -> None:
-        """Wait."""
+        """Wait for some seconds, on the clock that :meth:`elapsed` reads."""
 
 
 class MasterBackend(RunBackend, Protocol):
@@ -83,7 +85,7 @@ class MasterBackend(RunBackend, Protocol):
 
     @property
     def findings(self) -> list[Finding]:
-        """The findings on the master's pillars; :meth:`gather` returns them too."""
+        """The findings on the pillars that the master has compiled; :meth:`gather` returns them too."""
 
     @property
     def boot(self) -> str:
@@ -94,12 +96,12 @@ class MasterBackend(RunBackend, Protocol):
         """The SMBIOS UUID and the MAC addresses of the master's machine."""
 
     def observe(self, answers: dict[str, dict]) -> Observation:
-        """Return what :meth:`gather` does, from ``{node: return event}`` of ``corosync.facts``."""
+        """Build the result of :meth:`gather` from ``{node: return event}`` of a ``corosync.facts`` call."""
 
     def gather_unlocked(self) -> Observation:
-        """Like :meth:`gather`, for callers that hold no lock; the locks of dead runs are ignored.
+        """Like :meth:`gather`, for callers that do not hold the cluster's lock; dead runs' locks are ignored.
 
-        Unlike :meth:`gather`, it waits until the nodes have read their network configuration.
+        Unlike :meth:`gather`, this method waits until the nodes have read their network configuration.
         """
 
     def lock(
@@ -108,7 +110,7 @@ class MasterBackend(RunBackend, Protocol):
         """Hold the cluster's lock on this master; see ``adapters.master_backend``."""
 
     def has_outage(self) -> bool:
-        """Return whether a network keeps nodes from writing now."""
+        """Return whether a network failure currently keeps nodes from writing to /etc/pve."""
 
     def compile_pillar(self, node: str) -> object:
         """Return the pillar ``corosync`` that a refresh would give a node; None if it does not compile."""
@@ -117,22 +119,23 @@ class MasterBackend(RunBackend, Protocol):
         """Call a function on a minion outside the cluster; return its return event, or None."""
 
     def find_minions_at(self, address: str) -> set[str]:
-        """Return the minions that have an IP address, by their cached grains."""
+        """Return the minions that have this IP address, according to their cached grains."""
 
     def list_active_runs(self) -> list[str]:
         """Return the IDs of other active runs on this cluster."""
 
     def read_unfinished_attempts(self, operation: str, node: str) -> list[dict]:
-        """Return the recent journal lines of this operation on a node since it last succeeded."""
+        """Return the journal lines of recent attempts at an operation on a node, since its last success."""
 
     def while_waiting(self, check: Callable[[Collection[str]], None]) -> AbstractContextManager:
-        """Call ``check(awaited minions)`` about once a second while this block waits for nodes, or sleeps.
+        """Return a context in which each wait for nodes, and each sleep, calls ``check`` about once a second.
 
-        It may call nodes itself, and end the wait with an exception.
+        :param check: Gets the minions that have not answered yet. It may call nodes itself, and may end the
+            wait by raising an exception.
         """
 
     def read_leftovers(self) -> Leftovers:
-        """Return what recent runs, this one included, may have left at work on the nodes."""
+        """Return the jobs and reboots that recent runs, this one included, may have left in progress."""
 
 
 class NodeBackend(RunBackend, Protocol):
@@ -151,4 +154,4 @@ class NodeBackend(RunBackend, Protocol):
         """Start this node's pve-cluster, but not its Corosync; return the error, or "" on success."""
 
     def start(self) -> str:
-        """Start this node's daemon; return the error, or "" on success."""
+        """Start this node's Corosync; return the error, or "" on success."""

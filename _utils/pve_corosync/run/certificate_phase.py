@@ -14,22 +14,24 @@ from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.service_phase import refresh_services
 from pve_corosync.tools import pve
 
-#: how many nodes renew their certificates in one call. They sign in turn, and their wait for that is limited.
+#: the most nodes that renew their certificates in one call. The nodes sign one at a time, and each waits
+#: only a limited time for its turn.
 RENEWALS_AT_ONCE = 8
 
 
 @phase
 def update_certs(run: Phase, force: bool | None = None, services: bool = True) -> Result:
-    """Renew the certificates and host key files that need it, and read them back everywhere.
+    """Renew outdated certificates and host key files, and verify the result on all nodes.
 
-    :param force: True renews every certificate, False none.
-    :param services: reload them afterwards. That comes after all renewals: for a minute, a proxy that was
-        reloaded before a peer's renewal refuses the new certificate (PVE/CertCache.pm).
+    :param force: True renews every certificate, and False renews none. By default, only those that need it.
+    :param services: Whether to reload the services of the nodes whose certificate has changed. The reload
+        comes after all renewals, because a pveproxy that is reloaded before a peer's renewal refuses the
+        peer's new certificate for a minute (PVE/CertCache.pm).
     """
     settings = run.settings
 
     def answers(seen: tuple[Cluster, list]) -> bool:
-        """After a restart of pve-cluster it may take seconds until /etc/pve answers."""
+        """Return whether /etc/pve responds on all nodes; it can hang just after pve-cluster restarts."""
         return not any(pve.hangs(node.pmxcfs) for node in seen[0].answered.values())
 
     observed, findings = run.until(settings["verify_timeout"], run.gather, answers)
@@ -47,7 +49,8 @@ def update_certs(run: Phase, force: bool | None = None, services: bool = True) -
     host_keys = [node for node, row in outcomes.items() if not updates[node] and row["changed"]]
     read_back = {node: row["facts"] for node, row in outcomes.items() if row.get("facts")}
     facts |= read_back
-    # a node may have read the host key of another before that one wrote it
+    # Read all nodes again if a result is missing or shows an error. A node may have read a peer's host key
+    # file before the peer had written it.
     if updates and (read_back.keys() != updates.keys() or errors(_judge_certificates(request, facts))):
         facts, unread = _read_certificates(run)
         bad |= unread
@@ -84,7 +87,10 @@ def _read_certificates(run: Phase) -> tuple[dict, dict]:
 
 
 def _plan_updates(request: Request, answers: dict[str, dict], force: bool | None = None) -> dict[str, bool]:
-    """Return the nodes that must run ``pvecm updatecerts``, and whether each gets a new certificate."""
+    """Return ``{node: whether it gets a new certificate}`` for the nodes that need ``pvecm updatecerts``.
+
+    :param answers: ``{node: result of pve_certs.facts}``.
+    """
     keep = request.layout.keeps_certificates
     updates = {}
     for node in (name for name in request.nodes if name in answers):
@@ -96,10 +102,14 @@ def _plan_updates(request: Request, answers: dict[str, dict], force: bool | None
 
 
 def _update_nodes(run: Phase, updates: dict[str, bool], answers: dict[str, dict]) -> dict[str, dict]:
-    """Have nodes write their host key files, and perhaps new certificates; return the successful outcomes.
+    """Have nodes write their host key files and certificates; return ``{node: result}`` of each success.
 
-    Nodes with an earlier release reload at once, so they go last. The oldest go one at a time: they may sign
-    without the lock of the cluster.
+    Nodes with an earlier release of this extension reload their services right after the renewal, so they go
+    last. Nodes with the oldest releases go one at a time, because they may sign without the cluster-wide
+    lock.
+
+    :param updates: ``{node: whether it gets a new certificate}``.
+    :param answers: ``{node: result of pve_certs.facts}``, which also shows what the node's release supports.
     """
     settings = run.settings
     outcomes: dict[str, dict] = {}
@@ -141,14 +151,18 @@ def _judge_certificates(request: Request, facts: dict[str, dict]) -> list[Findin
 
 
 def _report_kept(request: Request, node: str, reason: str) -> Finding:
-    """Return the finding on a certificate that would be renewed if it were not kept."""
+    """Return the finding on an outdated certificate that is deliberately not renewed.
+
+    :param reason: ``foreign`` if the cluster's CA has not issued the certificate, or ``pillar`` for the
+        setting ``certificates: keep``.
+    """
     severity = "warning" if reason == "foreign" else "info"
     words = {"minion": request.minions[node]}
     return found("certificate-kept", reason, severity=severity, node=node, reason=reason, words=words)
 
 
 def _not_writable(request: Request, cluster: Cluster) -> list[Finding]:
-    """Return a finding for each node whose /etc/pve takes no certificate now."""
+    """Return a finding for each node whose /etc/pve is not writable, and so cannot store a certificate."""
     findings = []
     answered = cluster.answered
     for name in (name for name in request.nodes if name in answered):

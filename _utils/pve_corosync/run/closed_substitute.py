@@ -1,4 +1,4 @@
-"""The edit that settles a rehearsal which has failed on a network that its owner may have closed."""
+"""Suggests an edit when a failover rehearsal fails on a spare network that may be closed on purpose."""
 
 from __future__ import annotations
 
@@ -13,7 +13,12 @@ CODE = "substitute-closed"
 
 
 def suggest_edit(run: Run, observed: Cluster) -> list[Finding]:
-    """Return the edit for a failed rehearsal of a failover; none if no closed port has failed it."""
+    """Return a finding that suggests a change of the pillar or the firewall after a failed rehearsal.
+
+    The list is empty unless the rehearsal failed on a spare network that refuses SSH or filters a link's
+    port. The advice is to remove that network from the pillar, to move the node names to another network, or
+    to let the nodes through the firewall.
+    """
     request = run.request
     layout, home = request.layout, request.config.get_layout()
     codes = {item["code"] for item in errors(run.report["findings"], request.force)}
@@ -34,7 +39,10 @@ def suggest_edit(run: Run, observed: Cluster) -> list[Finding]:
 
 
 def _is_dispensable(request: Request, cluster: Cluster) -> bool:
-    """Return whether the pillar needs the substitute of a derived layout for nothing else."""
+    """Return whether the spare network that a derived layout would use could be removed from the pillar.
+
+    It could if no layout of the pillar uses it, and the nodes do not need it to reach each other now.
+    """
     network = request.layout.via
     if network not in cluster.layout.networks or find_usage(cluster)[network].connects_nodes:
         return False
@@ -42,6 +50,7 @@ def _is_dispensable(request: Request, cluster: Cluster) -> bool:
 
 
 def _passes_ssh(run: Run, addresses: dict[str, str]) -> bool:
+    """Return whether every node can reach every other node by SSH at these addresses."""
     nodes = run.request.nodes
     staged, problems = run.stage([], nodes, rehearsal={name: addresses[name] for name in nodes})
     return not problems and not any(any((row.get("ssh") or {}).values()) for row in staged.values())

@@ -1,4 +1,4 @@
-"""Confirmation of a provisional layout change, which cancels the rollback on the nodes."""
+"""``corosync.confirm``: keeps a change that was made with ``confirm=SECONDS``, by cancelling its rollback."""
 
 from __future__ import annotations
 
@@ -16,11 +16,14 @@ from pve_corosync.run.backend import MasterBackend
 def confirm(cluster: str, members: Iterable[str], skip: list[str], backend: MasterBackend) -> Report:
     """Cancel the pending rollback on all nodes, and return the report.
 
-    :param cluster: its name. :param members: its nodes. :param skip: nodes to skip.
+    :param cluster: The name of the cluster.
+    :param members: The names of all nodes of the cluster.
+    :param skip: The nodes that are not called.
     """
     nodes = [name for name in members if name not in skip]
     answers = backend.call_nodes(nodes, "corosync.disarm_back", {}, backend.settings["gather_timeout"])
-    # a bare string would count as an error; a node with no pending rollback returns None
+    # A node returns the layout of the cancelled rollback, or None if it had none. phases.values() takes a
+    # bare string for an error, so wrap each successful answer in a dict.
     wrapped = {
         name: event | {"return": {"layout": event.get("return")}}
         for name, event in answers.items()

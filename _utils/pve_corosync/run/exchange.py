@@ -1,7 +1,8 @@
-"""Measure networks with UDP packets between the nodes, where ICMP echoes have not shown them to be stable.
+"""Measures networks with UDP packets between the nodes, if pings have not shown them to be stable.
 
-A firewall may drop echoes or limit their rate, so neither silence nor loss proves anything. In the exchange
-both ends send from the same port, as knet does, which passes a stateful firewall.
+A firewall may drop pings (ICMP echoes) or limit their rate, so lost pings prove nothing. The UDP test is
+called an *exchange*. Both ends send from the same port, as knet does, so the packets pass a stateful
+firewall. A *burst* is the result of a series of packets or pings from one node to one address.
 """
 
 from __future__ import annotations
@@ -20,17 +21,19 @@ from pve_corosync.run.backend import NodeCaller
 from pve_corosync.tools import packets
 from pve_corosync.tools.packets import PORTS
 
-#: seconds that a node waits for the others, and that the master waits beyond that.
+#: seconds that a node waits for its peers' packets, and the extra seconds that the master waits for the node.
 WINDOW_S = 2.0
 GRACE_S = 2.0
-#: fewer answers give no round trip: the peer may have been busy.
+#: the answers needed to trust a round-trip time. With fewer, the peer may just have been busy.
 MIN_ANSWERS = 3
 
 
 def measure_doubtful(backend: NodeCaller, observed: Cluster, seen: Cluster) -> Cluster:
-    """Return the cluster with an exchange on each doubtful network; the same object if there is none.
+    """Run a UDP exchange on each network of unclear quality, and return the cluster with the results.
 
-    :param seen: the same cluster, seen from a layout.
+    If there is no such network, ``observed`` itself is returned.
+
+    :param seen: ``observed`` as seen from a layout (``Cluster.toward``), which names the networks.
     """
     nodes = seen.members
     if not any(node.sends_bursts for node in nodes.values()):
@@ -43,7 +46,11 @@ def measure_doubtful(backend: NodeCaller, observed: Cluster, seen: Cluster) -> C
 def await_late_answers(
     backend: NodeCaller, observed: Cluster, networks: dict[str, dict[str, str]]
 ) -> Cluster:
-    """Return the cluster with a longer exchange, if that shows delay where the others saw silence."""
+    """Run a longer UDP exchange, to find out whether networks that gave no answer are only very slow.
+
+    :param networks: ``{network: {node: address}}``.
+    :returns: The cluster with the new results if any of the networks answers late; otherwise ``observed``.
+    """
     measured = measure_networks(backend, observed, networks, packets.WINDOW)
     is_late = any(paths.measure_round_trip(measured, row) >= paths.LATE_MS for row in networks.values())
     return measured if is_late else observed
@@ -52,7 +59,11 @@ def await_late_answers(
 def measure_networks(
     backend: NodeCaller, observed: Cluster, networks: dict[str, dict[str, str]], seconds: float = WINDOW_S
 ) -> Cluster:
-    """Return the cluster with an exchange on some networks, given as ``{network: {node: address}}``."""
+    """Run a UDP exchange on some networks, and return the cluster with the results.
+
+    :param networks: ``{network: {node: address}}``.
+    :param seconds: How long each node waits for its peers.
+    """
     nodes = [name for name in observed.answered if any(name in row for row in networks.values())]
     first = zlib.crc32(backend.jid.encode())
     links = {
@@ -69,9 +80,13 @@ def measure_networks(
 
 
 def trust_echoes(observed: Cluster, earlier: Cluster) -> Cluster:
-    """Return the cluster with those echoes counted as an exchange that show a fault which one has just shown.
+    """Return the cluster with pings marked as reliable if they show the fault of the last UDP exchange.
 
-    A filter that limits their rate scatters no losses, and one that limits their size has another limit.
+    The marked pings count as an exchange, so the exchange need not be repeated. The pings must show the same
+    limit on the packet size, or else losses at random. A filter on pings explains neither: a size filter
+    would have another limit, and a rate limit does not drop packets at random.
+
+    :param earlier: The cluster at the previous check, with the results of the exchange.
     """
 
     def is_repeated(echoes: Burst, known: Burst | None) -> bool:
@@ -91,9 +106,13 @@ def trust_echoes(observed: Cluster, earlier: Cluster) -> Cluster:
 
 
 def keep_delays(observed: Cluster, earlier: Cluster) -> Cluster:
-    """Return the cluster with the long round trips that an exchange has just measured, so that none follows.
+    """Return the cluster with the long round-trip times of a recent UDP exchange, to avoid a new exchange.
 
-    An echo in time shows that a delay is over. A node that gets no echo at all may be behind a filter.
+    A time is carried over only for an address that answered no ping, then or now, because a ping that returns
+    in time shows that the delay is over. Nothing is carried over for a node that gets no ping reply from any
+    address, because that node may be behind a filter.
+
+    :param earlier: The cluster at the previous check, with the results of the exchange.
     """
     nodes = []
     for name, node in observed.answered.items():
@@ -106,9 +125,10 @@ def keep_delays(observed: Cluster, earlier: Cluster) -> Cluster:
 
 
 def record_exchange(cluster: Cluster, addresses: Mapping[str, str], results: Mapping[str, Any]) -> Cluster:
-    """Return the cluster with the bursts of an exchange on one network.
+    """Return the cluster with the results of a UDP exchange on one network added to the nodes' facts.
 
-    :param results: ``{node: what pve_probe.links returned for that network there}``.
+    :param addresses: ``{node: address}`` on that network.
+    :param results: ``{node: its result of pve_probe.links for that network}``.
     """
     nodes = []
     for name in results.keys() & cluster.answered.keys():
@@ -124,15 +144,22 @@ def record_exchange(cluster: Cluster, addresses: Mapping[str, str], results: Map
 
 
 def _read_round_trip(row: Mapping[str, Any]) -> float | None:
-    """Return the ms of the fastest answer; releases before 0.13.0 report only the median."""
+    """Return the fastest round trip to a peer in ms, or None if there were too few answers.
+
+    Releases before 0.13.0 report only the median, which is then used instead.
+    """
     fastest_us = row.get("fastest_us") or row.get("latency_us")
     return fastest_us / 1000 if fastest_us and (row.get("answers") or 0) >= MIN_ANSWERS else None
 
 
 def read_burst(row: Mapping[str, Any], earlier: Burst | None = None) -> Burst | None:
-    """Return the burst in a node's result for one peer; None if it is too short, or an older release's.
+    """Return the packet loss and size limit from a node's UDP test of one peer.
 
-    :param earlier: the path's last burst. 0.6.0 does not report the route's MTU, but its echoes obey it.
+    The result is None if too few packets were sent, or if the node's release reports no counts.
+
+    :param row: The node's result of ``pve_probe.links`` for that peer.
+    :param earlier: The previous burst on this path. Release 0.6.0 does not report the route's MTU. Its pings
+        respect that MTU, so the size is taken from them.
     """
     if (row.get("sent") or 0) < packets.BURST // 2:
         return None

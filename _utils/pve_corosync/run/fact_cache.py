@@ -1,4 +1,4 @@
-"""The facts that the phases of a run share, and the knowledge of whether they still hold."""
+"""A cache of the nodes' facts, which lets a phase of a run reuse those of the previous phase."""
 
 from __future__ import annotations
 
@@ -12,25 +12,25 @@ from pve_corosync.run.backend import MasterBackend, Observation
 
 
 class Freshness(enum.Enum):
-    """The oldest facts that a phase can start from."""
+    """How fresh the cached facts are, or how fresh a phase needs them to be."""
 
-    #: no node has been called since they were gathered.
+    #: no node has been called since the facts were gathered.
     CURRENT = enum.auto()
-    #: only this run has called nodes since. They still show which nodes can write.
+    #: only this run has called nodes since the facts were gathered. They still show which nodes can write.
     RECENT = enum.auto()
-    #: current while HA or a guard is armed, otherwise recent.
+    #: ``CURRENT`` while HA or a write guard is active on any node, otherwise ``RECENT``.
     CURRENT_IF_ARMED = enum.auto()
 
 
 class FactCache:
-    """A backend wrapper that keeps the latest facts. Each call to the nodes passes it, and ages them."""
+    """A backend wrapper that caches the latest facts. Any call to the nodes makes them less fresh."""
 
     def __init__(self, backend: MasterBackend):
         self._backend = backend
         self.latest: Observation = (Cluster(), [])
-        #: how fresh the latest facts are; None if no phase can start from them.
+        #: how fresh the cached facts are; None if they must be gathered again before any use.
         self._freshness: Freshness | None = None
-        #: what the running phase accepts, until it has asked once.
+        #: the freshness that the running phase accepts for its first request of facts; None after that.
         self._accepted: Freshness | None = None
 
     def __getattr__(self, name: str) -> Any:
@@ -47,11 +47,14 @@ class FactCache:
         self._freshness = Freshness.CURRENT
 
     def note_outside_work(self) -> None:
-        """Take into account that something other than this run may have changed the nodes."""
+        """Mark the cached facts as stale, because something outside this run may have changed the nodes."""
         self._freshness = None
 
     def read(self, needed: Freshness | None) -> Observation:
-        """Return facts that are as fresh as needed; None asks the nodes in any case."""
+        """Return the cached facts if they are fresh enough, and otherwise gather new facts.
+
+        :param needed: The required freshness. With None, new facts are always gathered.
+        """
         if not self._is_fresh(needed):
             self.record(self._backend.gather())
         observed, findings = self.latest
@@ -59,7 +62,10 @@ class FactCache:
 
     @contextlib.contextmanager
     def serving(self, needed: Freshness) -> Iterator[None]:
-        """Serve a phase its first facts. If it asks again, it waits for a change, so the nodes answer."""
+        """Answer the first request for facts in this block from the cache, if the cache is fresh enough.
+
+        Later requests always go to the nodes, because a phase that asks again is waiting for a change.
+        """
         self._accepted = needed
         try:
             yield
@@ -72,7 +78,10 @@ class FactCache:
         return self.read(needed)
 
     def gather_unlocked(self) -> Observation:
-        """Gather the facts with ``ifquery``, unless the latest are fresh and have its cached answer."""
+        """Return facts that include the nodes' network configuration, which ``ifquery`` reads.
+
+        The cached facts are used if they are fresh enough, have that configuration, and show no locked node.
+        """
         nodes = self.observed.answered.values()
         is_complete = not any(node.next_boot.get("unread") or node.busy for node in nodes)
         if not (is_complete and self._is_fresh(self._accepted)):

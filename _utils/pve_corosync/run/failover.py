@@ -1,11 +1,23 @@
-"""A failover or failback as one run: the link change and all phases that follow it.
+"""The loop that runs a failover or failback: the link change, and all phases that follow it.
 
-Start with :meth:`FailoverRun._run_phases`. It runs a phase (:mod:`.failover_phases`), examines the networks,
-decides (:mod:`.failover_decision`) and acts. The outcomes make the report (:mod:`.failover_report`).
+Changing the links restores quorum, but node names, certificates, services and replication must then move too,
+in that order. A network can fail during any of these phases, so that the run's layout is no longer the right
+one. One loop therefore runs all phases, and decides after each phase how to go on. Start reading at
+:meth:`FailoverRun._run_phases`, which repeats four actions:
+
+1. It runs the next phase. :mod:`.failover_phases` lists the phases, and :mod:`.fact_cache` lets them share
+   the nodes' facts. :mod:`.outage_monitor` ends the waits of the later phases if a network fails.
+2. It examines the networks if the phase has failed, or has changed the links to a layout that the run chose
+   itself.
+3. It asks :mod:`.failover_decision` whether to continue, switch to another layout, roll back or stop.
+4. It acts on that decision. A switch (:mod:`.layout_choice`) starts again with the links. A rollback
+   (:mod:`.rollback`) repeats the phases up to the services for the previous layout, and ends the run.
+
+:mod:`.failover_report` then merges the outcomes of all phases into one report.
 
 ``corosync.failover``, ``failback``, ``corosync.many`` and the watch run all phases in one call.
 ``orch.failover`` and ``orch.nominal`` enter the same loop once per state. If the command names no layout, the
-run chooses one (:mod:`.layout_choice`), and another if that fails.
+run chooses a layout before the first phase.
 """
 
 from __future__ import annotations
@@ -38,7 +50,7 @@ from pve_corosync.run.outage_monitor import OutageMonitor, find_outage, observe_
 from pve_corosync.run.progress_backend import ProgressBackend
 from pve_corosync.run.survey import Purpose, complete_facts, time_writes
 
-#: whether a run may go on with a request for another layout, given the latest facts.
+#: a callback that allows or forbids a switch of layout. It gets the new request and the latest facts.
 SwitchPolicy = Callable[[Request, Cluster], bool]
 
 
@@ -54,11 +66,13 @@ def run_failover(
 ) -> Report:
     """Move a cluster to a layout, run the phases that follow the link change, and return the report.
 
-    :param command: the command line that resumes the run if it stops.
-    :param replication_timeout: seconds to wait for one replication job.
-    :param observation: a fresh result of ``backend.gather`` to start from, if there is one.
-    :param may_switch: for a caller that has chosen the layout itself, and accepts another if its links fail.
-    :param journal_fields: extra fields for the first line of the journal.
+    :param command: The command line that resumes the run if it stops.
+    :param replication_timeout: The seconds to wait for one replication job.
+    :param observation: A fresh result of ``backend.gather`` to start from, if the caller has one.
+    :param may_switch: Lets the run switch to another layout if the link change fails, although the request
+        names a layout. The callback must approve each switch. The watch passes it, having chosen the layout
+        itself.
+    :param journal_fields: Extra fields for the first line of the journal.
     """
     run = FailoverRun(
         request, backend, screen, command, replication_timeout, observation, may_switch, **journal_fields
@@ -92,16 +106,18 @@ class FailoverRun:
         if observation:
             self.facts.record(observation)
         self.outcomes: list[PhaseOutcome] = []
-        #: why the run has chosen its layout, if that is not the usual one.
+        #: the sentence that explains the run's choice of layout; "" if the choice needs no explanation.
         self.choice = ""
-        #: the name of the latest link change on the nodes, and those that are left for further ones.
+        #: the ID under which the nodes know the latest link change, and the unused IDs. Each switch to
+        #: another layout takes a new ID, so their number limits the switches.
         self.txn = backend.jid
         self.spare_txns = [f"{backend.jid}{suffix}" for suffix in NEXT]
-        #: the record of the nodes' guard over the latest link change. The last step ends the guard itself.
+        #: a write guard's record for the latest link change, with the rollback's target. The run keeps this
+        #: copy because the guards end when the backup link is removed.
         self.guard: dict[str, Any] = {}
-        #: whether a network's failure has ended the run, so that no later state resumes it.
+        #: whether a network failure has ended the run. An orchestration's later states then run no phase.
         self.is_abandoned = False
-        #: whether the jobs that an outage has left on the nodes were waited for.
+        #: whether the run has waited for the Salt jobs that an interrupted run or phase has left running.
         self.has_awaited_jobs = False
 
     def run_all(self) -> Report:
@@ -110,13 +126,17 @@ class FailoverRun:
         return self._finish()
 
     def run_one(self, row: str, has_last_phase: bool = True) -> Report:
-        """Run one state of an orchestration, and return the report so far; ``open`` lists what remains.
+        """Run the phases of one state of an orchestration, and return the report so far.
 
-        :param has_last_phase: False if the orchestration lacks the phase that removes the backup link.
+        If the run can go on, the report's key ``open`` lists the states that remain.
+
+        :param row: The name of the state, which is also the name of its row in the report.
+        :param has_last_phase: False if the orchestration lacks the last state, which removes the backup link.
+            The link change then removes the backup link itself.
         """
         if not has_last_phase:
             self.request = replace(self.request, backup=BackupPolicy.REMOVE_LAST)
-        self.facts.note_outside_work()  # the operator's own states
+        self.facts.note_outside_work()  # the operator's own states may have run since the last call
         wanted = [phase for phase in PHASES if phase.row == row]
         remaining = phases.after(wanted[0].key)[1:]
         if not self.is_abandoned and self._run_phases(wanted) and remaining:
@@ -152,6 +172,7 @@ class FailoverRun:
     # -- running a phase -------------------------------------------------------------------------------------
 
     def _is_due(self, phase: FailoverPhase) -> bool:
+        """Return whether to run a phase. Only the removal of the backup link is ever left out."""
         if not phase.needs_backup_link:
             return True
         if self.guard:  # the nodes may have rolled back during a long phase
@@ -159,7 +180,7 @@ class FailoverRun:
         return self._has_backup_link()
 
     def _has_backup_link(self) -> bool:
-        """Return whether this run has reached the links of its layout, and left a backup link."""
+        """Return whether this run's link change has succeeded, and the cluster still has a backup link."""
         links = self._find_link_report()
         if not links or links["retcode"]:
             return False
@@ -180,7 +201,7 @@ class FailoverRun:
         )
 
     def _run_phase(self, phase: FailoverPhase, given: PhaseInput) -> PhaseOutcome:
-        """Run a phase, with its line of progress."""
+        """Run a phase, and show its title and its result on the progress screen."""
         request = given.request
         title = phase.title or phase.row
         if phase is LINKS or self.progress.is_first_phase:
@@ -194,7 +215,11 @@ class FailoverRun:
         return replace(outcome, report=self.progress.end_phase(outcome.report))
 
     def _run_monitored(self, phase: FailoverPhase, given: PhaseInput) -> PhaseOutcome:
-        """Run a phase once no abandoned job is at work, and end it if there is an outage."""
+        """Run a phase, and end it early if there is an outage.
+
+        Before the first such phase, and again after an outage, wait for the Salt jobs that an interrupted run
+        or phase has left running on the nodes.
+        """
         members = [name for name, node in self.facts.observed.answered.items() if node.runs]
         monitor = OutageMonitor(given.request, self.backend, members)
         with monitor.watching():
@@ -215,13 +240,17 @@ class FailoverRun:
         self._adopt_layout(choice)
 
     def _examine(self, outcome: PhaseOutcome) -> PhaseOutcome:
-        """Return an outcome with what the decision must know about the networks."""
+        """Return the outcome with the facts that ``decide_next`` needs: an outage, or a better layout."""
         if outcome.phase is LINKS:
             return self._examine_links(outcome)
         return self._examine_failure(outcome) if outcome.has_failed else outcome
 
     def _examine_links(self, outcome: PhaseOutcome) -> PhaseOutcome:
-        """Check the chosen layout again. This comes before the names move, so that they move once."""
+        """Return the outcome of a link change, with a better layout if there is one and the run may switch.
+
+        The layout is checked again if the link change has failed, or if the layout was the run's first
+        choice. This check comes before the node names move, so that they have to move only once.
+        """
         is_first_choice = self.request.chooses_layout and not self.outcomes
         is_in_doubt = is_first_choice or outcome.has_failed
         if not self._can_switch() or not is_in_doubt or outcome.report["result"] == "refused":
@@ -231,14 +260,19 @@ class FailoverRun:
         return self._add_alternative(outcome, (observed, findings))
 
     def _examine_failure(self, outcome: PhaseOutcome) -> PhaseOutcome:
-        """Find out whether a network has made a phase fail: the nodes may refuse before any wait is long."""
+        """Return the outcome of a failed phase, with the network failure that caused it, if any.
+
+        The outage monitor notices an outage only during a long wait, and the nodes may refuse a call at once.
+        So the networks are checked here if the monitor has found nothing.
+        """
         if outcome.outage:
             observation = outcome.outage.observation
         else:
             observation = observe_networks(self.request, self.backend)
             outcome = replace(outcome, outage=find_outage(self.request, observation))
         self.facts.record(observation)
-        if not outcome.outage:  # there is no hurry, and a job that has timed out may go on
+        if not outcome.outage:
+            # A job that has timed out may still change a node, and there is time to gather the facts again.
             self.facts.note_outside_work()
         if self.guard and (
             "back" in outcome.report
@@ -250,11 +284,14 @@ class FailoverRun:
         return outcome
 
     def _can_switch(self) -> bool:
-        """Return whether the run may leave its layout. One that the operator has named stays."""
+        """Return whether the run may switch to another layout; never if the operator has named the layout."""
         return bool(self.spare_txns) and (self.request.chooses_layout or self.may_switch is not None)
 
     def _add_alternative(self, outcome: PhaseOutcome, observation: Observation) -> PhaseOutcome:
-        """Add a better layout if the run may choose one. It starts from the facts that it was chosen by."""
+        """Return the outcome with a better layout as ``alternative``, if there is one and the run may switch.
+
+        The observation is then cached, so that the next link change starts from the facts behind this choice.
+        """
         if not self._can_switch():
             return outcome
         observed = observation[0]
@@ -291,12 +328,17 @@ class FailoverRun:
             self.screen.show_choice(choice.reason)
 
     def _list_phases_to_repeat(self, pending: list[FailoverPhase]) -> list[FailoverPhase]:
-        """Return the phases for a new layout: the links, all that have run, and those still pending."""
+        """Return the phases to run after a switch of layout: the links, and all phases begun or pending."""
         begun = {outcome.phase.key for outcome in self.outcomes}
         return [phase for phase in PHASES if phase is LINKS or phase.key in begun or phase in pending]
 
     def _roll_back(self, failed: PhaseOutcome, target: RollbackTarget) -> PhaseOutcome:
-        """Take links and names back to where the run began; return the failed outcome with that result."""
+        """Restore the previous links, names, certificates and services, after the new network has failed.
+
+        The rollback stops at its first phase that fails.
+
+        :returns: The outcome of the failed phase, with the result of the rollback added to its report.
+        """
         cause = make_failure_finding(self.guard)["text"]
         self.screen.show_choice(
             format_message("going-back", target=rollback.describe_target(target), cause=cause)
@@ -309,7 +351,7 @@ class FailoverRun:
         reports = []
         for phase in (phase for phase in PHASES if phase.is_rolled_back):
             reports.append(self._run_phase(phase, given).report)
-            self.facts.note_outside_work()  # the nodes' guards roll back, too
+            self.facts.note_outside_work()  # the write guards may start a rollback on the nodes, too
             if reports[-1]["retcode"]:
                 break
             given = replace(given, previous=reports[-1])
@@ -320,7 +362,11 @@ class FailoverRun:
     # -- the end ---------------------------------------------------------------------------------------------
 
     def _finish(self) -> Report:
-        """End the run on the nodes, and return its report with a verdict."""
+        """End the run, and return its report with a verdict.
+
+        The write guards are released only if the run got as far as the exit checklist without a network
+        failure, and no backup link is left.
+        """
         last = self.outcomes[-1]
         if last.phase.key == CHECKLIST.key and not last.has_lost_network and not self._has_backup_link():
             write_guards.release_guards(self.facts, self.facts.observed)
@@ -330,7 +376,8 @@ class FailoverRun:
         request = self.request.with_effective_layout(observed)
         observed = complete_facts(request, self.backend, observed)
         has_failed = any(row["retcode"] for row in failover_report.merge_outcomes(self.outcomes).values())
-        if has_failed and not list_disturbing_paths(observed):  # the cause may be in the nodes
+        if has_failed and not list_disturbing_paths(observed):
+            # No unstable network explains the failure, so test whether writes hang on a node.
             observed = time_writes(request, self.backend, observed, Purpose.VERDICT)
         if not has_failed and (down := state_rows.list_down_networks(request.view(observed))):
             self.progress.write_journal("networks down", down=down)
@@ -339,9 +386,12 @@ class FailoverRun:
         return report
 
     def _record_end(self) -> None:
-        """Tell the nodes that the failover is over: ``failback: auto`` waits for that."""
+        """Clear ``finishing`` in the nodes' layout record, to show that all phases are over.
+
+        With ``failback: auto``, that flag keeps the automatic failback from starting during this run.
+        """
         if self._find_link_report().get("result") == "refused":
-            return  # the record is that of another run, which may still be at work
+            return  # the nodes' record belongs to another run, which may still be active
         nodes = self.request.view(self.facts.observed).members
         record = self.facts.observed.find_newest_note(self.request.config.cluster_name)
         if record and any(node.reached and node.reached.finishing for node in nodes.values()):

@@ -14,17 +14,17 @@ from pve_corosync.run.run import Outage
 
 @dataclass(frozen=True)
 class PhaseOutcome:
-    """The report of a phase, and what the run has found out about the networks after it."""
+    """The report of a phase, and what the run has found out about the networks after that phase."""
 
     phase: FailoverPhase
     report: Report
     #: the outage that has made the phase fail.
     outage: Outage | None = None
-    #: the guarded network that the run moves to has failed.
+    #: whether the network to which the run is moving, and which the write guards protect, has failed.
     has_relapsed: bool = False
-    #: after a relapse: what ran before, if the guards know it.
+    #: with ``has_relapsed``: the configuration to roll back to, if the write guards have stored one.
     origin: RollbackTarget | None = None
-    #: a layout that serves where the run's own does not, if the run may choose.
+    #: a better layout to switch to, if the run's layout does not help and the run may switch.
     alternative: LayoutChoice | None = None
 
     @property
@@ -44,7 +44,7 @@ class Action(enum.Enum):
 
 
 def decide_next(outcome: PhaseOutcome) -> Action | LayoutChoice | RollbackTarget:
-    """Return whether to continue or to stop, or else the layout to switch to, or to roll back to."""
+    """Return the next move of the run: continue, stop, a layout to switch to, or a target to roll back to."""
     if outcome.has_relapsed:
         return outcome.origin or Action.STOP
     if outcome.alternative:

@@ -20,41 +20,42 @@ class PhaseInput:
     """The arguments of a phase."""
 
     request: Request
-    #: the run's backend, behind its shared facts.
+    #: the run's backend, wrapped in the cache of facts that the phases share.
     backend: FactCache
-    #: the name of the latest link change on the nodes.
+    #: the ID under which the nodes know the latest link change.
     txn: str
     #: further arguments of a link change, see :func:`.apply.apply`.
     link_options: dict[str, Any]
     replication_timeout: float | None
-    #: the report of the phase before; empty if anything else may have run since.
+    #: the report of the previous phase. It is empty for the first phase of a run, of a rollback, and of each
+    #: state of an orchestration.
     previous: Report
 
 
 @dataclass(frozen=True)
 class FailoverPhase:
-    """A phase, and how a run treats it."""
+    """One phase of a failover: the function that runs it, and the settings for the failover's loop."""
 
-    #: its key in ``plan.phases.PHASES``. Phases with the same key share a row of the report, and a state of
-    #: the orchestrations.
+    #: the phase's key in ``plan.phases.PHASES``. Phases with the same key share a row of the report, and a
+    #: state of the orchestrations.
     key: str
     run: Callable[[PhaseInput], Report]
-    #: the facts that it can start from.
+    #: how fresh the cached facts must be for the phase to start without gathering new ones.
     facts: Freshness
-    #: its line of progress, if that is not the name of its row.
+    #: the title on the progress screen; by default the name of the phase's row in the report.
     title: str = ""
-    #: the run stops if it fails. The others are best effort.
+    #: whether the run stops if this phase fails. Other phases are best effort, and the run continues.
     is_essential: bool = False
-    #: an outage ends its waits. The steps of a link change have deadlines instead.
+    #: whether an outage interrupts the phase. False for link changes, whose steps have deadlines instead.
     ends_on_outage: bool = True
-    #: a rollback runs it again, for the layout that the run came from.
+    #: whether a rollback runs this phase again, for the previous layout.
     is_rolled_back: bool = False
-    #: it runs only if the run has left a backup link.
+    #: whether the phase runs only if the link change has kept a backup link.
     needs_backup_link: bool = False
 
     @property
     def row(self) -> str:
-        """The name of its row in the report."""
+        """The name of the phase's row in the report."""
         return phases.PHASES[self.key]
 
 
@@ -62,7 +63,8 @@ def _change_links(given: PhaseInput) -> Report:
     options: dict[str, Any] = given.link_options | {"has_later_phases": True}
     report = apply(given.request, given.backend, given.txn, keep_facts=given.backend.record, **options)
     if report["result"] == "already":
-        # the later phases change what its findings describe; a link change with steps does this itself
+        # The later phases change the state that these findings describe, so move them to "before". A link
+        # change that has steps moves its findings there itself.
         return report | {"before": report["findings"], "findings": []}
     return report
 

@@ -26,14 +26,14 @@ from pve_corosync.run.failover_phases import CHECKLIST, LINKS, PHASES
 from pve_corosync.run.layout_run import select_lasting_warnings
 from pve_corosync.run.rollback import describe_rollback
 
-#: report keys taken from the failed phase, or else from the last phase.
+#: the keys that the run's report copies from the first failed phase, or else from the last phase.
 INHERITED_KEYS = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done", "back")
 
 
 def build_report(outcomes: Sequence[PhaseOutcome], command: str) -> Report:
-    """Return the result of a run so far, and of each of its phases.
+    """Return the report of a run so far, with its overall result and a row for each phase.
 
-    :param command: the command line that resumes the run.
+    :param command: The command line that resumes the run.
     """
     reports = merge_outcomes(outcomes)
     rows = [summarize_phase(key, report) for key, report in reports.items()]
@@ -42,14 +42,16 @@ def build_report(outcomes: Sequence[PhaseOutcome], command: str) -> Report:
     report = cast(Report, {key: value for key, value in decisive.items() if key in INHERITED_KEYS})
     if failed:
         report |= {"failed": phases.PHASES[failed], "again": command}
-    for outcome in outcomes:  # also that of a phase which has run again since
+    for outcome in outcomes:  # a certificate that has changed counts even if its phase has run again since
         if any(outcome.report.get("fingerprints", {}).values()):
             report["fingerprints"] = outcome.report["fingerprints"]
     changed = [row["phase"] for row in rows if row["changed"]]
-    if changed and decisive["result"] == "refused":  # its own summary says that nothing changed
+    if changed and decisive["result"] == "refused":
+        # The refused phase's summary says that nothing was changed, but other phases have made changes.
         report["summary"] = format_message("refused-later", phases=changed)
     result = results.combine_phases([(row["phase"], row["result"]) for row in rows])
-    # a phase that has run again has a newer report, without the tasks of its first restarts
+    # Collect the warnings on tasks at risk from all outcomes. If a phase has run twice, its newer report
+    # lacks the tasks that were running during its first restarts of pve-cluster.
     findings = select_tasks_at_risk(chain.from_iterable(outcome.report["findings"] for outcome in outcomes))
     findings += chain.from_iterable(report["findings"] for report in reports.values())
     return report | {
@@ -62,10 +64,10 @@ def build_report(outcomes: Sequence[PhaseOutcome], command: str) -> Report:
 
 
 def merge_outcomes(outcomes: Sequence[PhaseOutcome]) -> dict[str, Report]:
-    """Return one report for each row, by the key of its phases.
+    """Return ``{phase key: report}``, with one merged report for each row of the run's report.
 
-    Once the links have reached another layout, the later phases run again. One that then finds nothing to do
-    keeps its earlier report, because what it has changed stays.
+    After a switch to another layout, the phases that follow the links run again. If such a phase then has
+    nothing to do, its earlier report is kept, because its earlier changes are still in place.
     """
     links: Report = {}
     later: dict[str, Report] = {}
@@ -92,7 +94,10 @@ def merge_outcomes(outcomes: Sequence[PhaseOutcome]) -> dict[str, Report]:
 
 
 def _add_outage(outcome: PhaseOutcome) -> Report:
-    """Return a phase's report with the outage that has made it fail. A relapse has its own finding."""
+    """Return a phase's report, with a finding added for the outage that made the phase fail.
+
+    Nothing is added if the network under the write guards has failed, because that has a finding of its own.
+    """
     report = outcome.report
     if not outcome.outage or outcome.has_relapsed or outcome.outage.finding in report["findings"]:
         return report
@@ -100,7 +105,7 @@ def _add_outage(outcome: PhaseOutcome) -> Report:
 
 
 def _merge_attempts(first: Report, second: Report) -> Report:
-    """Return the report of a link change, with the steps of those to other layouts before it."""
+    """Merge the reports of two successive link changes: the second report, with the steps of both."""
     if not first:
         return second
     result = results.combine_attempts(first["result"], second["result"])
@@ -108,7 +113,7 @@ def _merge_attempts(first: Report, second: Report) -> Report:
 
 
 def _merge_parts(first: Report, second: Report) -> Report:
-    """Return the report of two phases that share a row."""
+    """Merge the reports of two phases that share a row: the backup link's removal and the exit checklist."""
     decisive = first if first["retcode"] or second["result"] == "already" else second
     return decisive | {"done": [*first.get("done", ()), *second.get("done", ())]}
 
@@ -116,9 +121,10 @@ def _merge_parts(first: Report, second: Report) -> Report:
 def add_rollback(
     failed: Report, undone: Sequence[Report], request: Request, target: RollbackTarget, cause: str
 ) -> Report:
-    """Return the report of a failed phase after the run's rollback.
+    """Return the report of a failed phase, updated with the result of the run's rollback.
 
-    :param undone: the reports of the rollback's phases, up to the first that failed.
+    :param undone: The reports of the rollback's phases, up to and including the first that failed.
+    :param cause: Why the run was rolled back, as text for the operator.
     """
     findings = [item for item in failed["findings"] if item["code"] not in ("went-back", "back-failed")]
     findings += select_tasks_at_risk(chain.from_iterable(report["findings"] for report in undone))
@@ -131,7 +137,11 @@ def add_rollback(
 def add_verdict(
     report: Report, outcomes: Sequence[PhaseOutcome], request: Request, observed: Cluster
 ) -> None:
-    """Add to the report of a run that has ended what the operator should know or do now."""
+    """Add the diagnosis of the cluster and the next command to a finished run's report, in place.
+
+    A successful run also gets the warnings from before the run that still apply. For a failed run, the
+    diagnosis is added only if repeating the command would not help.
+    """
     diagnosis = diagnose_request(request, observed, report["findings"])
     if not report["retcode"] or _needs_other_command(diagnosis, request):
         report["verdict"] = verdict.judge(diagnosis)
@@ -161,7 +171,7 @@ def _needs_other_command(diagnosis: Diagnosis, request: Request) -> bool:
 def summarize_phase(key: str, report: Report) -> PhaseRow:
     """Return the row of a phase in the report."""
     phase = phases.PHASES[key]
-    # all that the last phase does is to remove the backup link
+    # The exit checklist only reads, but its row also has the steps that remove the backup link.
     is_writing = key == CHECKLIST.key or results.may_have_changed(report["result"], phase)
     changed = report.get("done", []) if is_writing else []
     return {
@@ -175,7 +185,7 @@ def summarize_phase(key: str, report: Report) -> PhaseRow:
 
 
 def _describe_change(row: DoneRow) -> str:
-    """Return the text of a change, with its node if it was made on only one."""
+    """Return the text of a change, with the node's name if the change was made on only one node."""
     if len(row["nodes"]) != 1:
         return row["text"]
     return format_message("change-on-node", text=row["text"], node=next(iter(row["nodes"])))

@@ -1,4 +1,4 @@
-"""What a failover or failback would do. The nodes are only asked; nothing is written."""
+"""The dry run of a failover or failback (``test=True``). It queries the nodes, and changes nothing."""
 
 from __future__ import annotations
 
@@ -22,9 +22,10 @@ from pve_corosync.run.task_wait import find_work
 
 
 def preview_failover(request: Request, backend: MasterBackend) -> Report:
-    """Return a dry run of :func:`.failover.run_failover`.
+    """Return the report of a dry run of :func:`.failover.run_failover`.
 
-    The first phase with work is shown in detail; ``changes["later"]`` has a line for each later phase.
+    The first phase that has anything to do is shown in detail. ``changes["later"]`` has one line for each
+    later phase.
     """
     reason: Report = {}
     if request.chooses_layout:
@@ -63,9 +64,9 @@ def _preview_first_phase(request: Request, backend: MasterBackend) -> Report:
 
 
 def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str, str], list[Finding]]:
-    """Return ``{phase: what it would do}`` for the phases after the links, and the findings on the names.
+    """Return ``{phase: what it would do}`` for the phases after the links, and findings on the name move.
 
-    An error among these would stop the run.
+    If one of these findings is an error, the real run would stop when it moves the node names.
     """
     observed = backend.gather_unlocked()[0]
     request = request.with_effective_layout(observed)
@@ -121,7 +122,7 @@ def _forecast_primary(run: Run, restarted: list[str]) -> tuple[str, list[Finding
 
 
 def _forecast_certificates(run: Run) -> tuple[list[str], str]:
-    """Return the nodes that would get a new certificate, and the text of the phase."""
+    """Return the nodes whose certificate would be replaced, and a description of what the phase would do."""
     layout = run.request.layout
     answers, unknown = run.ask(run.request.nodes, "pve_certs.facts")
     wanted = layout.primary_addresses

@@ -1,4 +1,4 @@
-"""Asking the nodes where the disks of guests are."""
+"""Asks the nodes where the guests' disks are, to find missing disks and their copies."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ from pve_corosync.tools.storage import Pool, Volume, drop_base, get_zpool
 
 
 class _Query:
-    """One call to some nodes, with the answers that have the promised form."""
+    """Calls a function on some nodes when it is created, and validates their answers against a schema.
+
+    ``values`` has the valid answers by node, and ``errors`` has a text for each other node.
+    """
 
     def __init__(
         self, backend: MasterBackend, nodes: Iterable[str], function: str, schema: Any, **kwargs: Any
@@ -46,9 +49,9 @@ class _Query:
 
 
 def survey_guests(backend: MasterBackend, cluster: Cluster, inventory: Inventory) -> GuestSurvey:
-    """Ask all nodes for the volumes in an inventory's pools, also those that have not joined.
+    """Ask all nodes which volumes they have on the local storages (``pools``) of an inventory.
 
-    Guests without local disks cost no call.
+    Nodes that have not joined the cluster are asked too. If no guest has a local disk, no node is called.
     """
     pools = inventory["pools"]
     if not pools:
@@ -67,9 +70,11 @@ def survey_guests(backend: MasterBackend, cluster: Cluster, inventory: Inventory
 def _find_importable(
     backend: MasterBackend, pools: Mapping[str, Pool], volumes: Mapping[str, NodeVolumes]
 ) -> tuple[dict[str, list[str]], list[str]]:
-    """Return the ZFS pools that nodes could import, and the nodes whose release cannot say.
+    """Return ``{node: ZFS pools that it could import}``, and the nodes whose release cannot report that.
 
-    If the call fails, any pool may be attached. A node with an empty mount point is asked for its release.
+    A node that lacks a ZFS storage is asked. If the call fails, all its missing pools count as importable,
+    because their disks may be attached. A node with an empty mount point is called too, but only to learn
+    whether its release is too old to check mounts.
     """
     lacking: dict[str, list[str]] = {}
     for node, storages in volumes.items():
@@ -84,7 +89,10 @@ def _find_importable(
 
 
 def add_needs(backend: MasterBackend, survey: GuestSurvey, nodes: Iterable[str]) -> GuestSurvey:
-    """Return the survey with what some nodes provide for HA's guests. Without needs, there is no call."""
+    """Return the survey with whether these nodes have the paths and volume groups that HA's guests need.
+
+    If no guest under HA needs any, no node is called.
+    """
     inventory = survey.inventory
     managed = [vmid for vmid, guest in inventory["guests"].items() if guest["ha"]]
     needs = sorted({need for vmid in managed for need in list_needs(inventory, vmid).values() if need})
@@ -97,9 +105,10 @@ def add_needs(backend: MasterBackend, survey: GuestSurvey, nodes: Iterable[str])
 
 
 def end_receives(backend: MasterBackend, node: str, vmid: str) -> tuple[bool | None, str]:
-    """Have a node end the replications into a guest's disks, without their rollback.
+    """Have a node end the replications that it is receiving for a guest, without rolling the disks back.
 
-    :returns: whether there were any, or None if the node's release cannot do that; and any other error.
+    :returns: ``(ended, error)``. ``ended`` says whether there was any such replication, and is None if the
+        call failed. ``error`` is "" on success, and also if the node's release merely lacks the function.
     """
     query = _Query(backend, [node], "pvesr.end_receives", {"ended!": [response_schemas.plain]}, guests=[vmid])
     if query.errors:
@@ -108,9 +117,11 @@ def end_receives(backend: MasterBackend, node: str, vmid: str) -> tuple[bool | N
 
 
 def add_diverged_copies(backend: MasterBackend, cluster: Cluster) -> Cluster:
-    """Return the cluster with the ``diverged_copies`` of the jobs that lack a common snapshot.
+    """Return the cluster with ``diverged_copies``, for replication jobs whose ends have no common snapshot.
 
-    :param cluster: with the facts of the exit checklist. Without such a job, there is no call.
+    If no job has failed for that reason, no node is called.
+
+    :param cluster: The cluster with the facts of the exit checklist, which include the jobs' errors.
     """
     copies = dict(row for node in cluster.answered.values() for row in _find_diverged(backend, cluster, node))
     return replace(cluster, diverged_copies=copies) if copies else cluster
@@ -136,10 +147,12 @@ def _find_diverged(
 
 
 def add_missing_disks(backend: MasterBackend, cluster: Cluster) -> Cluster:
-    """Return the cluster with its ``disk_losses``, and the facts ``missing_disks`` and ``disks_error``.
+    """Find the guests whose node lacks their disks, and return the cluster with those ``disk_losses``.
 
-    A node that reports ``disks_in_doubt`` is asked about all its guests. Any other is asked about those that
-    fail: HA recovers a guest without looking for its replica. A healthy cluster costs no call.
+    The nodes' facts ``missing_disks`` and ``disks_error`` are updated too. A reinstalled node, which reports
+    ``disks_in_doubt``, is asked about all its guests. Any other node is asked only about guests whose
+    replication or HA service fails, because HA recovers a guest without checking for its replica. On a
+    healthy cluster, no node is called.
     """
     function = "pve_guests.missing_disks"
     quorate = {name: node for name, node in cluster.answered.items() if node.quorate and node.writable}
@@ -149,7 +162,8 @@ def add_missing_disks(backend: MasterBackend, cluster: Cluster) -> Cluster:
     for name, node in quorate.items():
         if name not in doubtful and (failing := sorted(_list_failing_guests(node) - {*node.missing_disks})):
             query = _Query(backend, [name], function, response_schemas.MISSING_DISKS, guests=failing)
-            if guests := query.values.get(name):  # without an answer, the failure itself is still reported
+            # If the node does not answer, the failing job or HA service is still reported elsewhere.
+            if guests := query.values.get(name):
                 missing[name] = (node.missing_disks | guests, node.disks_error)
     for name, (guests, error) in missing.items():
         node = cluster.node(name).with_facts(missing_disks=guests, disks_error=error, disks_in_doubt=False)
@@ -166,9 +180,10 @@ def add_missing_disks(backend: MasterBackend, cluster: Cluster) -> Cluster:
 
 
 def _find_losses(backend: MasterBackend, cluster: Cluster, node: Node) -> list[DiskLoss]:
-    """Return the losses of the guests that a node has reported.
+    """Return a :class:`DiskLoss` for each guest whose disks a node has reported as missing, and still lacks.
 
-    If it does not describe them or its volumes, as with 0.7.0, that report stands in for them.
+    If the node cannot describe its guests or list its volumes, as with release 0.7.0, that data is derived
+    from its fact ``missing_disks``.
     """
     reported, volumes = _convert_missing_disks(node)
     query = _Query(backend, [node.name], "pve_guests.describe", guest_inventory.SCHEMA, node=node.name)
@@ -180,7 +195,7 @@ def _find_losses(backend: MasterBackend, cluster: Cluster, node: Node) -> list[D
 
 
 def _convert_missing_disks(node: Node) -> tuple[Inventory, NodeVolumes]:
-    """Return what a node's ``missing_disks`` say of its guests and its volumes."""
+    """Return an inventory of guests and a list of volumes, derived from a node's fact ``missing_disks``."""
     inventory = Inventory(guests={}, pools={}, is_disarmed=False)
     present: dict[str, dict[str, Volume]] = {}
     for vmid, row in node.missing_disks.items():
@@ -197,7 +212,7 @@ def _convert_missing_disks(node: Node) -> tuple[Inventory, NodeVolumes]:
 
 
 def _convert_replicas(ages: Mapping[str, float], now: float) -> NodeVolumes:
-    """Return the volumes of a node with 0.7.0, which reports only its replicas."""
+    """Return the volumes of a node with release 0.7.0, which reports only the ages of its replicas."""
     volumes: dict[str, dict[str, Volume]] = {}
     for disk, age in ages.items():
         volumes.setdefault(get_storage(disk), {})[disk] = Volume(synced=int(now - age), is_written=False)
@@ -205,9 +220,9 @@ def _convert_replicas(ages: Mapping[str, float], now: float) -> NodeVolumes:
 
 
 def _list_failing_guests(node: Node) -> set[str]:
-    """Return the node's guests whose replication fails, or whose HA service is in the state ``error``.
+    """Return the VMIDs of a node's guests whose replication fails, or whose HA state is ``error``.
 
-    Both are among the facts of the exit checklist.
+    The node must have the facts of the exit checklist, which include the jobs and HA's status.
     """
     jobs = node.exit.get("jobs") or {}
     guests = {job.partition("-")[0] for job, row in jobs.items() if row["fail_count"]}

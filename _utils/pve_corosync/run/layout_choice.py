@@ -1,8 +1,19 @@
-"""The layout of a failover whose command names none.
+"""Chooses the layout for a failover whose command names none.
 
-A cluster that has failed over, and works, stays where it is. Else it is ``degraded`` if nothing is down, or
-if that ends the outage. Otherwise it is the one that status names (``diagnosis.advice``). Only the layout is
-chosen: to skip a node or to force an error is the operator's call.
+In an outage the operator should only have to type ``corosync.failover``. But the usual layout, ``degraded``,
+may rely on the very network that has failed, or the pillar may lack it. And a command that is typed again
+must resume the earlier failover instead of starting another. The rules are, in this order:
+
+1. A cluster that has failed over, and works, keeps its layout.
+2. The usual layout is taken if no network in use is down, or if that layout ends the outage.
+3. Otherwise the run takes the layout that status recommends, which may be a derived layout.
+
+:func:`choose_layout` applies these rules to the facts. It gets status's recommendation from
+``diagnosis.advice``, and ``diagnosis.failover_choice`` ranks the candidates. :func:`choose_tested_layout`
+first has the missing measurements taken (:mod:`.survey`). After the link change, or if a network fails during
+the run, :mod:`.failover` and :mod:`.step_monitor` ask :func:`choose_next_layout` for a better layout.
+
+Only the layout is chosen here. Skipping a node or overriding an error is left to the operator.
 """
 
 from __future__ import annotations
@@ -29,18 +40,21 @@ from pve_corosync.run.survey import complete_facts
 
 @dataclass(frozen=True)
 class LayoutChoice:
-    """The chosen layout, and the sentence that says why if it is not the usual one."""
+    """The chosen layout, and a sentence for the operator if the choice needs an explanation."""
 
-    layout: str  #: "" if the usual one is the pillar's, and would only apply an edit
+    #: the layout's name. It is "" if no failover is needed, and a run to the pillar's layout would only apply
+    #: an edit of the pillar.
+    layout: str
     reason: str = ""
 
 
 def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) -> LayoutChoice:
     """Return the layout for a failover, from what is known of the networks. Pure.
 
-    :param usual: the layout to take if it works, or if no other does. The pillar may lack it.
-    :raises LayoutError: the pillar lacks it, and no failover is needed.
-    :raises RunError: a network in use is down or unstable, and no layout helps.
+    :param usual: The layout to prefer. It is also the fallback if no layout is known to help. The pillar need
+        not define it.
+    :raises LayoutError: No failover is needed, and the pillar does not define ``usual``.
+    :raises RunError: A network in use is down or unstable, and no layout helps.
     """
     diagnosis = diagnose_request(request, observed)
     networks = diagnosis.networks
@@ -64,7 +78,8 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
             variant = "redundant" if down else "failover"
             words = {"down": down}
             raise LayoutError([found("layout-unknown", variant, words=words, value=usual, allowed=allowed)])
-        return LayoutChoice(diagnosis.layout.name)  # none is known to help; the verdict says what does
+        # No layout is known to help. The verdict in the run's report tells the operator what to do.
+        return LayoutChoice(diagnosis.layout.name)
     if not layout or layout == usual:
         return LayoutChoice(usual)
     if is_served and not down:
@@ -79,26 +94,36 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
 
 
 def _find_begun_failover(request: Request, diagnosis: Diagnosis, down: list[str]) -> str:
-    """Return the layout of a failover that has restored quorum, so that the same command resumes it."""
+    """Return the layout of an earlier failover that has restored quorum, or "" if there is none.
+
+    Choosing that layout again lets a repeated command resume the failover.
+
+    :param down: The networks that are down, among those that are in use or that a failover has left.
+    """
     if diagnosis.active_layout and (down or diagnosis.layout.avoids):
         return diagnosis.active_layout
     if pin := diagnosis.position.pin:
         return pin.layout
     if diagnosis.active_layouts or diagnosis.edit or not down:
         return ""
-    return failover_choice.choose_failover(diagnosis, diagnosis.wanted).layout  # it left no record
+    # The earlier failover stopped before the nodes recorded its layout, so make its choice again.
+    return failover_choice.choose_failover(diagnosis, diagnosis.wanted).layout
 
 
 def choose_tested_layout(
     request: Request, backend: RunBackend, observed: Cluster
 ) -> tuple[LayoutChoice, Cluster]:
-    """Return the layout for a failover, and the cluster with the pings that the choice needed.
+    """Choose a failover's layout after testing the networks; return the choice and the updated cluster.
 
-    A node without quorum reports with its facts which networks answer, so the usual failover costs no call.
+    A node without quorum includes its pings in its facts. So the usual failover in an outage needs no further
+    call to the nodes.
     """
 
     def choose(cluster: Cluster) -> LayoutChoice:
-        """The locks of a dead run would refuse every layout; the link change takes them over."""
+        """Choose as if dead runs held no locks on the nodes.
+
+        Those locks would rule out every layout, although the link change can take them over.
+        """
         return choose_layout(request, drop_dead_locks(cluster, backend.finished_runs)[0])
 
     is_outage = not all(node.quorate for node in request.view(observed).members.values())
@@ -111,10 +136,14 @@ def choose_tested_layout(
 
 
 def choose_next_layout(request: Request, observed: Cluster, has_failed: bool) -> LayoutChoice | None:
-    """Return another layout if the request's leaves names or data traffic on a network that is down.
+    """Return a better layout than the request's, or None if the run should not switch.
 
-    :param observed: with fresh pings, after the link change.
-    :param has_failed: the link change has failed, perhaps because its new network did.
+    Another layout is sought if the link change has failed, or if the request's layout leaves node names,
+    migration or replication on a network that is down. A layout that needs further nodes skipped, or a
+    restart of Corosync, is never returned.
+
+    :param observed: The cluster with fresh pings, taken after the link change or one of its steps.
+    :param has_failed: Whether the link change or a later phase has failed, perhaps because a network did.
     """
     diagnosis = diagnose_request(request, observed)
     if not has_failed and failover_choice.is_sufficient(diagnosis, request.layout.name):

@@ -1,6 +1,7 @@
-"""The wait for the jobs and reboots that a stopped run has left at work on the nodes.
+"""Waits for the Salt jobs and reboots that a stopped run has left in progress on the nodes.
 
-The journals say whether there may be any, and the nodes say which. The steps that restore quorum never wait.
+The journals show whether there may be any such work, and the nodes then report what is still running. The
+steps that restore quorum never wait for it.
 """
 
 from __future__ import annotations
@@ -14,16 +15,18 @@ from pve_corosync.plan import phases
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.survey import WAIT_S
 
-#: every job whose function begins so is waited for: this project's modules, and the QDevice's installation.
+#: a job is waited for if its function has one of these prefixes: this project's modules, and the installation
+#: of the QDevice's packages.
 AWAITED_PREFIXES = ("corosync", "ha_manager.", "pmxcfs.", "pve", "pkg.install")
-#: the exceptions: replication can start at any moment, and the other two only wait for a run.
+#: jobs that are not waited for, despite their prefix. A replication can start at any moment anyway, and the
+#: last two functions are themselves only waiting for a run.
 HARMLESS_JOBS = ("pvesr.run", "pvesr.run_all", "corosync.primary_gate", "corosync.go_back")
 #: the call that returns a node's boot ID.
 BOOT_ID_CALL = ("corosync.ready_facts", {"brief": True})
-#: seconds after which nobody waits for the reboot of a node that has never stopped responding.
+#: seconds to wait for a reboot to begin. If the node still answers with its old boot ID then, the wait ends.
 BEGINS_S = 60
 PAUSE_S = 1.0
-#: a busy node may miss a call, which does not show that its work has ended.
+#: how often to call a node that does not answer. A busy node may miss a call while its job is still running.
 ATTEMPTS = 5
 
 
@@ -36,7 +39,7 @@ class SaltJob(NamedTuple):
 
 
 def await_leftovers(backend: MasterBackend, nodes: Sequence[str], leftovers: Leftovers) -> list[str]:
-    """Wait until these nodes have finished; return a description of each piece of work that has not ended."""
+    """Wait for leftover jobs and reboots on these nodes; describe those that have not ended in time."""
     unfinished = _await_jobs(backend, nodes) if leftovers.has_jobs else []
     for node, boot in leftovers.reboots.items():
         if node in nodes:
@@ -51,7 +54,10 @@ def is_awaited(function: str) -> bool:
 
 
 def _await_jobs(backend: MasterBackend, nodes: Sequence[str]) -> list[str]:
-    """Wait for the jobs that run now. Later ones, such as the checks of the watch, do not prolong that."""
+    """Wait for the jobs that are running now, and describe those that have not ended in time.
+
+    Jobs that start later, such as the checks of the watch, do not prolong the wait.
+    """
     end = backend.elapsed() + LEFTOVER_S
     jobs = _list_jobs(backend, nodes)
     if jobs:
@@ -76,7 +82,12 @@ def _describe_jobs(jobs: set[SaltJob]) -> list[str]:
 
 
 def _await_reboot(backend: MasterBackend, node: str, boot: str) -> list[str]:
-    """Wait until a node that is shutting down is back. One that is down already misleads no run."""
+    """Wait until a node that is about to reboot is back; return a description if it is not back in time.
+
+    A node that is already offline is not waited for, because a run cannot mistake it for a working node.
+
+    :param boot: The node's boot ID before the reboot.
+    """
 
     def is_over(answer: dict[str, Any]) -> bool:
         return answer["boot"] != boot or bool(answer.get("refused"))

@@ -1,4 +1,7 @@
-"""Link changes of single commands: ``corosync.apply``, and the last step after ``corosync.move_primary``."""
+"""Link changes outside a failover: ``corosync.apply``, and the removal of the backup link.
+
+``corosync.move_primary`` removes the backup link once it has moved the node names.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,7 @@ def change_links(
 ) -> Report:
     """Change the links to a layout's; the report of a successful run includes the cluster's new state.
 
-    :param arguments: the arguments of :func:`.apply.apply`.
+    :param arguments: Further keyword arguments for :func:`.apply.apply`.
     """
     progress_backend = ProgressBackend(backend, screen)
     facts = FactCache(progress_backend)
@@ -55,9 +58,11 @@ def change_links(
 
 
 def remove_backup_link(request: Request, backend: MasterBackend, names: Report) -> Report:
-    """Remove a backup link that has waited for the names; return the report of their move, with that step.
+    """Remove the backup link once the node names have moved; return the move's report with that step added.
 
-    :param names: the report of a successful ``move_primary``.
+    The report is returned unchanged if there is no backup link, or if a node still uses its old address.
+
+    :param names: The report of a successful ``move_primary``.
     """
     seen = backend.gather()
     observed = seen[0]

@@ -1,4 +1,4 @@
-"""Opening the firewall for new links and nodes, where this project manages it."""
+"""Opens the firewall for new links and new nodes, on the nodes whose firewall this project manages."""
 
 from __future__ import annotations
 
@@ -9,15 +9,16 @@ from pve_corosync.run import probe
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.run import Run
 
-#: seconds for a node: Proxmox VE's firewall takes up to 25 s to load a change, after up to 30 s for its lock.
+#: seconds to wait for a node. It may wait 30 s for a lock, and Proxmox VE's firewall then takes up to 25 s to
+#: load the change.
 TIMEOUT_S = 60.0
 
 
 def open_link_ports(run: LayoutRun, plan: Plan) -> None:
-    """Have the nodes accept the links that a plan adds. Nothing is closed, so a rollback still works.
+    """Open the nodes' firewalls for the links that a plan adds. No port is closed, so a rollback still works.
 
-    This is skipped without quorum, when each second counts. A node that fails or has an earlier release is no
-    error here: the port test that follows shows whether the packets arrive.
+    Only a planned change does this, because each second counts without quorum. It is no error here if a node
+    fails or has an earlier release. The port test that follows shows whether the packets arrive.
     """
     if plan.path != "planned":
         return
@@ -30,8 +31,12 @@ def open_link_ports(run: LayoutRun, plan: Plan) -> None:
 
 
 def open_firewall(run: Run, targets: list[Node], call: dict, text: str) -> None:
-    """Call ``pve_firewall.admit`` on nodes; if that changes any, add a row with the text to the report."""
-    # a job costs half a second, so a node that is known to have no such rules is not asked
+    """Call ``pve_firewall.admit`` on nodes, and add a row to the report if any firewall has changed.
+
+    :param call: The keyword arguments of ``pve_firewall.admit``.
+    :param text: The text of the row.
+    """
+    # A Salt job costs half a second, so skip nodes which report that this project manages no rules there.
     nodes = [node.name for node in targets if node.manages_firewall is not False]
     if not call["networks"] or not nodes:
         return

@@ -1,8 +1,9 @@
-"""The check that ends a run's wait when a network fails, because an outage outranks the run.
+"""Interrupts a run's wait for the nodes when a network fails, so that a failover is not held up.
 
-While a phase after the links waits for the nodes, one of them makes a test write every few seconds. Only if
-that fails are all nodes asked, and the diagnosis decides. The nodes finish the job that the run has
-abandoned, and the next phase waits for that, even in another run.
+While a phase after the link change waits for the nodes, one node makes a test write to /etc/pve every few
+seconds. Only if that write fails are the facts of all nodes gathered and diagnosed. If they show an outage,
+the wait raises :class:`.run.Outage`. The nodes still finish the Salt job that the run was waiting for. The
+next phase waits for that job, even if the phase belongs to another run.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ CHECK_EVERY_S = 2.0
 def run_single_phase(
     phase: Callable[..., Report], request: Request, backend: MasterBackend, **options: Any
 ) -> Report:
-    """Run a phase as a command of its own; if an outage ends it, the report names the failover."""
+    """Run a phase as a command of its own. If an outage ends the phase, the report recommends a failover."""
     monitor = OutageMonitor(request, backend)
     with monitor.watching():
         monitor.await_abandoned_jobs()
@@ -47,19 +48,25 @@ def run_single_phase(
 
 
 def observe_networks(request: Request, backend: MasterBackend) -> Observation:
-    """Return fresh facts, with the measurements that tell which network has failed."""
+    """Return fresh facts, with the measurements that show which network has failed."""
     observed, findings = backend.gather()
     request = request.with_effective_layout(observed)
     return complete_facts(request, backend, observed, Purpose.CHOICE), findings
 
 
 def find_outage(request: Request, observation: Observation) -> Outage | None:
-    """Return the outage if a network keeps nodes from writing, or the guards have given it up. Pure."""
+    """Return the outage that an observation shows, or None. Pure.
+
+    There is an outage if a failed network keeps nodes from writing to /etc/pve, or if a write guard has found
+    that the request's new network has failed. Mere congestion is no outage.
+    """
     observed = observation[0]
     request = request.with_effective_layout(observed)
     if relapses := write_guards.check_guards(request, observed):
         return Outage(relapses[0], observation)
-    if is_presumption_refuted(observed):  # a filter limits echoes, and the daemon may only stand still
+    if is_presumption_refuted(observed):
+        # An unresponsive Corosync was blamed on lost pings, but UDP tests show stable links. So a filter
+        # limits the pings, and the daemon may only have paused.
         return None
     diagnosis = diagnose_request(request, observed)
     if not diagnosis.is_split() or not (diagnosis.networks.disturbing or _is_cut(diagnosis)):
@@ -68,7 +75,7 @@ def find_outage(request: Request, observation: Observation) -> Outage | None:
     if is_congested(view):
         return None
     cut = view.select_cut(diagnosis.topology.dead())
-    # what a failover has left was down before the run
+    # Blame a newly failed network if there is one. A network that a failover has left was already down.
     new = {name: pairs for name, pairs in (cut | view.disturbing).items() if name not in view.left}
     networks = new or view.disturbing or cut
     words = {"faults": diagnosis.describe_down_networks(networks)}
@@ -76,16 +83,22 @@ def find_outage(request: Request, observation: Observation) -> Outage | None:
 
 
 def _is_cut(diagnosis: Diagnosis) -> bool:
-    """Return whether two running daemons have no link left, and it is not merely late after a short flap."""
+    """Return whether two running Corosync daemons have no link left, and are really cut off.
+
+    After a short flap, a link takes a moment to reconnect. So a node must also have lost quorum, or get no
+    reply to its test packets from a member.
+    """
     if all(diagnosis.topology.connected.values()):
         return False
     return bool(diagnosis.list_inquorate()) or any(map(writes.list_unheard_members, diagnosis.nodes.values()))
 
 
 class OutageMonitor:
-    """The check for an outage during one phase.
+    """Checks for an outage while one phase waits for the nodes.
 
-    :param members: the nodes that run Corosync, if that is known. Any other node's write proves nothing.
+    :param members: The nodes that run Corosync, if the caller knows them. Only these make the test writes,
+        because a write on any other node proves nothing about the network. By default, all nodes of the
+        request do.
     """
 
     def __init__(self, request: Request, backend: MasterBackend, members: Collection[str] = ()):
@@ -93,28 +106,31 @@ class OutageMonitor:
         self.backend = backend
         #: the outage that has ended the phase, if any.
         self.outage: Outage | None = None
-        #: the nodes that take turns to write.
+        #: the nodes that take turns to make the test write.
         self._writers = [name for name in request.nodes if name in members] or list(request.nodes)
         self._turns = itertools.count()
         self._due = backend.elapsed() + CHECK_EVERY_S
 
     @contextlib.contextmanager
     def watching(self) -> Iterator[None]:
-        """Make every wait for the nodes in this block raise :class:`Outage` once there is one."""
+        """Make every wait for the nodes in this block raise :class:`Outage` as soon as an outage is found."""
         with self.backend.while_waiting(self._check):
             yield
 
     def await_abandoned_jobs(self) -> bool:
-        """Wait for what a stopped run has left at work on the nodes; return whether there may be anything."""
+        """Wait for the Salt jobs and reboots that a stopped run has left in progress on the nodes.
+
+        :returns: Whether the journals show that there may have been any such job or reboot.
+        """
         leftovers = self.backend.read_leftovers()
-        with contextlib.suppress(Outage):  # the phase's first wait raises it again
+        with contextlib.suppress(Outage):  # the phase's first wait raises the Outage again
             await_leftovers(self.backend, self.request.nodes, leftovers)
         return bool(leftovers)
 
     def _check(self, awaited: Collection[str]) -> None:
-        """Test for an outage if that is due.
+        """Raise :class:`Outage` if there is an outage; test at most every :data:`CHECK_EVERY_S` seconds.
 
-        :param awaited: the minions whose answers are missing.
+        :param awaited: The minions whose answers the run is still waiting for.
         """
         if not self.outage and self.backend.elapsed() >= self._due:
             with self.backend.while_waiting(lambda _awaited: None):
@@ -125,9 +141,11 @@ class OutageMonitor:
             raise self.outage
 
     def _can_write(self, awaited: Collection[str]) -> bool:
-        """Return whether a test write passes. One node is enough: every member must confirm it.
+        """Return whether a test write to /etc/pve succeeds on the node whose turn it is.
 
-        A node that is at work alone is not asked, as it may be restarting its pve-cluster.
+        One node is enough, because every member must confirm a write. If the run waits for exactly one node,
+        that node is not asked, because it may be restarting pve-cluster. If no other node is left to ask, the
+        result is True.
         """
         writers = [name for name in self._writers if {self.request.minions[name]} != {*awaited}]
         if not writers:

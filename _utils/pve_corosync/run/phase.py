@@ -1,7 +1,7 @@
-"""The frame of the phases that follow the links: node names, certificates, services and replication.
+"""What the phases after the link change share: node names, certificates, services and replication.
 
-Each phase is called with a request and a backend, and returns its report; each can be run again
-at any time, and does only what is still to do.
+Each phase is called with a request and a backend, and returns its report. A phase can be repeated at any
+time, and then does only the work that remains.
 """
 
 from __future__ import annotations
@@ -28,7 +28,10 @@ from pve_corosync.verification import checklist
 
 
 class Phase(Run):
-    """One phase while it is carried out; ``do`` is the function of the runner."""
+    """The state of one phase while it runs.
+
+    :param do: The name of the runner function that runs this phase, such as ``move_primary``.
+    """
 
     tells_released = True
 
@@ -42,7 +45,11 @@ class Phase(Run):
         self.freed = ""
 
     def gather(self) -> tuple[Cluster, list[Finding]]:
-        """Extend ``Run.gather``: without a master, a phase changes only the node that runs it."""
+        """Extend ``Run.gather`` with errors on nodes of another cluster, and on a fired write guard.
+
+        In a masterless run, this also narrows the request to the local node, because a phase changes only
+        that node.
+        """
         observed, findings = super().gather()
         if console := self.request.console:
             self.request = self.request.without_nodes(set(self.request.nodes) - {console.node})
@@ -51,7 +58,7 @@ class Phase(Run):
         )
 
     def skip_unmounted(self, cluster: Cluster) -> list[str]:
-        """Go on without the nodes that have no ``/etc/pve``, and return them; the report names them."""
+        """Drop the nodes without a working ``/etc/pve`` from the request, warn of them, and return them."""
         cluster = self.request.view(cluster)
         shut = phases.without_etc_pve(cluster)
         self.request = self.request.without_nodes(shut)
@@ -59,7 +66,7 @@ class Phase(Run):
         return shut
 
     def do(self, text: str, nodes: Any, function: str, *args: Any, **more: Any) -> tuple[dict, dict]:
-        """Do what ``Run.do`` does; what went wrong is a finding, too."""
+        """Extend ``Run.do``: also add a finding to the report for each node on which the call failed."""
         good, bad = super().do(text, nodes, function, *args, **more)
         for node, error in bad.items():
             data = {"node": node, "function": function, "error": error}
@@ -67,21 +74,28 @@ class Phase(Run):
         return good, bad
 
     def mark_unchanged(self) -> None:
-        """Note in the report that what was done last changed nothing."""
+        """Mark the latest action in the report as one that changed nothing."""
         self.report["done"][-1]["changed"] = False
 
     def free_replication(self, observed: Cluster, on_any_network: bool = False) -> None:
-        """End the replications that hang on a network which was left; the summary will name them."""
+        """End the replications that hang on a network no longer in use, and note them for the summary.
+
+        :param on_any_network: Whether to also end those that hang on the network that replication uses now.
+        """
         self.freed = free_replication(self, observed, on_any_network)
 
     def add_problems(self, findings: list[Finding]) -> bool:
-        """Add findings to the report, and tell whether one is an error that is not forced."""
+        """Add findings to the report, and return whether any is an error that ``force`` does not override."""
         self.add_findings(*findings)
         return bool(errors(findings, self.request.force))
 
 
 def phase(work: Callable[..., Result]) -> Callable[..., Report]:
-    """Make a phase of a function that gets the :class:`Phase`, and returns the result."""
+    """Decorate a failover phase: journal it, and turn its result into a report.
+
+    Write the function as ``work(run: Phase, **options) -> Result``. Call it as
+    ``work(request, backend, **options)``. If the phase fails, its report has the command that repeats it.
+    """
 
     @functools.wraps(work)
     def carry_out(request: Request, backend: RunBackend, **how: Any) -> Report:

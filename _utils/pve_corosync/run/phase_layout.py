@@ -1,4 +1,4 @@
-"""The layout of a phase whose command names none: the pillar's if that can work, else the active one."""
+"""Chooses the layout for a single phase, such as ``corosync.move_primary``, whose command names none."""
 
 from __future__ import annotations
 
@@ -10,7 +10,14 @@ from pve_corosync.verification.acceptance import check_layout
 
 
 def select_phase_layout(request: Request, backend: MasterBackend, moves_names: bool) -> Request:
-    """Return a request for the pillar's layout as it is, or for the active layout."""
+    """Return the request unchanged if the phase can work for the pillar's layout, else for the active layout.
+
+    The node names can move to the pillar's layout once its links are running. Any other phase can use the
+    pillar's layout once the names are on its primary network.
+
+    :param request: The request for the pillar's layout.
+    :param moves_names: Whether the phase is the one that moves the node names.
+    """
     observed = backend.gather()[0]
     active = select_active_layout(request, observed)
     if active.layout.name == request.layout.name:

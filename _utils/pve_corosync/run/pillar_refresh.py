@@ -1,7 +1,7 @@
-"""Bringing the nodes' pillar up to date from the master, and comparing the two.
+"""Refreshes the nodes' copies of the pillar from the master, and finds copies that would undo a run.
 
-A node goes by its own copy in highstate, in the beacon, without a master, and when the master's pillar does
-not compile or is invalid.
+A node uses its own copy in highstate, in the beacon and in a masterless run. The nodes' copies are also used
+when the master's pillar does not compile or is invalid.
 """
 
 from __future__ import annotations
@@ -22,9 +22,12 @@ TIMEOUT_S = 20.0
 
 
 def refresh_pillars(run: Run) -> Cluster | None:
-    """Refresh the nodes that the run's report lists with another pillar; return the cluster if there are any.
+    """Refresh the pillar on the nodes that the run's report lists under ``pillar-differs``.
 
-    It takes seconds, so call it only while the cluster has quorum. A node that fails keeps its finding.
+    The refresh takes seconds, so call this only while the cluster has quorum. The finding stays in the report
+    for each node whose pillar still differs.
+
+    :returns: The cluster with new facts, or None if no node needed a refresh.
     """
     nodes = _list_differing(run.report["findings"])
     if not nodes:
@@ -40,32 +43,43 @@ def refresh_pillars(run: Run) -> Cluster | None:
 def preview_refresh(
     request: Request, backend: MasterBackend, observed: Cluster, findings: list[Finding]
 ) -> list[Finding]:
-    """Return the findings for a preview of :func:`check_before_change`, which refreshes nothing."""
+    """Return the findings as a dry run shows them: what :func:`check_before_change` would find.
+
+    No pillar is refreshed. ``pillar-differs`` is replaced by the predicted conflict, or else reworded for a
+    dry run.
+    """
     if (conflict := predict_conflict(request, backend, findings)) and can_wait(request, backend, observed):
         return [*conflict, *(item for item in findings if item["code"] != CODE)]
     return [found(CODE, "preview", **item["data"]) if item["code"] == CODE else item for item in findings]
 
 
 def predict_conflict(request: Request, backend: MasterBackend, findings: list[Finding]) -> list[Finding]:
-    """Return what :func:`find_conflict` would, from the pillars that the master compiles for the nodes."""
+    """Predict the result of :func:`find_conflict` without a refresh, by compiling the nodes' pillars here."""
     return check_copies(request, {name: backend.compile_pillar(name) for name in _list_differing(findings)})
 
 
 def check_before_change(run: Run, observed: Cluster) -> list[Finding]:
-    """Return :func:`find_conflict` for a change of the layout, unless that cannot wait."""
+    """Return the errors of :func:`find_conflict` before a layout change; an urgent change skips the check."""
     is_due = _list_differing(run.report["findings"]) and can_wait(run.request, run.backend, observed)
     return find_conflict(run) if is_due else []
 
 
 def can_wait(request: Request, backend: RunBackend, observed: Cluster) -> bool:
-    """Return whether a run can wait for the pillar to be corrected, by all that the nodes can measure."""
+    """Return whether a run can wait for the pillar to be corrected, because it is not urgent.
+
+    Missing measurements of the networks are taken first, since they may reveal an outage.
+    """
     return not (
         is_urgent(request, observed) or is_urgent(request, complete_facts(request, backend, observed))
     )
 
 
 def find_conflict(run: Run) -> list[Finding]:
-    """Refresh the nodes, and return the error on those whose pillar would still undo the run, or may."""
+    """Refresh the nodes' differing pillars, and return errors for the nodes whose pillar would undo the run.
+
+    Such a node's next highstate would revert the change. A node whose differing pillar cannot be read gets an
+    error too.
+    """
     observed = refresh_pillars(run)
     differing = _list_differing(run.report["findings"])
     nodes = [name for name in differing if observed and observed.answered[name].pillar]

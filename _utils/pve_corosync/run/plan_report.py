@@ -32,7 +32,7 @@ def describe_request(request: Request) -> Report:
 def describe_plan(request: Request, plan: Plan, observed: Cluster, diff: bool = False) -> Report:
     """Return the report of a plan.
 
-    :param diff: include the diff of each file.
+    :param diff: Whether to include the diff of each file.
     """
     report = describe_request(request) | {
         "findings": plan.findings,
@@ -82,7 +82,8 @@ def _summarize(plan: Plan, observed: Cluster, nodes: list[str]) -> str:
 def _describe_quorum_loss(plan: Plan, observed: Cluster, nodes: list[str]) -> str:
     """Return the effect of a plan on quorum, as text.
 
-    For some seconds after a network fails its nodes still have quorum, and lose it in the middle of the run.
+    Nodes keep their quorum for some seconds after a network has failed, and then lose it in the middle of the
+    run. The text therefore also warns of a loss that is still to come.
     """
     lasting = quorum_history.find_stably_quorate(observed, plan.partitions)
     restoring_step = next((step.number for step in plan.steps if step.wait.quorate), None)

@@ -25,16 +25,17 @@ def plan_request(
 ) -> Plan:
     """Return the plan that takes a cluster to the requested layout.
 
-    Within a run, call ``LayoutRun.make_plan``: a run on a node overrides it.
+    Within a run, call ``LayoutRun.make_plan`` instead, because a masterless run overrides that method.
 
-    :param findings: findings about the nodes' responses; they are added to the plan's own.
+    :param findings: Findings about the nodes' responses, to be added to the plan's findings.
     """
     cluster = observed.toward(request.layout, request.skip, request.strategy)
     cluster = replace(cluster, is_rollback=request.is_rollback)
     plan = planner.plan(
         cluster, request.force, request.config.fast_ping, request.restart_all, escape, request.backup
     )
-    # not among the planner's rules, by which a console still chooses the layout for its local step
+    # This check is kept out of the planner's rules, because a masterless run uses those rules to choose the
+    # layout for the change of its local file.
     stalling = check_skipped_members(cluster) if plan.steps and request.strategy == "live" else ()
     if plan.steps and (guard := find_opposing_guard(observed, plan.steps[-1].conf)):
         findings = [make_failure_finding(guard), *findings]
@@ -47,10 +48,12 @@ def plan_request(
 
 
 def select_active_layout(request: Request, observed: Cluster, active: list[str] | None = None) -> Request:
-    """Return the request for the current layout, for a command that names none.
+    """Return the request with the cluster's current layout, for a command that names no layout.
 
-    :param active: the names of the layouts that match what the nodes run, if the caller knows better.
-    :raises RunError: no layout is active, and a restart would move the cluster to the pillar's by surprise.
+    :param active: The names of the layouts that match the running links, if the caller knows them better than
+        ``observed`` shows.
+    :raises RunError: The request is for a restart, and no layout is active. The restart would unexpectedly
+        move the cluster to the pillar's layout.
     """
     request = request.with_base(observed)
     position = locate(observed, request.config.layouts)

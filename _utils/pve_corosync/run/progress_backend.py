@@ -1,4 +1,4 @@
-"""The backend of a run in phases, which passes the run's progress to a screen."""
+"""A wrapper for the backend of a run with several phases, which shows the run's progress on a screen."""
 
 from __future__ import annotations
 
@@ -31,8 +31,9 @@ class ProgressBackend:
         self.is_first_phase = True
         #: the layout to which the current phase is rolling back.
         self.rollback_layout = ""
-        #: whether no node had quorum at first; seconds until quorum returned and /etc/pve was writable.
+        #: whether no node had quorum when the latest plan was made.
         self.quorum_lost = False
+        #: seconds from the start of the command until quorum returned, and until /etc/pve was writable.
         self.quorum_after_s = self.writable_after_s = 0.0
 
     def __getattr__(self, name: str) -> Any:
@@ -46,9 +47,11 @@ class ProgressBackend:
         self.screen.begin_phase(title)
 
     def end_phase(self, report: Report) -> Report:
-        """Show the result of a phase, and return its report with a summary that fits the screen.
+        """Show the result of a phase, and return its report.
 
-        The screen has shown quorum's return. It counts from Enter, and so does the first phase.
+        The summary of a successful link change is rewritten without the time at which quorum returned,
+        because the screen has already shown that time. The screen counts from the start of the command, so
+        the duration of the first phase does too.
         """
         if report["result"] == "reached":
             seconds = {"verified": self.screen.elapsed() if self.is_first_phase else self.elapsed()}
@@ -97,7 +100,7 @@ class ProgressBackend:
         if lost and not self.quorum_after_s and outcome["seen"].get("quorate") is True:
             self.quorum_after_s = self.screen.elapsed()
             self.screen.show_quorum_back()
-        # rely on a step's write test: the mode bits show writable some seconds too early
+        # Rely on the step's test write. The mode bits of /etc/pve show it as writable some seconds too early.
         if "writable" in outcome["seconds"] and self.quorum_after_s and not self.writable_after_s:
             self.writable_after_s = self.screen.elapsed()
             self.screen.show_writable()

@@ -1,4 +1,4 @@
-"""Failover rehearsal: tests on all nodes what status cannot know, and changes nothing."""
+"""The failover rehearsal, ``corosync.probe``: tests what status cannot see, and changes no configuration."""
 
 from __future__ import annotations
 
@@ -31,17 +31,21 @@ Row = TypeVar("Row")
 
 @phase
 def probe(run: Phase, needs_failover: bool = False) -> Result:
-    """Test a layout's prerequisites: the ports of the links that it or its steps add, the files of the steps,
-    and SSH over its primary network.
+    """Test whether a change to the request's layout would work, without making the change.
 
-    :param needs_failover: with nothing to test, fail unless the cluster survives the loss of any one network.
+    This tests the ports of the links that the layout or its steps add, the corosync.conf of each step, and
+    SSH over the layout's primary network.
+
+    :param needs_failover: Whether the caller rehearses the cluster's failovers. If the layout is active and
+        has no link to test, the probe then fails unless the cluster would survive the loss of any one
+        network.
     """
     observed, findings = run.gather()
     if run.refused(findings):
         return "refused"
     request = run.request
     layout = request.layout
-    if may_hide_loss(request, observed):  # the links that run already are in no test of the ports
+    if may_hide_loss(request, observed):  # the port test leaves out running links, so measure their loss here
         observed = complete_facts(request, run.backend, observed, Purpose.CHANGE)
     plan = plan_request(request, observed)
     run.add_findings(
@@ -62,7 +66,8 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
         return run.ends("already", format_message("test-links/none"))
 
     result = _test_ports(run, links, observed)
-    if run.report.get("untested"):  # as if a node does not run a link that the others have
+    if run.report.get("untested"):
+        # The plan's errors may explain why, for example if one node does not run a link that the others have.
         run.add_findings(*errors(plan.findings, request.force))
     if result == "done":
         result = _test_nodes(run, plan, observed)
@@ -77,7 +82,8 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
             run.report["next"] = [format_message("firewall/pending", command=highstate.line)]
     if result == "failed" and (down := _find_outage(run, observed)):
         run.backend.write_journal(journal.INCONCLUSIVE, down=sorted(down))
-    elif not active and layout.name != request.config.default_layout:  # the metrics are about a failover
+    elif not active and layout.name != request.config.default_layout:
+        # Store the result on the nodes for their metrics, which cover only rehearsals of a failover.
         run.give_back(request.nodes, rehearsed={"layout": layout.name, "ok": result == "done"})
     return result
 
@@ -85,7 +91,8 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
 def probe_failovers(request: Request, backend: MasterBackend) -> Report:
     """Rehearse each failover that the loss of one network, or of all links, would need; return one report.
 
-    It stops at the first that fails, so that this result is the last one in the nodes' metrics.
+    The rehearsals stop at the first failure. The nodes' metrics show only the latest result, and a later
+    success must not hide that failure.
     """
     names = _choose_layouts(request, backend.gather()[0])
     reports = []
@@ -100,10 +107,11 @@ def probe_failovers(request: Request, backend: MasterBackend) -> Report:
 
 
 def _choose_layouts(request: Request, observed: Cluster) -> list[str]:
-    """Return the layouts to rehearse.
+    """Return the names of the layouts to rehearse: normally those of the possible failovers.
 
-    The pillar's layout is the only one if it is not active or has a link that is down, because the next
-    change is then a failback or an edit, and if no outage needs a failover.
+    If the pillar's layout is not active or has a link that is down, only that layout is rehearsed, because
+    the next change is then a failback or an edit. The pillar's layout is also the result if no outage would
+    need a failover.
     """
     request = request.with_effective_layout(observed)
     configured = request.layout.name
@@ -116,7 +124,7 @@ def _choose_layouts(request: Request, observed: Cluster) -> list[str]:
 
 
 def _merge_reports(reports: list[Report]) -> Report:
-    """Return the report of rehearsals that all passed."""
+    """Merge the reports of several successful rehearsals into one."""
     names = [report["layout"] for report in reports]
     merged = reports[0] | {"layouts": names, "seconds": reports[-1]["seconds"]}
     for report in reports[1:]:
@@ -135,7 +143,11 @@ def _merge_reports(reports: list[Report]) -> Report:
 
 
 def _list_tested(run: Phase, links: dict[str, LinkTest], plan: Plan) -> Tested:
-    """Return what has passed. A link on a network that is down may have failed without failing the layout."""
+    """Return the ports, the number of files and the SSH network that have passed the rehearsal.
+
+    A link whose packets did not arrive is left out. Such a link, on a network that is down, need not fail the
+    rehearsal.
+    """
     closed = {way["link"] for way in run.report.get("ways", ()) if not way["arrives"]}
     ports = [
         format_message("port-on", port=link.port, network=link.network)
@@ -165,9 +177,11 @@ def _is_active(request: Request, observed: Cluster) -> bool:
 
 
 def _find_outage(run: Phase, observed: Cluster) -> dict[str, list[Pair]]:
-    """Return ``{network: pairs}`` of the tested layout's networks that are down. It pings where it must.
+    """Return ``{network: pairs of nodes that it does not connect}`` for the tested layout's networks.
 
-    Only the networks of the pillar's layout count, because a rehearsal exists to report a spare that fails.
+    Networks of unknown state are pinged first. Only networks that the pillar's layout uses too are
+    considered. A spare network that is down is no outage, but exactly the failure that a rehearsal must
+    report.
     """
     request = run.request
     in_use = request.layout.used_networks & request.config.get_layout().used_networks
@@ -192,9 +206,12 @@ def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Re
 
 
 def _check_ssh(run: Phase, observed: Cluster, addresses: dict[str, str], staged: dict) -> list[Finding]:
-    """Return the findings on SSH. If the primary network is down, the network is blamed and not the port.
+    """Return the findings on failed SSH connections between the nodes.
 
-    :param staged: ``{node: its result of the rehearsal}``.
+    If the primary network is down between two nodes, the finding blames the network and not the SSH port.
+
+    :param addresses: ``{node: address}`` on the layout's primary network.
+    :param staged: ``{node: its result of corosync.stage}``, whose key ``ssh`` has the error for each peer.
     """
     layout = run.request.layout
     has_failed = any(any((row.get("ssh") or {}).values()) for row in staged.values())
@@ -217,7 +234,10 @@ def _check_ssh(run: Phase, observed: Cluster, addresses: dict[str, str], staged:
 
 
 def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
-    """Test the files and SSH on all nodes, then check the diagnosis of the next outage."""
+    """Test the steps' files and SSH on all nodes, and return the result of the rehearsal.
+
+    The rehearsal also fails if status predicts that no failover would work in the next outage.
+    """
     addresses = phases.wanted_primary(run.request.layout, run.request.excluded)
     run.backend.report_progress(format_message("rehearse"))
     staged, problems = run.stage(plan.steps, run.request.nodes, rehearsal=addresses)

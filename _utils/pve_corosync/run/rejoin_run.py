@@ -1,7 +1,7 @@
-"""The run by which the watch brings back a node that it has skipped.
+"""The run by which the watch rejoins a node that one of its failovers has skipped.
 
-The node does the work, as for ``salt NODE corosync.apply rejoin=True``. The master waits for it, and stops
-waiting if a network fails between the others.
+The node does the work, as for ``salt NODE corosync.apply rejoin=True``. The master waits for the node, and
+stops waiting if a network fails between the other nodes.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.outage_monitor import OutageMonitor
 from pve_corosync.run.run import Run
 
-#: seconds for the node's run, which asks its peers over ssh before and after the start.
+#: seconds to wait for the node's run, which queries its peers over SSH before and after it starts Corosync.
 TIMEOUT_S = 120
 _REPORT = {
     "summary!": response_schemas.text,
@@ -32,7 +32,8 @@ _REPORT = {
 class RejoinRun(Run):
     """The rejoin of one node.
 
-    :param request: for the active layout; it skips all nodes without quorum.
+    :param request: A request for the active layout that skips all nodes without quorum.
+    :param node: The node to rejoin.
     """
 
     does = "apply"
@@ -45,7 +46,8 @@ class RejoinRun(Run):
     def execute(self, members: Collection[str], **about: Any) -> Report:
         """Have the node rejoin, and return the report.
 
-        :param members: the nodes with quorum. :param about: more for the first line of the journal.
+        :param members: The nodes that have quorum. They make the test writes that detect an outage.
+        :param about: Extra fields for the first line of the journal.
         """
         monitor = OutageMonitor(self.request, self.backend, members)
         with self.recorded(phase=REJOIN_PHASE, **about), monitor.watching():
@@ -60,7 +62,7 @@ class RejoinRun(Run):
         return self.ends("failed", failure["text"], failure)
 
     def _explain(self, answers: dict[str, dict]) -> str:
-        """Return what the node has reported of a rejoin that had no effect."""
+        """Return why the rejoin has failed, from the node's report or else from Salt's error."""
         report = response_schemas.checked(answers.get(self.node, {}).get("return"), _REPORT)[0]
         if not report:
             return phases.values([self.node], answers)[1].get(self.node, "")

@@ -1,4 +1,4 @@
-"""The phase that runs the replication jobs, and checks where their data went."""
+"""The phase that runs the replication jobs, and checks that they connect to the layout's addresses."""
 
 from __future__ import annotations
 
@@ -17,11 +17,12 @@ from pve_corosync.verification.repairs import describe_failed_job
 
 @phase
 def replicate(run: Phase, timeout: float | None = None, is_asked: bool = True) -> Result:
-    """Run every replication job of the cluster, with the proof of where its data went.
+    """Run every replication job of the cluster, and verify the address to which each job connects.
 
-    :param timeout: seconds to wait for one job; default the setting ``replication_timeout``.
-    :param is_asked: the operator asked for this phase by name. Otherwise no job is started on Corosync's last
-        link while HA is armed, and a job that is broken by itself is only a warning.
+    :param timeout: The seconds to wait for one job. The default is the setting ``replication_timeout``.
+    :param is_asked: Whether the operator has called this phase directly, and not as part of a failover. In a
+        failover, no job is started while HA is armed and replication shares the network of Corosync's last
+        working link. A job that fails for a reason other than the network is then only a warning.
     """
     settings = run.settings
     timeout = settings["replication_timeout"] if timeout is None else timeout
@@ -57,7 +58,10 @@ def replicate(run: Phase, timeout: float | None = None, is_asked: bool = True) -
 
 
 def list_jobs(run: Run) -> tuple[list[str], dict[str, str]]:
-    """Return the enabled replication jobs to the run's nodes, and ``{node: error}`` if they are not known."""
+    """Return the enabled replication jobs whose target is a node of the run, and the errors of the query.
+
+    :returns: ``(job IDs, {node: error})``. The second item is empty if the jobs could be listed.
+    """
     nodes = run.request.nodes
     answers, unknown = run.ask(nodes[:1], "pvesr.list")  # every node lists the jobs of the whole cluster
     jobs = []
@@ -74,7 +78,10 @@ def _job_in_words(job: dict) -> str:
 
 
 def _of_jobs(run: Phase, node: str, jobs: dict, is_asked: bool) -> list[Finding]:
-    """Return the findings on the jobs of one node: failed, still running, or gone another way."""
+    """Return findings on one node's jobs that have failed, are still running, or used the wrong address.
+
+    :param jobs: The node's result of ``pvesr.run_all``.
+    """
     request = run.request
     minion = run.request.minions[node]
     findings = []

@@ -1,4 +1,4 @@
-"""The command lines that repeat a request, in the form that works where the operator made it. Pure."""
+"""Builds the command lines that repeat a request, for the master or for a node's console. Pure."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pve_corosync.plan.request import Request
 
 
 def format_call(request: Request, function: str) -> str:
-    """Return a function with the request's arguments, but without the program that calls it."""
+    """Return a function's name and the request's arguments, without ``salt-run`` or ``salt-call``."""
     purpose = request.purpose if function == "apply" else {}
     return commands.call(function, request.layout.name, **request.options, **purpose)
 
@@ -31,7 +31,8 @@ def format_master_command(request: Request) -> str:
 def suggest_command(request: Request, observed: Cluster) -> str:
     """Return the command line that executes the request's plan.
 
-    It is ``corosync.apply`` on a node, which changes only links, and after a pillar edit of only links.
+    On a node's console, and for a pillar edit that affects only links, the command is ``corosync.apply``,
+    which changes only the links. Otherwise it is the master's command that also runs the later phases.
     """
     if request.console or _is_link_edit(request, observed):
         return format_command(request, "apply")

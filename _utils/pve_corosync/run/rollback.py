@@ -1,7 +1,27 @@
-"""Rollback of a run to the configuration that ran before, if it costs quorum or writes, or is unconfirmed.
+"""The rollback: a run restores the previous configuration if its change has done harm, or is not confirmed.
 
-The master rolls back if it can (:meth:`Rollback.carry_out`). The nodes prepare the rollback too, in case the
-master is lost or no confirmation arrives.
+A change of the links can cost quorum, and the network that takes over can fail during the change. The cluster
+is then worse off than before, and the master may no longer reach the nodes. So before its first step, a run
+works out which configuration it would restore (``plan.rollback_target``), and gives that *target* to the
+nodes as well. A rollback does not replay the steps in reverse. It is an ordinary run to the target, which is
+planned from the current facts (:func:`build_rollback_request`).
+
+Four things can start a rollback:
+
+1. The link change fails, and nodes have lost quorum or the new network does not pass writes. :mod:`.apply`
+   asks :attr:`Rollback.is_due`, and then restores the links with :meth:`Rollback.carry_out`. A masterless run
+   calls ``carry_out`` from ``masterless.layout_change``.
+2. The new network fails in a later phase, when the node names may have moved too. The loop in
+   :mod:`.failover` then restores links, names, certificates and services. The :class:`Rollback` of the link
+   change is gone by then, so the loop reads the target from a write guard's record (:mod:`.write_guards`).
+3. The master is lost during the link change, or the operator does not confirm the change in time
+   (:mod:`.confirm`). Each node has armed a rollback timer for this, from :meth:`Rollback.describe_for_nodes`.
+   When the timer fires, ``masterless.rollback_timer`` asks :func:`decide_rollback`, and rolls the node back.
+4. A node's write guard (``node.write_guard``) finds that the new network has failed, and no run rolls back in
+   time. The guard then makes the node's rollback timer fire at once.
+
+A run that has been rolled back still counts as failed, because it has not reached its layout.
+:func:`describe_rollback` adds the outcome of the rollback to that run's report.
 """
 
 from __future__ import annotations
@@ -30,28 +50,38 @@ from pve_corosync.run.layout_run import LayoutRun, make_not_ready_finding
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.verification import quorum_history, step_effects
 
-#: seconds beyond the runner's time limit for one step, after which a node considers the runner dead.
+#: a node considers the master lost only this many seconds after the master's time limit for a step.
 RESERVE_S = 10.0
 
 AnyRequest = TypeVar("AnyRequest", bound=Request)
 
 
 class Rollback:
-    """The rollback of one run; its properties are known once the run has its first plan.
+    """Decides whether one link change must be rolled back and to which target, and runs that rollback.
 
-    :param wanted: roll back if nodes lose quorum in the run, or its test writes stall.
-    :param confirm: seconds allowed for confirmation after the last step; 0 if none is required.
+    Read the properties only after the run has made its first plan. They depend on the state of the cluster
+    before the change, which the run saves at that moment.
+
+    :param run: The link change that may have to be undone.
+    :param wanted: Whether to roll back if the change costs quorum or stalls writes. It is False for
+        ``corosync.apply back=False``, and for a run that is itself a rollback.
+    :param confirm: The seconds that the operator has to confirm the change after its last step, or 0 if no
+        confirmation is required.
     """
 
     def __init__(self, run: LayoutRun, wanted: bool = True, confirm: float = 0):
         self.run = run
         self.wanted = wanted
         self.confirm = confirm
-        self.has_steps_to_undo = False  #: whether the first step has begun
+        self.has_steps_to_undo = False  #: whether the run has begun its first step
 
     @cached_property
     def is_needed(self) -> bool:
-        """Whether the run awaits a confirmation, or its change could cost quorum."""
+        """Whether a rollback must be prepared before the first step.
+
+        That is the case if the change requires a confirmation. It is also the case if a rollback is wanted,
+        some node has quorum to lose, and the requested layout does not run yet.
+        """
         run = self.run
         if self.confirm:
             return True
@@ -60,7 +90,11 @@ class Rollback:
 
     @cached_property
     def target(self) -> RollbackTarget | None:
-        """What to roll back to; None if no rollback is needed or possible."""
+        """The configuration to restore; None if no rollback is needed, or no layout can describe it.
+
+        A run may continue a change that an earlier run or phase has begun. The links that run now are then
+        not the original ones, so the target stored by the write guards of that change takes precedence.
+        """
         request = self.run.request
         guard = write_guards.find_guard(request, self.run.before) if self.wanted else {}
         if origin := write_guards.read_target(guard):  # this run continues a change
@@ -70,7 +104,11 @@ class Rollback:
         return find_rollback_target(request.config, request.view(self.run.before), self.run.layouts_before)
 
     def check_target(self, plan: Plan) -> list[Finding]:
-        """Return a finding if a planned change has no rollback; it is an error if the run has ``confirm``."""
+        """Return a finding if a rollback is needed but has no target.
+
+        The finding is an error if the change requires a confirmation, and a warning for any other planned
+        change. A failover in an outage gets no finding.
+        """
         if self.target or not self.is_needed:
             return []
         if self.confirm:
@@ -79,7 +117,10 @@ class Rollback:
         return [found("back-not-ready", "unarmed")] if plan.path == "planned" else []
 
     def find_lost_quorum(self) -> list[str]:
-        """Return the nodes that had quorum before the run and have none now."""
+        """Return the nodes that had quorum before the run and report none now.
+
+        The list is empty if no rollback is wanted, or if the run has not touched any node.
+        """
         run = self.run
         if not (self.wanted and run.touched):
             return []
@@ -87,12 +128,16 @@ class Rollback:
 
     @property
     def has_stalled(self) -> bool:
-        """Whether the run stopped because writes hung on the link that had taken over the traffic."""
+        """Whether a step failed because writes to /etc/pve hung after a new link had taken over."""
         return any(step_effects.has_stalled(done.failed) for done in self.run.rounds)
 
     @property
     def has_hurt_writes(self) -> bool:
-        """Whether writes hung, or the network that has taken over the traffic is down or unstable now."""
+        """Whether the network to which the change has moved Corosync's traffic has failed.
+
+        It has failed if a step's writes hung, if a write guard or the facts show the guarded network as
+        failed, or if Corosync sends on an unstable path of a network that a step has tested with writes.
+        """
         run = self.run
         guard = write_guards.find_guard(run.request, run.before)
         if self.has_stalled or write_guards.has_guarded_network_failed(run.request, run.observed, guard):
@@ -104,20 +149,23 @@ class Rollback:
 
     @property
     def is_due(self) -> bool:
-        """Whether a run that has failed must be rolled back.
+        """Whether the failed run must be rolled back, because it has cost quorum or its network has failed.
 
-        A node that is lost explains hanging writes and lost quorum, and could not rejoin a newer version.
+        There is no rollback if a node has gone offline during the run. The missing node explains hanging
+        writes and lost quorum. A rollback would also raise ``config_version``, and that node could not rejoin
+        with its older file.
         """
         if not self.wanted or self.run.list_lost_nodes():
             return False
         return self.has_hurt_writes or bool(self.find_lost_quorum())
 
     def carry_out(self, target: RollbackTarget, way: LayoutRun, attempt: Callable[[], Result]) -> None:
-        """Take the cluster to the configuration that the run came from, and report it.
+        """Run the rollback, and add its outcome to the report of the failed run.
 
-        The run has failed all the same: its layout is not reached.
+        The failed run stays failed even if the rollback succeeds, because its layout is not reached.
 
-        :param way: the run to the target. :param attempt: carries it out.
+        :param way: A new run whose request leads to ``target``; see :func:`build_rollback_request`.
+        :param attempt: Plans and executes ``way``, and returns the result.
         """
         run = self.run
         lost = self.find_lost_quorum()
@@ -130,20 +178,27 @@ class Rollback:
         run.observed = way.observed
         run.still_disarmed = run.still_disarmed + way.still_disarmed
         if way.staged:
-            run.report.pop("confirm", None)  # the nodes have given up the rollback that waited for it
+            # Staging the rollback has cancelled the nodes' rollback timers, so nothing is left to confirm.
+            run.report.pop("confirm", None)
         run.report.update(
             describe_rollback(run.request, run.report, target, way.report | {"result": result}, cause, lost)
         )
 
     def describe_for_nodes(self, plan: Plan) -> dict[str, Any] | None:
-        """Return the rollback for the nodes to prepare; None if there is no target."""
+        """Return the arguments with which each node arms its rollback timer; None if there is no target.
+
+        :returns: The argument ``back`` of ``corosync.stage``. ``layout`` and ``pillar`` define the target,
+            and ``confirm`` says whether the change requires a confirmation. ``quiet`` is the number of
+            seconds without a new step after which a node considers the master lost.
+        """
         run = self.run
         if not self.target:
             return None
         silence = max(compute_step_timeout(step, run.settings) for step in plan.steps)
         silence += run.settings["outcome_patience"] + RESERVE_S
         if plan.expected_loss_s and list_armed_nodes(run.observed, run.request.nodes):
-            # HA is disarmed before the first step and rearmed after the last; no step renews the lock then
+            # The run disarms HA before the first step, and arms HA after the last. The nodes get no step
+            # during these waits, and must not conclude that the master is lost.
             silence += run.settings["ha_timeout"] + MEMBERS_S
         pillar = self.target.config.raw_pillar | {"skip": run.request.skip}
         return {
@@ -154,6 +209,7 @@ class Rollback:
         }
 
     def ask_for_confirmation(self, target: RollbackTarget) -> None:
+        """Tell the operator how to confirm the change, in the progress output and in the report."""
         run = self.run
         command = commands.command("confirm", skip=run.request.skip)
         confirmation: Confirmation = {
@@ -166,15 +222,18 @@ class Rollback:
         run.backend.report_progress(format_message("to-confirm", **confirmation))
 
     def announce_timers(self, target: RollbackTarget) -> None:
-        """Tell the operator of an interrupted run what the nodes will do by themselves."""
+        """Warn the operator of an interrupted run that the nodes' rollback timers stay armed."""
         key = "timers-stay/confirm" if self.confirm else "timers-stay"
         command = commands.command("confirm", skip=self.run.request.skip)
         self.run.backend.warn(format_message(key, target=describe_target(target), command=command))
 
     def find_unready_nodes(self, answers: dict) -> list[Finding]:
-        """Return findings for nodes that would not roll back without confirmation.
+        """Return a warning for each node that has failed to schedule the rollback of an unconfirmed change.
 
-        An unreachable node is not listed: it rolls back as it does after losing the master.
+        A node that did not answer gets no warning. Its rollback timer is still armed, and acts as if the
+        master were lost.
+
+        :param answers: ``{node: return event}`` of ``corosync.finish``, which starts the countdown.
         """
         request = self.run.request
         responded = [name for name in request.nodes if name in answers]
@@ -190,9 +249,15 @@ def describe_rollback(
     cause: str,
     lost: Sequence[str] = (),
 ) -> Report:
-    """Return what changes in the report of a failed run by its rollback.
+    """Return the keys to update in the report of a failed run after its rollback.
 
-    :param back: the rollback's report. :param lost: the nodes that the run has cost their quorum.
+    These are the summary, the findings, and ``back``, which holds an extract of the rollback's report.
+
+    :param request: The request of the failed run.
+    :param failed: The report of the failed run.
+    :param back: The report of the rollback.
+    :param cause: Why the run was rolled back, as text for the operator.
+    :param lost: The nodes that lost quorum in the failed run.
     """
     data: dict[str, Any] = {"layout": target.layout, "lost": list(lost)}
     words: dict[str, Any] = {"target": describe_target(target), "cause": cause}
@@ -218,21 +283,30 @@ def describe_target(target: RollbackTarget) -> str:
 
 
 def build_rollback_request(request: AnyRequest, target: RollbackTarget) -> AnyRequest:
-    """Return the request that undoes a run."""
+    """Return a copy of a run's request that leads to the rollback's target, and keeps no backup link."""
     request = replace(request, config=target.config, backup=BackupPolicy.NONE, is_rollback=True)
     return request.with_layout(target.layout)
 
 
 def decide_rollback(pending: dict | None, now: float, lock: dict | None, quorate: bool) -> str:
-    """Decide whether this node rolls back: ``go``, ``wait`` or ``done`` (no longer needed).
+    """Return what a node does after its rollback timer has fired: ``go``, ``wait`` or ``done``.
 
-    A finished run that awaits confirmation is rolled back at once: the calling timer has counted the seconds,
-    even if the clock changed. A run whose master is lost is rolled back if it cost this node its quorum or
-    required confirmation. Otherwise it is left as it is, and the next run resumes it.
+    ``go`` means roll back now, ``wait`` means ask again later, and ``done`` means that no rollback is needed
+    any more.
 
-    :param pending: the node's pending rollback (``node.systemd_timer``). :param now: the current time.
-    :param lock: the run that locks this node, ``node.runs.holder``; every step renews the lock.
-    :param quorate: whether this node has quorum now.
+    A rollback whose record has ``due`` starts at once: the time for a confirmation has run out, or a write
+    guard has asked for the rollback. ``due`` is not compared with ``now``, because the timer has counted the
+    seconds, and the clock may have been changed since.
+
+    If the master is lost, the node rolls back only if it has lost quorum or the change required a
+    confirmation. Otherwise the change stays as it is, and the next run resumes it.
+
+    :param pending: The record of the node's rollback timer (``node.systemd_timer``), or None. Its ``txn`` is
+        the ID of the run, ``quorate`` says whether the node had quorum before the change, and ``quiet`` is
+        the number of seconds without a step after which the master counts as lost.
+    :param now: The current time, in seconds since the epoch.
+    :param lock: The lock that a run holds on this node (``node.runs.holder``), or None. Every step renews it.
+    :param quorate: Whether this node has quorum now.
     """
     if not pending:
         return "done"

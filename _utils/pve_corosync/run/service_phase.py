@@ -1,4 +1,4 @@
-"""The phase that reloads the services which keep the nodes' addresses."""
+"""The phase that reloads the Proxmox VE services which cache the nodes' addresses."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from pve_corosync.run.phase import Phase, phase
 
 
 def refresh_services(run: Phase, nodes: list[str], always: bool = False) -> tuple[dict, dict]:
-    """Reload the services of some nodes; return what ``Run.do`` does."""
+    """Reload the services on some nodes; return ``({node: result}, {node: error})``.
+
+    :param always: Whether to reload even on a node whose address has not changed since the last reload.
+    """
     if not nodes:
         return {}, {}
     call = {"always": always}
@@ -26,9 +29,11 @@ def refresh_services(run: Phase, nodes: list[str], always: bool = False) -> tupl
 def reload_services(run: Phase, always: bool = False, reloaded: Collection[str] = ()) -> Result:
     """Reload the services that cache addresses, on every node that needs it.
 
-    A replication that hangs holds on to one, too. It ends here, where a console and a rollback also pass.
+    A replication that hangs also holds on to an old address, so this phase ends it. That is done here because
+    masterless runs and rollbacks run this phase too.
 
-    :param reloaded: nodes that have just done so, for their new certificates.
+    :param always: Whether to reload even on a node whose address has not changed since the last reload.
+    :param reloaded: Nodes to leave out, because they have just reloaded their services for a new certificate.
     """
     observed = run.gather()[0]
     if run.refused(check_cluster(run.request.view(observed))):

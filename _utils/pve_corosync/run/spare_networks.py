@@ -1,4 +1,7 @@
-"""The test of the networks that a new pillar may give a link. Their addresses do not show that they work."""
+"""Tests the spare networks before a generated pillar or setup gives one of them a link.
+
+That every node has an address on a network does not show that the network connects the nodes.
+"""
 
 from __future__ import annotations
 
@@ -19,10 +22,11 @@ WAIT_S = exchange.WINDOW_S + exchange.GRACE_S
 
 
 def measure_spares(call: MinionCall, cluster: Cluster) -> Cluster:
-    """Return the cluster with pings on the networks that could replace those of its links.
+    """Ping the spare networks that could replace a link's network, and return the cluster with the results.
 
-    Behind a router, a firewall may drop them. There the nodes also exchange packets on the next link's port:
-    both ends send, as knet does, which passes a stateful firewall and no NAT.
+    On a routed network, a firewall may drop the pings. If an address does not answer, the nodes also exchange
+    UDP packets on that network, on the port that the next link would get. Both ends send, as knet does, so
+    the packets pass a stateful firewall, but not NAT.
     """
 
     def ask(function: str, arguments: dict[str, Any]) -> dict[str, Any]:

@@ -11,7 +11,11 @@ FORM = {"port! current!": response_schemas.COUNT}
 
 
 def ask_ssh_ports(run: Run, source: str, target: str, address: str) -> dict[str, int]:
-    """Return what ``pvesr.find_ssh_ports`` does on a node. One with an older release counts as port 22."""
+    """Ask the node ``source`` which ports its SSH would use to reach the node ``target``.
+
+    :returns: ``{"port": the port for address, "current": the port for the address in use now}``. Both are 22
+        if the node gives no valid answer, as with an older release.
+    """
     call = {"target": target, "address": address}
     returned = run.ask([source], "pvesr.find_ssh_ports", call, WAIT_S)[0]
     ports, _error = response_schemas.checked(returned.get(source), FORM)

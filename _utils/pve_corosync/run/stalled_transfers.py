@@ -1,4 +1,7 @@
-"""Asking the nodes for the transfers that hang on a network, and having them end the replications."""
+"""Asks the nodes which transfers hang on a network, and has them end the hanging replications.
+
+A *transfer* is a running replication, migration or backup.
+"""
 
 from __future__ import annotations
 
@@ -11,12 +14,17 @@ from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.run import Run
 from pve_corosync.verification.stalls import report_ended, report_tasks
 
-#: seconds for a node to watch its transfers, to ask their peers, and for ZFS to let go.
+#: seconds to wait for a node. It observes its transfers, asks their peers, and waits for ZFS to end them.
 WAIT_S = 90.0
 
 
 def add_stalls(backend: RunBackend, cluster: Cluster, wait_s: float = 0) -> Cluster:
-    """Return the cluster with the fact ``stalls``. A node without a transfer costs no call."""
+    """Ask the nodes which of their transfers hang, and return the cluster with that as the fact ``stalls``.
+
+    A node that has reported no transfer is not called.
+
+    :param wait_s: The seconds to wait for the nodes. The default is the setting ``exit_timeout``.
+    """
     nodes = [name for name, node in cluster.answered.items() if node.transfers]
     if not nodes:
         return cluster
@@ -29,10 +37,13 @@ def add_stalls(backend: RunBackend, cluster: Cluster, wait_s: float = 0) -> Clus
 
 
 def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) -> str:
-    """Have the nodes end their stranded replications; return what was done for a summary, or "".
+    """Have the nodes end their hanging replications; return a text for the run's summary, or "" if none.
 
-    Only nodes that have reported a transfer or an interrupted job are called. A failure is a warning: the
-    jobs and the exit checklist show what still hangs.
+    Only nodes that have reported a transfer or an interrupted job are called. If a call fails, that is only a
+    warning, because the replication phase and the exit checklist show what still hangs.
+
+    :param on_any_network: Whether to also end replications that hang on the network that replication uses
+        now. By default those are left to continue after the repair, unless their other end is offline.
     """
     asked = map(observed.node, run.request.nodes)
     nodes = [node.name for node in asked if node.transfers or node.interrupted_jobs]
@@ -56,7 +67,7 @@ def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) 
         volumes.update(stall["volume"] for stall in outcome["ended"] if not stall["job"])
         jobs["retried"].update(outcome["retried"])
         run.add_findings(*(report_ended(node, stall) for stall in outcome["ended"]))
-        if run.request.console:  # a master's run has them from its exit checklist
+        if run.request.console:  # on a master, the exit checklist reports hanging migrations and backups
             run.add_findings(*report_tasks(node, outcome["left"]))
     for node, error in errors.items():
         words = {"minion": run.request.minions[node]}

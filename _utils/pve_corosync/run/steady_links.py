@@ -1,6 +1,7 @@
-"""The wait before a run relies on a link that kept failing until a moment ago, or has yet to connect.
+"""Waits before a run relies on a link that was flapping a moment ago, or that has not connected yet.
 
-No test tells a repair from the pause between two failures, so time decides.
+No test can distinguish a repaired link from the pause between two failures. The link must therefore go
+without a failure for some time.
 """
 
 from __future__ import annotations
@@ -20,7 +21,13 @@ UNPROVEN = "link-unproven"
 
 
 def await_steady_links(run: LayoutRun, findings: list[Finding]) -> list[Finding]:
-    """Complete the facts for a plan, and wait where only time can prove a link; return their findings."""
+    """Wait for flapping or unconnected links to prove stable, and take the measurements that a plan needs.
+
+    This updates ``run.observed``.
+
+    :param findings: The findings that came with the run's current facts.
+    :returns: The findings that came with the latest facts, plus an error if a link has not connected in time.
+    """
     if networks := _list_flapping(run, run.observed):
         run.backend.warn(format_message("steady/waiting", networks=networks, seconds=RECENT_S))
         run.observed, findings = run.until(
@@ -33,7 +40,12 @@ def await_steady_links(run: LayoutRun, findings: list[Finding]) -> list[Finding]
 
 
 def _await_pong_counts(run: LayoutRun, findings: list[Finding]) -> list[Finding]:
-    """Where filters stop all tests, a link proves itself by reaching its count. An outage ends the wait."""
+    """Wait until the links that could not be tested have connected; return the latest findings.
+
+    If filters drop all test packets, a link can prove itself only by answering enough of knet's pings
+    (``knet_pong_count``) to connect. An outage ends the wait. If a link is still not connected at the time
+    limit, the findings include the error ``link-unproven``.
+    """
     cluster = run.request.view(run.observed)
     links = list_unproven_links(cluster)
     if not links:
@@ -55,7 +67,11 @@ def _await_pong_counts(run: LayoutRun, findings: list[Finding]) -> list[Finding]
 
 
 def _list_flapping(run: LayoutRun, observed: Cluster) -> list[str]:
-    """Return the networks that refuse the run, if none of them loses packets now."""
+    """Return the networks for which the run would be refused only because their links have been flapping.
+
+    The list is empty if any network that refuses the run has another fault, such as packet loss, because
+    waiting would not help then.
+    """
     rows = [
         item["data"] for item in errors([*check_stability(run.request.view(observed))], run.request.force)
     ]

@@ -21,13 +21,14 @@ from pve_corosync.render import progress
 from pve_corosync.run.backend import RunBackend
 from pve_corosync.verification import step_effects
 
-#: seconds without a response after which a call may be lost and the nodes are polled: a step takes up to
-#: 2.4 s, a restart of the daemon 5 to 8 s.
+#: seconds without a response after which the call may have been lost, and polling begins. A step takes up
+#: to 2.4 s, and a restart of Corosync 5 to 8 s.
 SILENCE_S = 4.0
 RESTART_SILENCE_S = 10.0
-#: seconds that a polled node waits for a running step to end before it reports it as still running.
+#: seconds that a polled node waits for its step to end, before it answers that the step is still running.
 POLL_WAIT_S = 3.0
-#: the same in the first poll of a step that may be given up, which only shows that the call was not lost.
+#: the shorter wait in the first poll of a step that the master may give up. That poll only has to show that
+#: the nodes have received the step.
 FIRST_POLL_WAIT_S = 0.1
 
 
@@ -56,10 +57,11 @@ class StepCall:
         self.reported: set[str] = set()
 
     def execute(self, is_hopeless: Callable[[], bool] | None = None) -> dict[str, StepResult]:
-        """Return the results of the nodes that answered.
+        """Send the step to the nodes, and return ``{node: result}`` once all have ended or the time is over.
 
-        :param is_hopeless: is asked between the polls. Once it says so, or one node gives the step up, all
-            nodes are asked to end it. Without it, each node decides for itself.
+        :param is_hopeless: Called between polls; returns whether to give up the step. If it returns True, or
+            if one node has given up, all nodes are told to end the step. Without this callback, each node
+            decides for itself.
         """
         backend = self.backend
         settings = backend.settings
@@ -109,7 +111,10 @@ class StepCall:
         return {*self.nodes} <= {*self.running, *self.results} and is_hopeless()
 
     def _give_up(self) -> None:
-        """End the step where it still runs. A node with an earlier release waits for its deadline."""
+        """Tell the nodes that still run the step to end it.
+
+        A node with an earlier release cannot do that, and runs the step until its deadline.
+        """
 
         def handle_outcome(name: str, event: dict) -> None:
             if decode_outcome(event.get("return")):
@@ -120,13 +125,17 @@ class StepCall:
         self.backend.call_nodes(sorted(self.running), "corosync.give_up_step", call, wait, handle_outcome)
 
     def _report_once(self, text: str) -> None:
-        """Write a line of progress, only once."""
+        """Write a line of progress, unless this round has already written the same line."""
         if text not in self.reported:
             self.reported.add(text)
             self.backend.report_progress(f"  {text}")
 
     def _list_pending(self) -> list[str]:
-        """Return the nodes with no outcome yet; none if the writer failed to write the cluster file."""
+        """Return the nodes whose result is still awaited.
+
+        If the node that writes /etc/pve/corosync.conf has failed, no node is awaited any more. The remaining
+        nodes then get an error as their result.
+        """
         pending = [n for n in self.nodes if n not in self.results]
         has_writer_failed = self.writer in self.results and not is_success(self.results[self.writer])
         if has_writer_failed and self.step.act in ("cluster", "publish"):

@@ -1,7 +1,8 @@
-"""The master's check that gives up a step whose network has failed, if another network can serve.
+"""The master's check of a hanging step: give it up if its network has failed and another layout helps.
 
-A node cannot decide that for a new link: its peers may not have loaded the link yet, and with a long token
-timeout a sound link needs half a minute for its membership. So time alone ends nothing here.
+A node cannot decide that for a new link, because its peers may not have loaded the link yet. Elapsed time
+proves nothing either: with a long token timeout, even a healthy link needs half a minute to form a
+membership. So the master judges by the pings and measurements of all nodes, and never by time alone.
 """
 
 from __future__ import annotations
@@ -26,14 +27,16 @@ from pve_corosync.run.outage_monitor import find_outage
 from pve_corosync.run.run import Outage
 from pve_corosync.run.survey import complete_facts
 
-#: seconds for a node's tools. A daemon that forms a membership over a lossy link does not answer at all.
+#: the time limit in seconds for the programs that a node runs to gather its facts. It is short because
+#: Corosync does not answer at all while it forms a membership over a lossy link.
 FACTS_S = 1.5
 
 
 class StepMonitor:
-    """The check of one plan's steps.
+    """Checks whether a step of one plan hangs because its network has failed.
 
-    :param txn: the run's name on the nodes. :param planned_from: the facts that the plan was made from.
+    :param txn: The ID under which the nodes know the run.
+    :param planned_from: The facts that the plan was made from.
     """
 
     def __init__(self, request: Request, backend: MasterBackend, txn: str, plan: Plan, planned_from: Cluster):
@@ -44,9 +47,9 @@ class StepMonitor:
         self.planned_from = planned_from
 
     def check_step(self, step: Step) -> Outage | None:
-        """Return the outage if a step hangs because its network has failed, and another layout ends that.
+        """Return the outage if a step hangs because its network has failed, and another layout helps.
 
-        Its facts are those of the nodes without this run's locks, so that the next plan can start from them.
+        The outage's facts omit this run's locks on the nodes, so that the next plan can start from them.
         """
         number = self._find_link(step)
         if number is None:
@@ -84,7 +87,12 @@ class StepMonitor:
         return reach.view_networks(self.request.view(observed))
 
     def _find_link(self, step: Step) -> int | None:
-        """Return the link that a step relies on; None for a step of which the nodes are the only judges."""
+        """Return the number of the link that a step relies on, or None if the master does not judge the step.
+
+        That link is the most preferred one whose network was not down when the plan was made. The nodes alone
+        judge a restart, a step with test writes, and a planned change's step that travels through /etc/pve
+        over a healthy network.
+        """
         if step.act == "restart" or step.trial or (step.carrier and self.plan.path == "planned"):
             return None
         options = {number: link["options"] for number, link in conf.parse(step.conf).links().items()}
@@ -102,7 +110,10 @@ class StepMonitor:
         return drop_dead_locks(observed, {self.txn})[0], findings
 
     def _has_begun(self, step: Step, observed: Cluster) -> bool:
-        """Return whether all nodes answer, and none has yet to write its local file."""
+        """Return whether all nodes have answered, and the step has got far enough to be judged.
+
+        A step that changes each node's local corosync.conf must have written that file on all its nodes.
+        """
         if not observed.answered.keys() >= {*self.request.nodes}:
             return False
         versions = {observed.node(name).copies["local"].version for name in step.nodes or self.request.nodes}
@@ -111,7 +122,10 @@ class StepMonitor:
     def _find_lost_pings(
         self, observed: Cluster, number: int, addresses: dict[str, str]
     ) -> dict[Pair, Burst]:
-        """Leave out the pairs that had the link before the run, whose counters include earlier faults."""
+        """Return knet's ping counts for each pair of nodes between which a new link loses pings.
+
+        Pairs that had the link before the run are left out, because their counters include earlier faults.
+        """
         lost = new_links.find_lost_pings(observed, number, addresses)
         old = {name for name in addresses if number in self.planned_from.node(name).running}
         return {pair: pings for pair, pings in lost.items() if not old.issuperset(pair)}
@@ -119,10 +133,11 @@ class StepMonitor:
     def _journal_pings(
         self, step: Step, number: int, observed: Cluster, suspected: dict[Pair, Burst], lost: Collection[Pair]
     ) -> None:
-        """Journal the counts by which a new link was judged.
+        """Write the ping counts by which a new link was judged to the journal.
 
-        :param suspected: the pings of the first reading.
-        :param lost: the pairs whose loss counts.
+        :param number: The number of the link.
+        :param suspected: The counts of the first reading, for each pair of nodes that lost pings.
+        :param lost: The pairs whose loss has been confirmed.
         """
         rows = []
         texts = []
@@ -143,7 +158,11 @@ class StepMonitor:
         return any(view.has_sign_of_life(network, pair) or view.measure(network, pair) for pair in pairs)
 
     def _has_failed(self, observed: Cluster, network: str, may_still_connect: bool) -> bool:
-        """Return whether a network is clearly worse than the plan knew."""
+        """Return whether a network is down, or clearly worse than when the plan was made.
+
+        :param may_still_connect: Whether the link is new and has lost no pings. It is then no failure that
+            the link is not connected yet.
+        """
         view = self._view(observed)
         if network in view.cut and not may_still_connect:
             return True

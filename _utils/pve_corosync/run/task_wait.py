@@ -1,6 +1,8 @@
-"""The waits of a move of the node names for the nodes' work: before its first step, and before a restart.
+"""Waits for running tasks before the node names move, because that move restarts pve-cluster.
 
-``cluster.task_wait`` has the reasons. Anything may happen during a wait, so each check has fresh facts.
+A run waits before its first step (:func:`await_start`), and again before it restarts pve-cluster
+(:class:`TaskWait`). *Work* means a node's Proxmox VE tasks and package installations; ``cluster.task_wait``
+explains how a restart harms each kind. A network can fail during a wait, so each check gathers fresh facts.
 """
 
 from __future__ import annotations
@@ -22,14 +24,19 @@ from pve_corosync.run.run import Run
 from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.run.write_guards import check_guards
 
-#: seconds between two checks of a node that has to start the Salt of each peer for them. It holds no lock.
+#: seconds between two checks in a masterless run, which must start Salt on each peer for every check. The run
+#: holds no lock while it waits.
 PEERS_POLL_S = 15.0
-#: a fault ends a wait if it lasts so long. An upgrade restarts Corosync, whose links are then down for 2 s.
+#: seconds that a network fault must last before it ends a wait. A package upgrade restarts Corosync, whose
+#: links are then down for 2 s.
 CONFIRM_S = 3.0
 
 
 def find_work(request: Request, backend: RunBackend, observed: Cluster) -> Work:
-    """Return the work that a move to the request's layout would break, if that move can wait."""
+    """Return ``{node: tasks}`` that a move of the node names to the request's layout would break.
+
+    The result is empty if the move cannot wait for tasks, as in an outage.
+    """
     if not _may_have_to_wait(request, observed):
         return {}
     observed = complete_facts(request, backend, observed)
@@ -42,11 +49,15 @@ def find_work(request: Request, backend: RunBackend, observed: Cluster) -> Work:
 def await_start(
     run: LayoutRun, findings: list[Finding], refresh: Callable[[], list[Finding]]
 ) -> tuple[list[Finding], list[Finding]]:
-    """Wait until a planned move can begin; return the latest facts' findings, and the error if it cannot.
+    """Wait before a planned change until no task runs that the move of the node names would break.
 
-    A run that resumes a move finishes the links first. One that is refused anyway says so at once.
+    A run that resumes an earlier change does not wait here, but finishes the links first. A run that will be
+    refused anyway does not wait either.
 
-    :param findings: those of the run's facts. :param refresh: gives the run new facts, and returns theirs.
+    :param findings: The findings that came with the run's current facts.
+    :param refresh: Gathers new facts into the run, and returns their findings.
+    :returns: The findings of the latest facts, and a list with an error if tasks have outlasted
+        ``task_timeout``.
     """
     begun = run.backend.elapsed()
     text = ""
@@ -64,11 +75,12 @@ def await_start(
 
 
 class TaskWait:
-    """All waits of the phase that moves the names. They share the setting ``task_timeout``.
+    """Waits for running tasks during the phase that moves the node names.
 
-    A rollback waits for nothing.
+    All waits of the phase together may last as long as the setting ``task_timeout``. A rollback does not
+    wait.
 
-    :param check_again: repeats the checks that the phase has made before it began to wait.
+    :param check_again: Repeats the phase's initial checks after a wait, and returns the facts and findings.
     """
 
     def __init__(self, run: Run, observed: Cluster, check_again: Callable[[], Observation]) -> None:
@@ -76,7 +88,9 @@ class TaskWait:
         self.observed = observed
         self.check_again = check_again
         is_rollback = run.request.is_rollback or observed.is_rolling_back
-        #: what a node must not break. It is narrowed when a task turns up, so an idle cluster costs no call.
+        #: the kinds of work to wait for; at first those of a planned change. The list shrinks if the move
+        #: leaves a failed network. That is checked only once a task turns up, so an idle cluster needs no
+        #: extra call.
         self.kinds = [] if is_rollback else task_wait.choose_kinds(True, run.request.force)
         self.waited_s = 0.0
 
@@ -85,19 +99,22 @@ class TaskWait:
         return task_wait.MIGRATION in self.kinds
 
     def await_reported(self, nodes: Sequence[str]) -> bool:
-        """Do what :meth:`await_tasks` does, if the facts show any work."""
+        """Call :meth:`await_tasks` if the facts show work on any node; return False if the move must stop."""
         return not any(node.has_work for node in self.observed.answered.values()) or self.await_tasks(nodes)
 
     def await_tasks(self, nodes: Sequence[str], refused: Mapping[str, object] | None = None) -> bool:
-        """Wait until some nodes have no such work; return False if the move must stop.
+        """Wait until these nodes run no work of the awaited kinds; return False if the move must stop.
 
-        :param refused: ``{node: its tasks}`` if it has just refused a restart. That counts toward the limit.
+        :param refused: ``{node: its tasks}`` if a node has just refused to restart pve-cluster because of
+            these tasks. They count as the first check's result, so that repeated refusals also reach the time
+            limit.
         """
         run = self.run
         if not self.kinds or not nodes:
             return True
         if refused and response_schemas.checked([*refused.values()], [[response_schemas.AWAITED_TASK]])[1]:
-            self.kinds = []  # or it could refuse its restart for ever
+            # The node's list of tasks is malformed. Wait no more, or the node could refuse for ever.
+            self.kinds = []
             return True
         begun = run.backend.elapsed()
         text = ""
@@ -124,12 +141,13 @@ class TaskWait:
         return not errors(problems)
 
     def report_restart(self, result: Mapping[str, object]) -> None:
-        """Warn of the tasks that were running during one node's restart, each once.
+        """Add one warning for each task that was running while a node restarted pve-cluster.
 
-        A migration also needs ``/etc/pve`` on its target, where it has no task. So the facts of its source
-        count, too. A node of an earlier release reports no tasks.
+        A migration also needs ``/etc/pve`` on its target node, where it has no task. So a run that has not
+        waited for migrations also warns of all migrations in the facts. A node of an earlier release reports
+        no tasks.
 
-        :param result: what ``pve_node.restart_pve_cluster`` has returned.
+        :param result: The node's result of ``pve_node.restart_pve_cluster``.
         """
         if not result.get("changed"):
             return
@@ -144,7 +162,10 @@ class TaskWait:
         return _select_tasks(answers or _ask_for_tasks(self.run.backend, nodes, self.kinds), self.kinds)
 
     def _check_networks(self, failed_before: Collection[str]) -> list[Finding]:
-        """Gather the facts, and return an error if a network that the move leads to has failed meanwhile."""
+        """Pause, gather the facts, and return an error if a network that the move leads to has newly failed.
+
+        :param failed_before: The networks that were already down when the wait began, and are not reported.
+        """
         request, backend = self.run.request, self.run.backend
         for pause in (task_wait.POLL_S, CONFIRM_S):
             backend.sleep(pause)
@@ -160,7 +181,11 @@ class TaskWait:
         return [found("network-relapsed", network=name, layout=request.layout.name) for name in failed]
 
     def _examine_networks(self) -> list[str]:
-        """Wait for less once a network that is left has failed; until then, return the failed targets."""
+        """Return the networks that the move leads to and that are down; [] unless the move counts as planned.
+
+        If a network that the move leaves has failed, the move is urgent from now on. ``kinds`` then shrinks
+        to the start of guests after a boot.
+        """
         if not self.is_planned:
             return []
         cluster = self._measure()
@@ -184,7 +209,10 @@ def _find_work_before_start(run: LayoutRun, findings: list[Finding]) -> Work:
 
 
 def _may_have_to_wait(request: Request, observed: Cluster) -> bool:
-    """Return whether a planned move restarts pve-cluster beside work. Facts that came over ssh show none."""
+    """Return whether the request is a planned change that restarts pve-cluster while tasks may be running.
+
+    A masterless run always assumes that there may be tasks, because facts gathered over SSH do not show them.
+    """
     is_reported = any(node.has_work for node in observed.answered.values())
     if task_wait.TASKS_RUNNING in request.force or not (is_reported or request.console):
         return False
@@ -202,7 +230,7 @@ def _ask_for_tasks(backend: RunBackend, nodes: Sequence[str], kinds: Sequence[st
 
 
 def _select_tasks(answers: Mapping[str, object], kinds: Collection[str]) -> Work:
-    """Return the work of some kinds. A node of an earlier release reports less, or none."""
+    """Return ``{node: tasks}`` of these kinds. A node of an earlier release reports fewer kinds, or none."""
     work = {}
     for name, answer in answers.items():
         reported = response_schemas.checked(answer, [response_schemas.AWAITED_TASK])[0]
@@ -212,8 +240,12 @@ def _select_tasks(answers: Mapping[str, object], kinds: Collection[str]) -> Work
 
 
 def _announce_wait(run: Run, work: Work, shown: str) -> str:
-    """Say what the run waits for, unless that is ``shown`` already; return the text."""
+    """Show which tasks the run waits for, and return that text.
+
+    :param shown: The text from the previous call. The same text is not shown twice in a row.
+    """
     text = format_message("await-tasks", what=task_wait.describe_tasks(work))
     if text != shown:
-        run.backend.warn(text)  # a failover's screen drops plain progress that follows another line
+        # Use a warning, because a failover's screen drops ordinary progress that follows another line.
+        run.backend.warn(text)
     return text

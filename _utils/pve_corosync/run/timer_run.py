@@ -1,6 +1,7 @@
-"""The run by which the watch lifts or restores the timers of ``leave_lossy_links``.
+"""The run by which the watch removes or restores the strict ping settings of ``leave_lossy_links``.
 
-It moves no traffic, so it has no rollback and no later phases. Each step reads its own effect back.
+The code calls these settings *timers*. The run moves no traffic, so it has no rollback and no later phases.
+Each step verifies its own effect.
 """
 
 from __future__ import annotations
@@ -23,7 +24,11 @@ from pve_corosync.run.planning import plan_request
 
 
 class TimerRun(LayoutRun):
-    """A run whose request has a layout of ``plan.timer_change``, in place of the pillar's of that name."""
+    """A run that changes only the strict ping settings of links.
+
+    The request's layout comes from ``plan.timer_change``, which reads it from the running cluster. It is used
+    in place of the pillar's layout of the same name.
+    """
 
     def __init__(self, request: Request, backend: RunBackend):
         super().__init__(request, backend)
@@ -34,9 +39,10 @@ class TimerRun(LayoutRun):
         return plan_request(self.timer_request, self.observed, on_nodes)
 
     def execute(self, seen: Observation, **about: Any) -> Report:
-        """Change the timers, and return the report.
+        """Change the ping settings, and return the report.
 
-        :param about: more for the first line of the journal.
+        :param seen: A fresh result of ``backend.gather`` to plan from.
+        :param about: Extra fields for the first line of the journal.
         """
         with self.recorded(phase=TIMERS_PHASE, **about):
             self.result = self._change_timers(seen)
@@ -62,7 +68,11 @@ class TimerRun(LayoutRun):
         return self.ends("done", format_message("timers/changed", version=plan.to_version))
 
     def _renew_record(self, plan: Plan) -> dict[str, Any] | None:
-        """Return the nodes' layout record for the new version, if it was of the version before."""
+        """Return the nodes' layout record, updated to the ``config_version`` that this run has reached.
+
+        The result is None if no step has succeeded, or if the nodes have no record for the version from which
+        the plan started.
+        """
         record = self.before.find_newest_note(self.request.config.cluster_name)
         versions = [row.step.version for row in self.rounds if not row.failed]
         if not record or not versions or record.version != plan.from_version:

@@ -1,4 +1,11 @@
-"""A run's side of the nodes' guards (``node.write_guard``): arming, reading and releasing them."""
+"""Starts, reads and stops the nodes' write guards on behalf of a run.
+
+A write guard (``node.write_guard``) tests writes to /etc/pve while a change moves Corosync's traffic to
+another network, the *guarded network*. If that network fails, the guard *fires*: it notes the failure in its
+record, and blocks the network if another link can take over. The nodes report these records in their facts. A
+record also stores the target of the rollback, so that a later phase, a later run or the node itself can undo
+the change. :mod:`.rollback` has the overview.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +31,13 @@ FUNCTION = "corosync.guard_writes"
 
 
 def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_names: bool) -> None:
-    """Have the nodes guard the network that a plan moves the traffic to, unless it flees from another.
+    """Start a write guard on each node, for the network to which a plan moves Corosync's traffic.
 
-    :param moves_names: the node names follow the links, and so must follow a rollback, too.
+    Nothing is started if no step tests a network with writes, or if a guard has already fired: the plan then
+    leaves a failed network. If a node cannot start its guard, the run goes on with a warning.
+
+    :param target: The configuration to which a guard rolls back. With None, a guard only blocks the network.
+    :param moves_names: Whether the node names move after the links. A rollback must then restore them too.
     """
     tried = [(step, step.trial) for step in plan.steps if step.trial]
     if has_guard_fired(run.observed) or not tried:
@@ -53,7 +64,7 @@ def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_
 
 
 def _list_sockets(plan: Plan, node: str, address: str) -> list[list]:
-    """Return ``[address, port]`` of each link that a node has at an address in any step."""
+    """Return ``[address, port]`` for each link that uses this address of the node in any step of a plan."""
     ports = {
         link_options.port(number, link["options"])
         for step in plan.steps
@@ -64,7 +75,7 @@ def _list_sockets(plan: Plan, node: str, address: str) -> list[list]:
 
 
 def release_guards(backend: RunBackend, observed: Cluster) -> None:
-    """End the guards that nodes have reported."""
+    """Stop the write guard on each node that has reported one. A guard that has fired keeps running."""
     if nodes := [name for name, node in observed.answered.items() if node.guard]:
         answers = backend.call_nodes(nodes, FUNCTION, _encode(None), backend.settings["gather_timeout"])
         if problems := phases.values(nodes, answers)[1]:
@@ -72,17 +83,18 @@ def release_guards(backend: RunBackend, observed: Cluster) -> None:
 
 
 def _encode(guard: dict[str, Any] | None) -> dict[str, str]:
+    """Return the arguments of ``corosync.guard_writes``, in hexadecimal because they may travel over SSH."""
     return {"request": json.dumps({"guard": guard}).encode().hex()}
 
 
 def find_guard(request: Request, observed: Cluster) -> dict[str, Any]:
-    """Return the record of a guard over the change to the request's layout; empty if no node has one."""
+    """Return the record of a write guard for the change to the request's layout; {} if no node has one."""
     records = (node.guard for node in observed.answered.values())
     return next((record for record in records if record.get("layout") == request.layout.name), {})
 
 
 def read_target(guard: dict[str, Any]) -> RollbackTarget | None:
-    """Return what ran before the change that a guard was armed for."""
+    """Return the rollback target from a write guard's record; None if the record has no valid target."""
     back = guard.get("back")
     if not back or not (config := parse_pillar(back["pillar"]).config):
         return None
@@ -90,15 +102,19 @@ def read_target(guard: dict[str, Any]) -> RollbackTarget | None:
 
 
 def check_guards(request: Request, observed: Cluster) -> list[Finding]:
-    """Return an error if a guard has given up the network that the request moves to."""
+    """Return an error if the change to the request's layout has write guards, and a guard has fired."""
     guard = find_guard(request, observed)
     return [make_failure_finding(guard)] if guard and has_guard_fired(observed) else []
 
 
 def has_guarded_network_failed(request: Request, observed: Cluster, earlier: dict[str, Any]) -> bool:
-    """Return whether the network that the request moves to has failed; a run may see that before a guard.
+    """Return whether the network that the write guards protect for this request has failed.
 
-    :param earlier: the record of a guard that may have ended since, as it does in the last step.
+    The network has failed if a guard has fired, or if the facts show that it is down. The facts may show that
+    before any guard does. A change without write guards always gives False.
+
+    :param earlier: A guard's record from earlier in the run, or {}. It is used if no node reports a guard
+        now, because the guards end when the last step removes the backup link.
     """
     guard = find_guard(request, observed) or earlier
     if not guard:
