@@ -274,14 +274,19 @@ class FailoverRun:
         if not outcome.outage:
             # A job that has timed out may still change a node, and there is time to gather the facts again.
             self.facts.note_outside_work()
-        if self.guard and (
-            "back" in outcome.report
-            or write_guards.has_guarded_network_failed(self.request, self.facts.observed, self.guard)
-        ):
+        if self._has_relapsed(outcome):
             return replace(outcome, has_relapsed=True, origin=write_guards.read_target(self.guard))
         if outcome.outage and self.request.chooses_layout:
             return self._add_alternative(outcome, observation)
         return outcome
+
+    def _has_relapsed(self, failed: PhaseOutcome) -> bool:
+        """Return whether the network that the write guards protect has failed, so that a rollback is due."""
+        if not self.guard:
+            return False
+        if "back" in failed.report:  # the removal of the backup link has rolled the links back already
+            return True
+        return write_guards.has_guarded_network_failed(self.request, self.facts.observed, self.guard)
 
     def _can_switch(self) -> bool:
         """Return whether the run may switch to another layout; never if the operator has named the layout."""
@@ -349,7 +354,9 @@ class FailoverRun:
             txn=f"{self.backend.jid}{BACK}",
         )
         reports = []
-        for phase in (phase for phase in PHASES if phase.is_rolled_back):
+        for phase in PHASES:
+            if not phase.is_rolled_back:
+                continue
             reports.append(self._run_phase(phase, given).report)
             self.facts.note_outside_work()  # the write guards may start a rollback on the nodes, too
             if reports[-1]["retcode"]:
@@ -368,7 +375,8 @@ class FailoverRun:
         failure, and no backup link is left.
         """
         last = self.outcomes[-1]
-        if last.phase.key == CHECKLIST.key and not last.has_lost_network and not self._has_backup_link():
+        has_reached_end = last.phase.key == CHECKLIST.key and not last.has_lost_network
+        if has_reached_end and not self._has_backup_link():
             write_guards.release_guards(self.facts, self.facts.observed)
         self.screen.finish()
         self._record_end()

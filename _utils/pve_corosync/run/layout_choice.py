@@ -58,39 +58,72 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
     """
     diagnosis = diagnose_request(request, observed)
     networks = diagnosis.networks
-    down = [*dict.fromkeys([*diagnosis.failed_networks, *filter(networks.is_down, networks.left)])]
+    left_and_down = filter(networks.is_down, networks.left)
+    down = list(dict.fromkeys([*diagnosis.failed_networks, *left_and_down]))
     has_quorum = diagnosis.quorate and not diagnosis.is_split()
-    is_served = has_quorum and not failover_choice.has_traffic_on(diagnosis, down)
-    layout = _find_begun_failover(request, diagnosis, down) if is_served else ""
+    is_working = has_quorum and not failover_choice.has_traffic_on(diagnosis, down)
+
+    layout = _find_begun_failover(request, diagnosis, down) if is_working else ""
     if not layout and has_quorum and (unstable := advise_failover(diagnosis).irreplaceable):
         raise RunError(found("failover-none", "unstable", networks=list(unstable)), exit_codes.FAILED)
-    if not layout and not is_served and not failover_choice.ends_outage(diagnosis, usual, request.force):
+    if not is_working and not failover_choice.ends_outage(diagnosis, usual, request.force):
         layout = advise_failover(diagnosis).failover.layout
-    if not layout and has_quorum and not is_served and not failover_choice.can_help(diagnosis, down):
-        stranded = [name for name in down if failover_choice.has_traffic_on(diagnosis, [name])]
-        variant = "" if diagnosis.layouts.base.networks.keys() >= set(stranded) else "unlisted"
-        raise RunError(found("failover-none", variant, networks=stranded), exit_codes.FAILED)
-    if not layout and is_served and FAILOVER != usual == diagnosis.wanted and diagnosis.layouts.is_edited:
-        return LayoutChoice("", format_message("choice/none"))
-    if not layout and not diagnosis.layouts.has(usual):
-        if is_served and not diagnosis.unreachable:
-            allowed = derived_layouts.list_names(diagnosis.layouts.base)
-            variant = "redundant" if down else "failover"
-            words = {"down": down}
-            raise LayoutError([found("layout-unknown", variant, words=words, value=usual, allowed=allowed)])
-        # No layout is known to help. The verdict in the run's report tells the operator what to do.
-        return LayoutChoice(diagnosis.layout.name)
-    if not layout or layout == usual:
+    if not layout:
+        if has_quorum and not is_working:
+            _refuse_if_nothing_helps(diagnosis, down)
+        return _choose_usual_layout(diagnosis, usual, down, is_working)
+    if layout == usual:
         return LayoutChoice(usual)
-    if is_served and not down:
+    if is_working and not down:
         return LayoutChoice(layout, format_message("choice/stays", layout=layout))
-    key = "choice" if usual == FAILOVER and usual in request.config.layouts else "choice/only"
-    is_unstable = networks.unstable.keys() - networks.cut.keys() >= {*down}
-    fault = format_message("advice/unstable" if is_unstable else "advice/down", networks=down)
-    why = fault if down else format_message("advice/quorum")
-    return LayoutChoice(
-        layout, format_message("choice/begun" if is_served else key, layout=layout, usual=usual, why=why)
-    )
+
+    if is_working:
+        key = "choice/begun"
+    elif usual == FAILOVER and usual in request.config.layouts:
+        key = "choice"
+    else:
+        key = "choice/only"
+    why = _describe_fault(diagnosis, down)
+    return LayoutChoice(layout, format_message(key, layout=layout, usual=usual, why=why))
+
+
+def _refuse_if_nothing_helps(diagnosis: Diagnosis, down: list[str]) -> None:
+    """Raise RunError if no layout moves node names, migration or replication off the failed networks."""
+    if failover_choice.can_help(diagnosis, down):
+        return
+    stranded = [name for name in down if failover_choice.has_traffic_on(diagnosis, [name])]
+    are_all_listed = diagnosis.layouts.base.networks.keys() >= set(stranded)
+    variant = "" if are_all_listed else "unlisted"
+    raise RunError(found("failover-none", variant, networks=stranded), exit_codes.FAILED)
+
+
+def _choose_usual_layout(diagnosis: Diagnosis, usual: str, down: list[str], is_working: bool) -> LayoutChoice:
+    """Return the choice if no other layout is called for: ``usual``, unless that is missing or pointless.
+
+    :param is_working: Whether the cluster has quorum, and no node names, migration or replication on a
+        network that is down.
+    """
+    if is_working and usual != FAILOVER and usual == diagnosis.wanted and diagnosis.layouts.is_edited:
+        # A run to the pillar's layout would only apply an edit of the pillar.
+        return LayoutChoice("", format_message("choice/none"))
+    if diagnosis.layouts.has(usual):
+        return LayoutChoice(usual)
+    if is_working and not diagnosis.unreachable:
+        allowed = derived_layouts.list_names(diagnosis.layouts.base)
+        variant = "redundant" if down else "failover"
+        words = {"down": down}
+        raise LayoutError([found("layout-unknown", variant, words=words, value=usual, allowed=allowed)])
+    # No layout is known to help. The verdict in the run's report tells the operator what to do.
+    return LayoutChoice(diagnosis.layout.name)
+
+
+def _describe_fault(diagnosis: Diagnosis, down: list[str]) -> str:
+    """Return why a failover is needed: these networks are down or unstable, or else quorum is lost."""
+    if not down:
+        return format_message("advice/quorum")
+    only_unstable = diagnosis.networks.unstable.keys() - diagnosis.networks.cut.keys()
+    key = "advice/unstable" if only_unstable.issuperset(down) else "advice/down"
+    return format_message(key, networks=down)
 
 
 def _find_begun_failover(request: Request, diagnosis: Diagnosis, down: list[str]) -> str:
@@ -124,7 +157,8 @@ def choose_tested_layout(
 
         Those locks would rule out every layout, although the link change can take them over.
         """
-        return choose_layout(request, drop_dead_locks(cluster, backend.finished_runs)[0])
+        unlocked, _held, _findings = drop_dead_locks(cluster, backend.finished_runs)
+        return choose_layout(request, unlocked)
 
     is_outage = not all(node.quorate for node in request.view(observed).members.values())
     if is_outage and not gaps.may_hide_loss(request, observed):
@@ -150,7 +184,9 @@ def choose_next_layout(request: Request, observed: Cluster, has_failed: bool) ->
         return None
     advice = advise_failover(diagnosis)
     failover = advice.failover
-    if failover.layout in ("", request.layout.name) or failover.skip_reasons or failover.strategy != "live":
+    is_other_layout = failover.layout not in ("", request.layout.name)
+    needs_operator = failover.skip_reasons or failover.strategy != "live"
+    if not is_other_layout or needs_operator:
         return None
     words = {"layout": failover.layout, "usual": request.layout.name, "why": advice.describe()}
     return LayoutChoice(failover.layout, format_message("choice", **words))

@@ -142,10 +142,18 @@ class Rollback:
         guard = write_guards.find_guard(run.request, run.before)
         if self.has_stalled or write_guards.has_guarded_network_failed(run.request, run.observed, guard):
             return True
-        trials = [done.step.trial for done in run.rounds if done.step.trial]
-        tried = {address for trial in trials for rows in trial["sockets"].values() for address, _port in rows}
-        paths = quality.list_disturbing_paths(run.observed)
-        return any(tried.issuperset(ends.values()) for ends in paths)
+        tested_addresses = self._collect_tested_addresses()
+        unstable_paths = quality.list_disturbing_paths(run.observed)
+        return any(tested_addresses.issuperset(ends.values()) for ends in unstable_paths)
+
+    def _collect_tested_addresses(self) -> set[str]:
+        """Return the nodes' addresses on the networks that the executed steps have tested with writes."""
+        addresses: set[str] = set()
+        for done in self.run.rounds:
+            if done.step.trial:
+                for sockets in done.step.trial["sockets"].values():
+                    addresses.update(address for address, _port in sockets)
+        return addresses
 
     @property
     def is_due(self) -> bool:
@@ -159,30 +167,31 @@ class Rollback:
             return False
         return self.has_hurt_writes or bool(self.find_lost_quorum())
 
-    def carry_out(self, target: RollbackTarget, way: LayoutRun, attempt: Callable[[], Result]) -> None:
+    def carry_out(
+        self, target: RollbackTarget, rollback_run: LayoutRun, attempt: Callable[[], Result]
+    ) -> None:
         """Run the rollback, and add its outcome to the report of the failed run.
 
         The failed run stays failed even if the rollback succeeds, because its layout is not reached.
 
-        :param way: A new run whose request leads to ``target``; see :func:`build_rollback_request`.
-        :param attempt: Plans and executes ``way``, and returns the result.
+        :param rollback_run: A new run whose request leads to ``target``; see :func:`build_rollback_request`.
+        :param attempt: Plans and executes ``rollback_run``, and returns the result.
         """
         run = self.run
         lost = self.find_lost_quorum()
         cause = format_message("why-back/writes" if self.has_hurt_writes else "why-back", lost=lost)
         run.backend.warn(format_message("going-back", target=describe_target(target), cause=cause))
         run.backend.write_journal("going back", layout=target.layout, lost=lost)
-        way.by = run.by
-        way.previous_record = run.previous_record
+        rollback_run.by = run.by
+        rollback_run.previous_record = run.previous_record
         result = attempt()
-        run.observed = way.observed
-        run.still_disarmed = run.still_disarmed + way.still_disarmed
-        if way.staged:
+        run.observed = rollback_run.observed
+        run.still_disarmed = run.still_disarmed + rollback_run.still_disarmed
+        if rollback_run.staged:
             # Staging the rollback has cancelled the nodes' rollback timers, so nothing is left to confirm.
             run.report.pop("confirm", None)
-        run.report.update(
-            describe_rollback(run.request, run.report, target, way.report | {"result": result}, cause, lost)
-        )
+        rollback_report = rollback_run.report | {"result": result}
+        run.report.update(describe_rollback(run.request, run.report, target, rollback_report, cause, lost))
 
     def describe_for_nodes(self, plan: Plan) -> dict[str, Any] | None:
         """Return the arguments with which each node arms its rollback timer; None if there is no target.
@@ -194,17 +203,17 @@ class Rollback:
         run = self.run
         if not self.target:
             return None
-        silence = max(compute_step_timeout(step, run.settings) for step in plan.steps)
-        silence += run.settings["outcome_patience"] + RESERVE_S
+        quiet_s = max(compute_step_timeout(step, run.settings) for step in plan.steps)
+        quiet_s += run.settings["outcome_patience"] + RESERVE_S
         if plan.expected_loss_s and list_armed_nodes(run.observed, run.request.nodes):
             # The run disarms HA before the first step, and arms HA after the last. The nodes get no step
             # during these waits, and must not conclude that the master is lost.
-            silence += run.settings["ha_timeout"] + MEMBERS_S
+            quiet_s += run.settings["ha_timeout"] + MEMBERS_S
         pillar = self.target.config.raw_pillar | {"skip": run.request.skip}
         return {
             "layout": self.target.layout,
             "pillar": pillar,
-            "quiet": silence,
+            "quiet": quiet_s,
             "confirm": bool(self.confirm),
         }
 
@@ -308,14 +317,14 @@ def decide_rollback(pending: dict | None, now: float, lock: dict | None, quorate
     :param lock: The lock that a run holds on this node (``node.runs.holder``), or None. Every step renews it.
     :param quorate: Whether this node has quorum now.
     """
-    if not pending:
+    if not pending:  # the rollback has been cancelled
         return "done"
     if pending.get("due"):
         return "go"
-    if not lock or lock["txn"] != pending["txn"]:
+    if not lock or lock["txn"] != pending["txn"]:  # the run no longer holds this node
         return "done"
     last_renewal = lock["until"] - lock["ttl"]
     if now - last_renewal < pending["quiet"]:  # the master may still be working
         return "wait"
-    lost = pending["quorate"] and not quorate
-    return "go" if lost or pending["confirm"] else "wait"
+    has_lost_quorum = pending["quorate"] and not quorate
+    return "go" if has_lost_quorum or pending["confirm"] else "wait"

@@ -39,10 +39,10 @@ def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_
     :param target: The configuration to which a guard rolls back. With None, a guard only blocks the network.
     :param moves_names: Whether the node names move after the links. A rollback must then restore them too.
     """
-    tried = [(step, step.trial) for step in plan.steps if step.trial]
-    if has_guard_fired(run.observed) or not tried:
+    steps_with_test_writes = [(step, step.trial) for step in plan.steps if step.trial]
+    if has_guard_fired(run.observed) or not steps_with_test_writes:
         return
-    step, trial = tried[-1]
+    step, trial = steps_with_test_writes[-1]
     number = min(trial["links"])
     addresses = conf.parse(step.conf).links()[number]["addresses"]
     request = run.request
@@ -59,18 +59,18 @@ def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_
             "is_in_pillar": target.is_in_pillar,
             "names": moves_names,
         }
-    if problems := run.ask(request.nodes, FUNCTION, _encode(guard), run.settings["stage_timeout"])[1]:
+    _answers, problems = run.ask(request.nodes, FUNCTION, _encode(guard), run.settings["stage_timeout"])
+    if problems:
         run.add_findings(found("writes-unguarded", nodes=sorted(problems), error=min(problems.values())))
 
 
 def _list_sockets(plan: Plan, node: str, address: str) -> list[list]:
     """Return ``[address, port]`` for each link that uses this address of the node in any step of a plan."""
-    ports = {
-        link_options.port(number, link["options"])
-        for step in plan.steps
-        for number, link in conf.parse(step.conf).links().items()
-        if link["addresses"].get(node) == address
-    }
+    ports = set()
+    for step in plan.steps:
+        for number, link in conf.parse(step.conf).links().items():
+            if link["addresses"].get(node) == address:
+                ports.add(link_options.port(number, link["options"]))
     return [[address, port] for port in sorted(ports)]
 
 
@@ -120,4 +120,7 @@ def has_guarded_network_failed(request: Request, observed: Cluster, earlier: dic
     if not guard:
         return False
     view = reach.view_networks(request.view(observed))
-    return has_guard_fired(observed) or (guard["network"] in view.usage and view.is_down(guard["network"]))
+    if has_guard_fired(observed):
+        return True
+    network = guard["network"]
+    return network in view.usage and view.is_down(network)
