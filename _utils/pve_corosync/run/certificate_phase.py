@@ -73,9 +73,8 @@ def update_certs(run: Phase, force: bool | None = None, services: bool = True) -
         return run.ends("done", "; ".join(texts))
     if host_keys:
         return run.ends("done", format_message("certificates/host-keys", nodes=host_keys))
-    if kept := [
-        item["data"]["node"] for item in run.report["findings"] if item["code"] == "certificate-kept"
-    ]:
+    kept = [item["data"]["node"] for item in run.report["findings"] if item["code"] == "certificate-kept"]
+    if kept:
         return run.ends("already", format_message("certificates/kept", nodes=kept))
     return run.ends("already", format_message("certificates/already"))
 
@@ -168,7 +167,7 @@ def _not_writable(request: Request, cluster: Cluster) -> list[Finding]:
     for name in (name for name in request.nodes if name in answered):
         state = answered[name].pmxcfs
         if why := pve.why_not(state):
-            case = "hung" if pve.hangs(state) else "shut"
+            variant = "hung" if pve.hangs(state) else "shut"
             words = {"why": why, "again": format_command(request, "apply")}
-            findings.append(found("phase-failed", case, node=name, words=words))
+            findings.append(found("phase-failed", variant, node=name, words=words))
     return findings

@@ -23,7 +23,8 @@ def suggest_edit(run: Run, observed: Cluster) -> list[Finding]:
     layout, home = request.layout, request.config.get_layout()
     codes = {item["code"] for item in errors(run.report["findings"], request.force)}
     cluster = observed.toward(home, request.skip)
-    if layout.via and codes & {"ssh-refused", "port-filtered"} and _is_dispensable(request, cluster):
+    has_closed_port = codes & {"ssh-refused", "port-filtered"}
+    if layout.via and has_closed_port and _is_dispensable(request, cluster):
         return [found(CODE, network=layout.via)]
     if "ssh-refused" not in codes or layout.primary == home.primary:
         return []
@@ -32,8 +33,8 @@ def suggest_edit(run: Run, observed: Cluster) -> list[Finding]:
             is_defined = layout.name in request.config.layouts
             name = layout.name if is_defined else f"names-on-{network}"
             words = {"home": home.name}
-            case = "primary" if is_defined else "layout"
-            return [found(CODE, case, network=layout.primary, layout=name, primary=network, words=words)]
+            variant = "primary" if is_defined else "layout"
+            return [found(CODE, variant, network=layout.primary, layout=name, primary=network, words=words)]
     addresses = [*layout.primary_addresses.values()]
     return [found(CODE, "only", network=layout.primary, addresses=addresses, words={"names": home.primary})]
 
@@ -53,4 +54,10 @@ def _passes_ssh(run: Run, addresses: dict[str, str]) -> bool:
     """Return whether every node can reach every other node by SSH at these addresses."""
     nodes = run.request.nodes
     staged, problems = run.stage([], nodes, rehearsal={name: addresses[name] for name in nodes})
-    return not problems and not any(any((row.get("ssh") or {}).values()) for row in staged.values())
+    if problems:
+        return False
+    for row in staged.values():
+        errors_by_peer = row.get("ssh") or {}
+        if any(errors_by_peer.values()):
+            return False
+    return True

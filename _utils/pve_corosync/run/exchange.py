@@ -101,7 +101,8 @@ def trust_echoes(observed: Cluster, earlier: Cluster) -> Cluster:
         trusted = {
             at: row | {"udp": True} for at, row in node.bursts.items() if is_repeated(row, known.get(at))
         }
-        nodes += [node.with_facts(bursts=node.bursts | trusted)] if trusted else []
+        if trusted:
+            nodes.append(node.with_facts(bursts=node.bursts | trusted))
     return observed.with_nodes(*nodes) if nodes else observed
 
 
@@ -132,10 +133,13 @@ def record_exchange(cluster: Cluster, addresses: Mapping[str, str], results: Map
     """
     nodes = []
     for name in results.keys() & cluster.answered.keys():
-        node, result = cluster.node(name), results[name] or {}
-        peers, interface = result.get("peers") or {}, {"interface_mtu": result.get("interface_mtu")}
+        node = cluster.node(name)
+        result = results[name] or {}
+        peers = result.get("peers") or {}
+        interface = {"interface_mtu": result.get("interface_mtu")}
         rows = {addresses[peer]: row | interface for peer, row in peers.items() if peer in addresses}
         bursts = {at: burst for at, row in rows.items() if (burst := read_burst(row, node.bursts.get(at)))}
+        # "out": the peer has answered this node's packets. "in": the peer's packets have arrived here.
         filtered = [at for at, row in rows.items() if row.get("out") is False]
         trips = node.round_trips | {at: _read_round_trip(row) for at, row in rows.items() if row.get("in")}
         filtered += [at for at in node.filtered if not trips.get(at)]
@@ -163,7 +167,9 @@ def read_burst(row: Mapping[str, Any], earlier: Burst | None = None) -> Burst | 
     """
     if (row.get("sent") or 0) < packets.BURST // 2:
         return None
-    presumed_mtu = earlier.get("mtu", packets.SIZES[0]) if earlier and earlier["limit"] else LOW_MTU
+    presumed_mtu = LOW_MTU
+    if earlier and earlier["limit"]:
+        presumed_mtu = earlier.get("mtu", packets.SIZES[0])
     burst: Burst = {"sent": row["sent"], "lost": row.get("lost") or 0, "limit": row.get("limit")}
     mtu = row.get("route_mtu") or presumed_mtu
     tried = [size for size in (row.get("interface_mtu"), *packets.SIZES) if size and size <= mtu]

@@ -38,7 +38,8 @@ def build_report(outcomes: Sequence[PhaseOutcome], command: str) -> Report:
     reports = merge_outcomes(outcomes)
     rows = [summarize_phase(key, report) for key, report in reports.items()]
     failed = next((key for key, report in reports.items() if report["retcode"]), "")
-    decisive = reports[failed or [*reports][-1]]
+    last = list(reports)[-1]
+    decisive = reports[failed or last]
     report = cast(Report, {key: value for key, value in decisive.items() if key in INHERITED_KEYS})
     if failed:
         report |= {"failed": phases.PHASES[failed], "again": command}
@@ -90,7 +91,9 @@ def merge_outcomes(outcomes: Sequence[PhaseOutcome]) -> dict[str, Report]:
         if report["result"] == "reached":  # the removal of a backup link changes the links, too
             links = links | {"result": "reached"}
         previous = phase
-    return {LINKS.key: links} | later if links else later
+    if not links:  # an orchestration has left the link change out
+        return later
+    return {LINKS.key: links} | later
 
 
 def _add_outage(outcome: PhaseOutcome) -> Report:

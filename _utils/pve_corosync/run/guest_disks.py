@@ -111,8 +111,10 @@ def end_receives(backend: MasterBackend, node: str, vmid: str) -> tuple[bool | N
         call failed. ``error`` is "" on success, and also if the node's release merely lacks the function.
     """
     query = _Query(backend, [node], "pvesr.end_receives", {"ended!": [response_schemas.plain]}, guests=[vmid])
+    if query.outdated:
+        return None, ""
     if query.errors:
-        return None, "" if query.outdated else query.errors[node]
+        return None, query.errors[node]
     return bool(query.values[node]["ended"]), ""
 
 
@@ -123,7 +125,9 @@ def add_diverged_copies(backend: MasterBackend, cluster: Cluster) -> Cluster:
 
     :param cluster: The cluster with the facts of the exit checklist, which include the jobs' errors.
     """
-    copies = dict(row for node in cluster.answered.values() for row in _find_diverged(backend, cluster, node))
+    copies: dict[str, DivergedCopies] = {}
+    for node in cluster.answered.values():
+        copies.update(_find_diverged(backend, cluster, node))
     return replace(cluster, diverged_copies=copies) if copies else cluster
 
 
@@ -133,7 +137,7 @@ def _find_diverged(
     survey = None
     for name, job in (node.exit.get("jobs") or {}).items():
         cause, volumes = classify_job_error(job["state"], None)
-        if cause != "base":
+        if cause != "base":  # "base" means that the job's ends have no common snapshot
             continue
         if not survey:
             query = _Query(
@@ -226,6 +230,7 @@ def _list_failing_guests(node: Node) -> set[str]:
     """
     jobs = node.exit.get("jobs") or {}
     guests = {job.partition("-")[0] for job, row in jobs.items() if row["fail_count"]}
-    services = ((node.exit.get("ha") or {}).get("status") or {}).get("services") or {}
+    ha_status = (node.exit.get("ha") or {}).get("status") or {}
+    services = ha_status.get("services") or {}
     failed = [name for name, row in services.items() if (row["node"], row["state"]) == (node.name, "error")]
     return guests | {name.partition(":")[2] for name in failed}

@@ -69,9 +69,12 @@ def find_outage(request: Request, observation: Observation) -> Outage | None:
         # limits the pings, and the daemon may only have paused.
         return None
     diagnosis = diagnose_request(request, observed)
-    if not diagnosis.is_split() or not (diagnosis.networks.disturbing or _is_cut(diagnosis)):
+    if not diagnosis.is_split():
         return None
     view = diagnosis.networks
+    is_network_at_fault = view.disturbing or _is_cut(diagnosis)
+    if not is_network_at_fault:
+        return None
     if is_congested(view):
         return None
     cut = view.select_cut(diagnosis.topology.dead())
@@ -147,13 +150,14 @@ class OutageMonitor:
         that node is not asked, because it may be restarting pve-cluster. If no other node is left to ask, the
         result is True.
         """
-        writers = [name for name in self._writers if {self.request.minions[name]} != {*awaited}]
+        writers = [name for name in self._writers if set(awaited) != {self.request.minions[name]}]
         if not writers:
             return True
         nodes = [writers[next(self._turns) % len(writers)]]
         call = {"timeout": writes.HANGING_S}
         answers = self.backend.call_nodes(nodes, "pmxcfs.wait_writable", call, writes.HANGING_S + WAIT_S)
-        return not phases.values(nodes, answers)[1]
+        _values, failures = phases.values(nodes, answers)
+        return not failures
 
     def _examine(self) -> None:
         observation = observe_networks(self.request, self.backend)

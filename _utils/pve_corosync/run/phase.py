@@ -53,9 +53,9 @@ class Phase(Run):
         observed, findings = super().gather()
         if console := self.request.console:
             self.request = self.request.without_nodes(set(self.request.nodes) - {console.node})
-        return observed, findings + check_cluster(self.request.view(observed)) + check_guards(
-            self.request, observed
-        )
+        mismatches = check_cluster(self.request.view(observed))
+        relapses = check_guards(self.request, observed)
+        return observed, findings + mismatches + relapses
 
     def skip_unmounted(self, cluster: Cluster) -> list[str]:
         """Drop the nodes without a working ``/etc/pve`` from the request, warn of them, and return them."""

@@ -69,9 +69,10 @@ def can_wait(request: Request, backend: RunBackend, observed: Cluster) -> bool:
 
     Missing measurements of the networks are taken first, since they may reveal an outage.
     """
-    return not (
-        is_urgent(request, observed) or is_urgent(request, complete_facts(request, backend, observed))
-    )
+    if is_urgent(request, observed):
+        return False
+    measured = complete_facts(request, backend, observed)
+    return not is_urgent(request, measured)
 
 
 def find_conflict(run: Run) -> list[Finding]:

@@ -87,7 +87,8 @@ def _describe_quorum_loss(plan: Plan, observed: Cluster, nodes: list[str]) -> st
     """
     lasting = quorum_history.find_stably_quorate(observed, plan.partitions)
     restoring_step = next((step.number for step in plan.steps if step.wait.quorate), None)
-    if plan.expected_loss_s or not restoring_step or lasting.issuperset(nodes):
+    restores_quorum = restoring_step and not lasting.issuperset(nodes)
+    if plan.expected_loss_s or not restores_quorum:
         return format_message("loss" if plan.expected_loss_s else "loss/none", seconds=plan.expected_loss_s)
     key = "quorum-may-go" if quorum_history.find_quorate(observed).issuperset(nodes) else "quorum-gone"
     variant = "" if lasting.isdisjoint(nodes) else "/some"

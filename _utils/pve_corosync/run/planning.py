@@ -58,7 +58,8 @@ def select_active_layout(request: Request, observed: Cluster, active: list[str] 
     request = request.with_base(observed)
     position = locate(observed, request.config.layouts)
     if active is not None:
-        position = replace(position, active=[name for name in position.active if name in active] or active)
+        confirmed = [name for name in position.active if name in active]
+        position = replace(position, active=confirmed or active)
     if not position.active and request.strategy == "restart":
         name = request.layout.name
         details = {"restart": commands.command("restart", name), "apply": commands.command("apply", name)}

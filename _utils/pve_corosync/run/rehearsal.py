@@ -163,7 +163,8 @@ def _describe_tested(layouts: list[str], tested: Tested) -> str:
     if tested["files"]:
         parts.append(format_message("rehearsed/files", count=tested["files"]))
     parts.append(format_message("rehearsed/ssh", networks=tested["ssh"]))
-    return format_message("rehearsed/several" if layouts[1:] else "rehearsed", layouts=layouts, tested=parts)
+    key = "rehearsed/several" if len(layouts) > 1 else "rehearsed"
+    return format_message(key, layouts=layouts, tested=parts)
 
 
 def _merge_rows(known: list[Row], new: list[Row]) -> list[Row]:
@@ -214,7 +215,8 @@ def _check_ssh(run: Phase, observed: Cluster, addresses: dict[str, str], staged:
     :param staged: ``{node: its result of corosync.stage}``, whose key ``ssh`` has the error for each peer.
     """
     layout = run.request.layout
-    has_failed = any(any((row.get("ssh") or {}).values()) for row in staged.values())
+    ssh_errors = {node: row.get("ssh") or {} for node, row in staged.items()}
+    has_failed = any(any(by_peer.values()) for by_peer in ssh_errors.values())
     cut = _find_outage(run, observed).get(layout.primary, []) if has_failed else []
     problems = []
     if cut:
@@ -223,7 +225,7 @@ def _check_ssh(run: Phase, observed: Cluster, addresses: dict[str, str], staged:
         problems.append(found("primary-dead", "probe", forceable=False, words=words, **data))
     for peer, address in addresses.items():
         connected = [node for node in staged if in_order(node, peer) not in cut]
-        refusals = {node: (staged[node].get("ssh") or {}).get(peer) for node in connected}
+        refusals = {node: ssh_errors[node].get(peer) for node in connected}
         if texts := [f"{node}: {error}" for node, error in refusals.items() if error]:
             source = next(node for node, error in refusals.items() if error)
             ports = ask_ssh_ports(run, source, peer, address)

@@ -32,7 +32,7 @@ def replicate(run: Phase, timeout: float | None = None, is_asked: bool = True) -
     if run.refused(findings):
         return "refused"
     run.free_replication(observed, on_any_network=is_asked)
-    if not is_asked and is_replication_held(request.view(observed)) and list_jobs(run) != ([], {}):
+    if not is_asked and is_replication_held(request.view(observed)) and _may_have_jobs(run):
         held = found(
             "replication-held",
             words={"command": commands.command("replicate", request.layout.name, request.skip)},
@@ -45,7 +45,7 @@ def replicate(run: Phase, timeout: float | None = None, is_asked: bool = True) -
     problems = []
     for node, row in sorted(good.items()):
         jobs += [phases.job_row(node, name, job) for name, job in sorted(row["jobs"].items())]
-        problems += _of_jobs(run, node, row, is_asked)
+        problems += _check_jobs(run, node, row, is_asked)
     run.report["jobs"] = jobs
     wrong = run.add_problems(problems)
     if bad or wrong:
@@ -54,7 +54,7 @@ def replicate(run: Phase, timeout: float | None = None, is_asked: bool = True) -
         return run.ends("already", format_message("replication/waiting"))
     if not jobs:
         return run.ends("already", format_message("replication/none"))
-    return run.ends("done", "; ".join(map(_job_in_words, jobs)))
+    return run.ends("done", "; ".join(map(_describe_job, jobs)))
 
 
 def list_jobs(run: Run) -> tuple[list[str], dict[str, str]]:
@@ -70,14 +70,23 @@ def list_jobs(run: Run) -> tuple[list[str], dict[str, str]]:
     return jobs, unknown
 
 
-def _job_in_words(job: dict) -> str:
-    key = (
-        "replication/running" if job["running"] else "replication/done" if job["ok"] else "replication/broken"
-    )
+def _may_have_jobs(run: Run) -> bool:
+    """Return whether there are replication jobs to the run's nodes, or the jobs could not be listed."""
+    jobs, failures = list_jobs(run)
+    return bool(jobs or failures)
+
+
+def _describe_job(job: dict) -> str:
+    if job["running"]:
+        key = "replication/running"
+    elif job["ok"]:
+        key = "replication/done"
+    else:
+        key = "replication/broken"
     return format_message(key, job=job["job"], source=job["source"], target=job["target"], data=job["data"])
 
 
-def _of_jobs(run: Phase, node: str, jobs: dict, is_asked: bool) -> list[Finding]:
+def _check_jobs(run: Phase, node: str, jobs: dict, is_asked: bool) -> list[Finding]:
     """Return findings on one node's jobs that have failed, are still running, or used the wrong address.
 
     :param jobs: The node's result of ``pvesr.run_all``.

@@ -57,7 +57,8 @@ def _await_pong_counts(run: LayoutRun, findings: list[Finding]) -> list[Finding]
         return not view.is_outage and any(number not in connected.get(pair, ()) for pair, number in links)
 
     networks = sorted({cluster.links[number].network for _pair, number in links})
-    seconds = math.ceil(max(max(node.slow_links.values(), default=0) for node in cluster.members.values()))
+    longest_by_node = [max(node.slow_links.values(), default=0) for node in cluster.members.values()]
+    seconds = math.ceil(max(longest_by_node))
     run.backend.warn(format_message("steady/counting", networks=networks, seconds=seconds))
     observed, findings = run.until(seconds + 1, run.backend.gather, lambda seen: not is_waiting(seen[0]))
     run.observed = complete_facts(run.request, run.backend, observed, Purpose.CHANGE, findings)
@@ -72,9 +73,8 @@ def _list_flapping(run: LayoutRun, observed: Cluster) -> list[str]:
     The list is empty if any network that refuses the run has another fault, such as packet loss, because
     waiting would not help then.
     """
-    rows = [
-        item["data"] for item in errors([*check_stability(run.request.view(observed))], run.request.force)
-    ]
+    findings = list(check_stability(run.request.view(observed)))
+    rows = [item["data"] for item in errors(findings, run.request.force)]
     if any(row["loss_percent"] or row["largest_packet"] or not row["failures"] for row in rows):
         return []
     return [row["network"] for row in rows]

@@ -108,7 +108,8 @@ class StepCall:
             return False
         if any(outcome.get("code") == CARRIER_FAILED for outcome in select_outcomes(self.results).values()):
             return True
-        return {*self.nodes} <= {*self.running, *self.results} and is_hopeless()
+        have_all_begun = set(self.nodes) <= self.running.union(self.results)
+        return have_all_begun and is_hopeless()
 
     def _give_up(self) -> None:
         """Tell the nodes that still run the step to end it.

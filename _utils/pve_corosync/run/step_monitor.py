@@ -62,8 +62,10 @@ class StepMonitor:
         addresses = {name: addresses[name] for name in self.request.nodes}
         is_new = number in step.add
         lost = self._find_lost_pings(observed, number, addresses) if is_new else {}
-        if suspected := lost:
-            if not all(map(new_links.is_silent, suspected.values())):
+        if lost:
+            suspected = lost
+            needs_second_reading = not all(map(new_links.is_silent, suspected.values()))
+            if needs_second_reading:
                 first = observed
                 self.backend.sleep(new_links.CONFIRM_S)
                 observed, findings = self._gather()
@@ -93,7 +95,8 @@ class StepMonitor:
         judge a restart, a step with test writes, and a planned change's step that travels through /etc/pve
         over a healthy network.
         """
-        if step.act == "restart" or step.trial or (step.carrier and self.plan.path == "planned"):
+        is_planned_on_healthy_network = step.carrier and self.plan.path == "planned"
+        if step.act == "restart" or step.trial or is_planned_on_healthy_network:
             return None
         options = {number: link["options"] for number, link in conf.parse(step.conf).links().items()}
         known = self._view(self.planned_from)

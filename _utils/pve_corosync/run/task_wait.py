@@ -100,7 +100,9 @@ class TaskWait:
 
     def await_reported(self, nodes: Sequence[str]) -> bool:
         """Call :meth:`await_tasks` if the facts show work on any node; return False if the move must stop."""
-        return not any(node.has_work for node in self.observed.answered.values()) or self.await_tasks(nodes)
+        if not any(node.has_work for node in self.observed.answered.values()):
+            return True
+        return self.await_tasks(nodes)
 
     def await_tasks(self, nodes: Sequence[str], refused: Mapping[str, object] | None = None) -> bool:
         """Wait until these nodes run no work of the awaited kinds; return False if the move must stop.
@@ -112,10 +114,12 @@ class TaskWait:
         run = self.run
         if not self.kinds or not nodes:
             return True
-        if refused and response_schemas.checked([*refused.values()], [[response_schemas.AWAITED_TASK]])[1]:
-            # The node's list of tasks is malformed. Wait no more, or the node could refuse for ever.
-            self.kinds = []
-            return True
+        if refused:
+            _tasks, error = response_schemas.checked([*refused.values()], [[response_schemas.AWAITED_TASK]])
+            if error:
+                # The node's list of tasks is malformed. Wait no more, or the node could refuse for ever.
+                self.kinds = []
+                return True
         begun = run.backend.elapsed()
         text = ""
         problems: list[Finding] = []
@@ -205,7 +209,9 @@ def _find_work_before_start(run: LayoutRun, findings: list[Finding]) -> Work:
         return {}
     run.observed = complete_facts(run.request, run.backend, run.observed, Purpose.CHANGE, findings)
     work = find_work(run.request, run.backend, run.observed)
-    return {} if work and errors(run.make_plan(findings).findings, run.request.force) else work
+    if work and errors(run.make_plan(findings).findings, run.request.force):
+        return {}  # the run will be refused anyway
+    return work
 
 
 def _may_have_to_wait(request: Request, observed: Cluster) -> bool:
@@ -220,7 +226,10 @@ def _may_have_to_wait(request: Request, observed: Cluster) -> bool:
     if not phases.movers(cluster) or not all(node.quorate for node in cluster.members.values()):
         return False
     view = view_networks(cluster)
-    return can_failback_wait(view) or not (view.is_outage or task_wait.leaves_failed_network(cluster))
+    if can_failback_wait(view):
+        return True
+    is_urgent = view.is_outage or task_wait.leaves_failed_network(cluster)
+    return not is_urgent
 
 
 def _ask_for_tasks(backend: RunBackend, nodes: Sequence[str], kinds: Sequence[str]) -> dict[str, object]:
