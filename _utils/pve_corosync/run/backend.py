@@ -56,9 +56,9 @@ class RunBackend(Protocol):
     ) -> dict[str, dict]:
         """Call a Salt function on nodes in parallel, and return ``{node: return event}``.
 
-        :param wait: The seconds after the call at which to stop waiting.
+        :param wait: The seconds to wait for the responses. A master may wait longer for a slow node.
         :param on_response: Called with the node's name and its return event as each response arrives.
-        :param grace: Once any node has responded, stop waiting this many seconds after the latest response.
+        :param grace: If set, each response limits the remaining wait to this many seconds.
         """
 
     def has_lost_lock(self) -> bool:

@@ -163,7 +163,7 @@ def read_burst(row: Mapping[str, Any], earlier: Burst | None = None) -> Burst | 
 
     :param row: The node's result of ``pve_probe.links`` for that peer.
     :param earlier: The previous burst on this path. Release 0.6.0 does not report the route's MTU. Its pings
-        respect that MTU, so the size is taken from them.
+        respect that MTU, so if they have found a size limit, their MTU is used. Otherwise ``LOW_MTU`` is.
     """
     if (row.get("sent") or 0) < packets.BURST // 2:
         return None

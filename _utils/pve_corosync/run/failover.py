@@ -7,8 +7,8 @@ one. One loop therefore runs all phases, and decides after each phase how to go 
 
 1. It runs the next phase. :mod:`.failover_phases` lists the phases, and :mod:`.fact_cache` lets them share
    the nodes' facts. :mod:`.outage_monitor` ends the waits of the later phases if a network fails.
-2. It examines the networks if the phase has failed, or has changed the links to a layout that the run chose
-   itself.
+2. It examines the networks if a later phase has failed. A run that may switch its layout also does so after a
+   failed link change, and after the link change to its own first choice.
 3. It asks :mod:`.failover_decision` whether to continue, switch to another layout, roll back or stop.
 4. It acts on that decision. A switch (:mod:`.layout_choice`) starts again with the links. A rollback
    (:mod:`.rollback`) repeats the phases up to the services for the previous layout, and ends the run.
@@ -249,7 +249,8 @@ class FailoverRun:
         """Return the outcome of a link change, with a better layout if there is one and the run may switch.
 
         The layout is checked again if the link change has failed, or if the layout was the run's first
-        choice. This check comes before the node names move, so that they have to move only once.
+        choice, but never if the change was refused. This check comes before the node names move, so that they
+        have to move only once.
         """
         is_first_choice = self.request.chooses_layout and not self.outcomes
         is_in_doubt = is_first_choice or outcome.has_failed
@@ -281,10 +282,13 @@ class FailoverRun:
         return outcome
 
     def _has_relapsed(self, failed: PhaseOutcome) -> bool:
-        """Return whether the network that the write guards protect has failed, so that a rollback is due."""
+        """Return whether the network that the write guards protect has failed.
+
+        The run then rolls back, or stops if the guards have stored no target.
+        """
         if not self.guard:
             return False
-        if "back" in failed.report:  # the removal of the backup link has rolled the links back already
+        if "back" in failed.report:  # the removal of the backup link has already attempted a rollback
             return True
         return write_guards.has_guarded_network_failed(self.request, self.facts.observed, self.guard)
 

@@ -28,7 +28,7 @@ class PhaseInput:
     link_options: dict[str, Any]
     replication_timeout: float | None
     #: the report of the previous phase. It is empty for the first phase of a run, of a rollback, and of each
-    #: state of an orchestration.
+    #: state of an orchestration, because something else may have run before that phase.
     previous: Report
 
 

@@ -2,10 +2,13 @@
 
 In an outage the operator should only have to type ``corosync.failover``. But the usual layout, ``degraded``,
 may rely on the very network that has failed, or the pillar may lack it. And a command that is typed again
-must resume the earlier failover instead of starting another. The rules are, in this order:
+must resume the earlier failover instead of starting another.
+
+A cluster *works* if it has quorum, and no node names, migration or replication on a network that is down. The
+rules are, in this order:
 
 1. A cluster that has failed over, and works, keeps its layout.
-2. The usual layout is taken if no network in use is down, or if that layout ends the outage.
+2. The usual layout is taken if the cluster works, or if that layout ends the outage.
 3. Otherwise the run takes the layout that status recommends, which may be a derived layout.
 
 :func:`choose_layout` applies these rules to the facts. It gets status's recommendation from
@@ -54,7 +57,7 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
     :param usual: The layout to prefer. It is also the fallback if no layout is known to help. The pillar need
         not define it.
     :raises LayoutError: No failover is needed, and the pillar does not define ``usual``.
-    :raises RunError: A network in use is down or unstable, and no layout helps.
+    :raises RunError: The cluster has quorum, a network in use is down or unstable, and no layout helps.
     """
     diagnosis = diagnose_request(request, observed)
     networks = diagnosis.networks
@@ -98,10 +101,13 @@ def _refuse_if_nothing_helps(diagnosis: Diagnosis, down: list[str]) -> None:
 
 
 def _choose_usual_layout(diagnosis: Diagnosis, usual: str, down: list[str], is_working: bool) -> LayoutChoice:
-    """Return the choice if no other layout is called for: ``usual``, unless that is missing or pointless.
+    """Return the choice if no other layout is needed or known to help: normally ``usual``.
+
+    If ``usual`` is not defined, the choice is the cluster's current layout.
 
     :param is_working: Whether the cluster has quorum, and no node names, migration or replication on a
         network that is down.
+    :raises LayoutError: ``usual`` is not defined, the cluster works, and no node is unreachable.
     """
     if is_working and usual != FAILOVER and usual == diagnosis.wanted and diagnosis.layouts.is_edited:
         # A run to the pillar's layout would only apply an edit of the pillar.
@@ -139,7 +145,7 @@ def _find_begun_failover(request: Request, diagnosis: Diagnosis, down: list[str]
         return pin.layout
     if diagnosis.active_layouts or diagnosis.edit or not down:
         return ""
-    # The earlier failover stopped before the nodes recorded its layout, so make its choice again.
+    # No layout is active, and a network is down. Presume a failover that left no record, and choose again.
     return failover_choice.choose_failover(diagnosis, diagnosis.wanted).layout
 
 

@@ -26,7 +26,7 @@ BOOT_ID_CALL = ("corosync.ready_facts", {"brief": True})
 #: seconds to wait for a reboot to begin. If the node still answers with its old boot ID then, the wait ends.
 BEGINS_S = 60
 PAUSE_S = 1.0
-#: how often to call a node that does not answer. A busy node may miss a call while its job is still running.
+#: how many times to call a node that does not answer. A busy node may miss a call while its job still runs.
 ATTEMPTS = 5
 
 

@@ -22,7 +22,8 @@ def replicate(run: Phase, timeout: float | None = None, is_asked: bool = True) -
     :param timeout: The seconds to wait for one job. The default is the setting ``replication_timeout``.
     :param is_asked: Whether the operator has called this phase directly, and not as part of a failover. In a
         failover, no job is started while HA is armed and replication shares the network of Corosync's last
-        working link. A job that fails for a reason other than the network is then only a warning.
+        working link. In any failover, a job with a fault of its own, such as a lost snapshot, is only a
+        warning.
     """
     settings = run.settings
     timeout = settings["replication_timeout"] if timeout is None else timeout

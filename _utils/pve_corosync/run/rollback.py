@@ -2,9 +2,10 @@
 
 A change of the links can cost quorum, and the network that takes over can fail during the change. The cluster
 is then worse off than before, and the master may no longer reach the nodes. So before its first step, a run
-works out which configuration it would restore (``plan.rollback_target``), and gives that *target* to the
-nodes as well. A rollback does not replay the steps in reverse. It is an ordinary run to the target, which is
-planned from the current facts (:func:`build_rollback_request`).
+that has quorum to lose or requires a confirmation works out which configuration it would restore
+(``plan.rollback_target``), and gives that *target* to the nodes as well. A rollback does not replay the steps
+in reverse. It is an ordinary run to the target, which is planned from the current facts
+(:func:`build_rollback_request`).
 
 Four things can start a rollback:
 
@@ -106,8 +107,8 @@ class Rollback:
     def check_target(self, plan: Plan) -> list[Finding]:
         """Return a finding if a rollback is needed but has no target.
 
-        The finding is an error if the change requires a confirmation, and a warning for any other planned
-        change. A failover in an outage gets no finding.
+        The finding is an error if the change requires a confirmation. Otherwise a planned change gets a
+        warning, while a failover in an outage or a plan that restarts Corosync gets no finding.
         """
         if self.target or not self.is_needed:
             return []

@@ -1,6 +1,6 @@
 """Asks the nodes which transfers hang on a network, and has them end the hanging replications.
 
-A *transfer* is a running replication, migration or backup.
+A *transfer* is a running replication, migration or backup, or the ``pvesm import`` that receives a disk.
 """
 
 from __future__ import annotations

@@ -59,6 +59,8 @@ class StepCall:
     def execute(self, is_hopeless: Callable[[], bool] | None = None) -> dict[str, StepResult]:
         """Send the step to the nodes, and return ``{node: result}`` once all have ended or the time is over.
 
+        A node that has not reported a result by then is left out.
+
         :param is_hopeless: Called between polls; returns whether to give up the step. If it returns True, or
             if one node has given up, all nodes are told to end the step. Without this callback, each node
             decides for itself.
