@@ -1,1 +1,1 @@
-"""The automatic failover and failback."""
+"""The automatic failover and failback. ``cycle.py`` explains how the files work together."""

@@ -1,4 +1,4 @@
-"""What a check of the watch has decided on: a failover or failback, a change of the timers, or a rejoin."""
+"""Executes a decision of the watch: a failover, a failback, a rejoin or a change of strict ping settings."""
 
 from __future__ import annotations
 
@@ -52,7 +52,10 @@ def _has_met_outage(run: Report) -> bool:
 
 
 def _note_version(state: State, run: Report) -> State:
-    """Return the state with a run's last version, so that its rollback does not count as somebody else's."""
+    """Return the state with the highest ``config_version`` after a run noted in the pending move (``goal``).
+
+    Otherwise the next check could take the rollback of that run for a change by somebody else.
+    """
     if not state.goal:
         return state
     versions = [state.goal.version or 0, *(row["local"] or 0 for row in run.get("state", ()))]
@@ -64,10 +67,11 @@ def _round_times(times: dict[str, Any]) -> dict[str, float]:
 
 
 class WatchAction:
-    """The run that follows a decision. The watch's lock is held.
+    """The run that executes one decision. The caller holds the watch's lock.
 
-    :param seen: what the decision was made from.
-    :param keep: saves the state, with the time at which the next check is due.
+    :param kept: The store of the watch's files and events.
+    :param seen: The nodes' answers on which the decision is based.
+    :param keep: A function that saves the state, and the time at which the next check is due.
     """
 
     def __init__(
@@ -92,9 +96,12 @@ class WatchAction:
     def carry_out(
         self, decision: decisions.Decision, fields: dict[str, Any], state: State, times: dict[str, Any]
     ) -> Report:
-        """Carry out a decision that acts, send the event on its end, and return its part of the report.
+        """Execute a decision that changes the cluster, and return the report of the run.
 
-        :param fields: the decision as its own event has it. :param times: the timeline so far.
+        An event reports how the run has ended.
+
+        :param fields: The decision as a dict, as it was sent in the decision's event.
+        :param times: The timeline so far, as ``{milestone: epoch seconds}``.
         """
         if decision.node:
             return self._rejoin(decision.node, state, times)
@@ -103,14 +110,19 @@ class WatchAction:
             act = self._change_timers(decision, decision.timers, state, times)
         else:
             layout, act = self._act(decision, str(decision.layout), state, times)
-        fields = fields | {"layout": layout}  # with "ok", reactors take it for the layout that runs
+        # If the event has ``ok: True``, reactors read this field as the active layout.
+        fields = fields | {"layout": layout}
         self.kept.fire("ended", {"ok": act["retcode"] == exit_codes.OK, "decision": fields, **act})
         return act | {"decision": fields}
 
     def _act(
         self, decision: decisions.Decision, layout: str, state: State, times: dict[str, Any]
     ) -> tuple[str, Report]:
-        """Fail over or back, and keep how that ended; return the run's last layout, and its report."""
+        """Run a failover or failback, and save its outcome in the state.
+
+        :returns: The layout that the run aimed at last, and the report. A failover may switch to another
+            layout than the decided one.
+        """
         request = self._request(layout)
         state = self._note_skipped(state, request)
         if layout != self.home and state.goal and state.goal.unstable:
@@ -121,7 +133,7 @@ class WatchAction:
         moved: Report = {} if refused else self._move(request, state)
         ended = time.time()
         state = _note_version(state, moved)
-        if state.goal and moved.get("choice"):  # the run has gone on to another layout
+        if state.goal and moved.get("choice"):  # the run has switched to another layout
             layout = moved["layout"]
             decision = dataclasses.replace(decision, layout=layout)
             state = dataclasses.replace(state, goal=dataclasses.replace(state.goal, layout=layout))
@@ -153,7 +165,7 @@ class WatchAction:
         return layout, {
             "summary": f"{decision.do} to {layout}: {'done' if ok else 'not done'}",
             "findings": findings,
-            # in this report alone, the key has two named parts and no list
+            # In other reports ``steps`` is a list. Here it is the dict that ``_steps`` returns.
             "steps": self._steps(moved, links),  # type: ignore[typeddict-item]
             "times": times,
             "retcode": exit_codes.OK if ok else exit_codes.FAILED,
@@ -162,7 +174,12 @@ class WatchAction:
     def _change_timers(
         self, decision: decisions.Decision, layout: Layout, state: State, times: dict[str, Any]
     ) -> Report:
-        """Lift or restore the timers, and report that like :meth:`_act`. It counts as no failover."""
+        """Remove or restore the strict ping settings, and return a report with the keys of a failover's.
+
+        The change does not count towards the daily limit of failovers.
+
+        :param layout: The running links, with the ping settings that they should get.
+        """
         managed = self.managed
         request = build_request(self.request.config, layout.name, skip=self.seen.facts.skipped)
         request = request.with_effective_layout(self.seen.observed)
@@ -176,7 +193,8 @@ class WatchAction:
         def run() -> Report:
             with managed.lock(has_outage=lambda: self.seen.facts.may_displace):
                 if self.seen.runs not in (None, cluster_store.list_journals(managed.folder)):
-                    raise RunError(found("watch-run-under-way", "master"))  # the links may be others now
+                    # Another run has begun since the check, and may have changed the links.
+                    raise RunError(found("watch-run-under-way", "master"))
                 about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
                 known = (self.seen.with_dead_locks, self.seen.findings)
                 return TimerRun(request, managed).execute(known, **about)
@@ -198,14 +216,17 @@ class WatchAction:
         return self._report_side_run("change of the timers", ran, findings, times)
 
     def _note_skipped(self, state: State, request: Request) -> State:
-        """Keep the nodes that a run is about to skip, unless the pillar skips them; return the new state."""
+        """Save which nodes a run is about to skip, so that they can rejoin later; return the new state.
+
+        Nodes that the pillar itself skips are not saved.
+        """
         if nodes := [name for name in request.skip if name not in self.request.config.skip]:
             state = rejoin.note_skipped(state, nodes)
             self.kept.save(state)
         return state
 
     def _rejoin(self, node: str, state: State, times: dict[str, Any]) -> Report:
-        """Bring back a skipped node, and report that like :meth:`_act`. The layout stays."""
+        """Have a node rejoin the active layout, and return a report with the keys of a failover's."""
         managed, members = self.managed, self.seen.observed.with_quorum
         outsiders = [name for name in self.request.nodes if name not in members]
         request = self.request.with_layout(self.seen.facts.diagnosis.layout.name).with_skipped(outsiders)
@@ -227,7 +248,11 @@ class WatchAction:
     def _report_side_run(
         self, name: str, ran: Report, findings: list[Finding], times: dict[str, Any]
     ) -> Report:
-        """Return the report of a run that has no phase after the links, with the keys of a failover's."""
+        """Return the report of a rejoin or a change of ping settings, with the same keys as a failover's.
+
+        :param name: What the summary calls the run.
+        :param ran: The report that the run itself has returned.
+        """
         ok = ran["retcode"] == exit_codes.OK
         links = {"retcode": ran["retcode"], "report": ran.get("summary", ""), "jid": self.managed.master.jid}
         return {
@@ -239,48 +264,62 @@ class WatchAction:
         }
 
     def _request(self, layout: str) -> Request:
-        """Return what is asked for: without nodes with a fault of their own, if that helps the others."""
+        """Return the request for the run to a layout.
+
+        The request skips a node that has a fault of its own, if that lets the other nodes fail over.
+        """
         given: dict[str, Any] = {}
         planned = self.seen.facts.planned
         if planned and layout != self.home and time.time() < planned["until"]:
-            given = {"until": planned["until"], "why": planned["why"]}  # the work on the network goes on
+            # The announced maintenance is not over, so the new failover keeps its end and its reason.
+            given = {"until": planned["until"], "why": planned["why"]}
         advised = self.seen.failover.skip if self.seen.failover.layout == layout else ()
         skip = [*dict.fromkeys([*self.seen.facts.skipped, *self.request.skip, *advised])]
         way = search_failover({layout: self.layouts[layout]}, self.seen.observed, layout, skip=skip)
         skipped = way.skip if way.skip_reasons else skip
         request = build_request(self.request.config, layout, skip=skipped, **given)
-        # while the others write, a skipped node's corosync.conf stays valid
+        # Unless there is an outage, try to leave the links as they are. The corosync.conf of a skipped node
+        # then stays valid.
         may_wait = self.seen.facts.skipped and layout != self.home and not self.seen.facts.view.is_outage
         if may_wait and auto_layout.can_keep_links(request, self.seen.observed):
             return dataclasses.replace(request, keeps_links=True)
         return request
 
     def _ha_refuses(self, request: Request, observed: Cluster, state: State) -> list[Finding]:
-        """Return why HA does not allow it, as findings."""
+        """Return a finding if the run would cost quorum for longer than HA's watchdog allows; else ``[]``."""
         plan = plan_request(request, observed)
-        # writes stall before a block already, so waiting is worse than any block that HA can outlast
+        # Blocking a lossy link can cost quorum, but writes stall already, so waiting would be worse. A block
+        # therefore counts only if it may last longer than HA allows.
         blocks = [step.block["until_s"] for step in plan.steps if step.block and step.block["loss_s"]]
         loss_s = max([plan.expected_loss_s, *(seconds for seconds in blocks if seconds > SAFE_LOSS)])
         refused = followup.ha_refuses(loss_s, self.seen.facts, state, time.time())
-        # what else is in the way the run says itself, with all that it knows
+        # If the plan has errors, let the run start. It then refuses by itself, and reports all reasons.
         if not refused or errors(plan.findings):
             return []
         return [refused]
 
     def _move(self, request: Request, state: State) -> Report:
-        """Do what ``corosync.failover`` does, from what the last check saw: each second counts."""
+        """Run the failover or failback as ``corosync.failover`` does, and return its report.
+
+        To save time, the run starts from the facts of the last check, and does not ask the nodes again.
+        """
         managed = self.managed
-        managed.skip = request.skip  # no phase waits for them
+        managed.skip = request.skip  # no phase waits for answers from the skipped nodes
 
         def may_switch(other: Request, observed: Cluster) -> bool:
-            """A return to the pillar's layout has rules of its own, so the next check decides on that."""
+            """Return whether the running failover may switch to the layout of another request.
+
+            It may not switch to the pillar's layout. A failback has rules of its own, which the next check
+            applies.
+            """
             if other.layout.name == self.home or time.time() < self.kept.load().paused_until:
                 return False
             return not self._ha_refuses(other, observed, state)
 
         def fail_over() -> Report:
             with managed.lock(has_outage=lambda: self.seen.facts.may_displace or managed.has_outage()):
-                known = None  # after a run that began since, this one asks again
+                # If another run has begun since the check, its facts are outdated, and this run asks again.
+                known = None
                 if cluster_store.list_journals(managed.folder) == self.seen.runs:
                     known = (self.seen.with_dead_locks, self.seen.findings)
                 nobody = ProgressScreen(lambda text: None, managed.elapsed)
@@ -293,9 +332,12 @@ class WatchAction:
         return salt_master.reported("failover", fail_over, {})
 
     def _steps(self, moved: Report, links: PhaseRow | None) -> dict[str, dict[str, Any]]:
-        """Return what became of the links, and of all that follows them: ``{"links": …, "way": …}``.
+        """Return the key ``steps`` of the report: the outcome of the link change, and of the whole run.
 
-        :param moved: the report of the failover; {} without one. :param links: its first phase.
+        The result has the link change under ``links``. If that has succeeded, ``way`` has the whole run.
+
+        :param moved: The report of the failover; ``{}`` if none was started.
+        :param links: The first phase of that report, which changes the links.
         """
         if not moved:
             return {}

@@ -1,4 +1,7 @@
-"""The failover that status would name: the watch takes it with ``failover: auto``, or names it. Pure."""
+"""Finds the failover that status would recommend. Pure.
+
+With ``failover: auto``, the watch runs this failover. If the watch does not act, it reports the command.
+"""
 
 from __future__ import annotations
 
@@ -19,19 +22,25 @@ from pve_corosync.run.planning import plan_request
 
 
 def can_choose_layout(policy: WatchPolicy, layouts: Collection[str]) -> bool:
-    """Return whether the watch may choose the layout. A layout of the pillar that is named ``auto`` wins."""
+    """Return whether the pillar lets the watch choose the failover layout (``failover: auto``).
+
+    If the pillar has a layout that is named ``auto``, the setting means that layout instead.
+    """
     return policy.failover == ANY_LAYOUT and ANY_LAYOUT not in layouts
 
 
 def choose_failover(request: Request, observed: Cluster) -> Failover:
-    """Return the failover that status would name; one without a layout if it needs a restart."""
+    """Return the failover that status would recommend.
+
+    The result has no layout if a network is merely busy, or if the failover would have to restart Corosync.
+    """
     diagnosis = diagnose_request(request, observed)
     failover = Failover() if load.is_only_full(diagnosis.networks) else advise_failover(diagnosis).failover
     return failover if failover.strategy == "live" else Failover()
 
 
 def format_advised_command(request: Request, observed: Cluster) -> str:
-    """Return the command of that failover, or "" if there is none."""
+    """Return the command line for the result of :func:`choose_failover`; "" if there is no such failover."""
     failover = choose_failover(request, observed)
     if not failover.layout:
         return ""
@@ -41,11 +50,12 @@ def format_advised_command(request: Request, observed: Cluster) -> str:
 def choose_move_without_offline(
     request: Request, observed: Cluster, policy: WatchPolicy, advised: Failover
 ) -> Failover:
-    """Return the failover of names and migration without the nodes that are off, if one is needed.
+    """Return a failover that skips the offline nodes, and moves only node names, migration and replication.
 
-    It leaves corosync.conf alone, so those nodes can still boot. Its links follow once they are back.
+    Such a failover leaves corosync.conf unchanged, so the offline nodes can still boot. The links are changed
+    once those nodes are back. The result has no layout if no such failover is needed or possible.
 
-    :param advised: the result of :func:`choose_failover`, if the watch may choose.
+    :param advised: The result of :func:`choose_failover`; empty unless the watch may choose the layout.
     """
     if not policy.failover or {*observed.silent} <= {*request.skip}:
         return Failover()
@@ -58,7 +68,7 @@ def choose_move_without_offline(
         failovers = [failover_choice.try_layout(diagnosis, policy.failover)] if has_names else []
     elif _spares_offline_nodes(advised, request, diagnosis):
         return advised
-    else:  # a layout of the pillar may have other links, but a derived one keeps those that run
+    else:  # Try only derived layouts. They keep the running links, which a layout of the pillar may not.
         layouts = failover_choice.list_candidates(diagnosis, advised.layout)
         failovers = [failover_choice.try_layout(diagnosis, row.name) for row in layouts if row.avoids]
     return next((row for row in failovers if _spares_offline_nodes(row, request, diagnosis)), Failover())
@@ -73,6 +83,9 @@ def _spares_offline_nodes(failover: Failover, request: Request, diagnosis: Diagn
 
 
 def can_keep_links(request: Request, observed: Cluster) -> bool:
-    """Return whether what runs differs from a request's links at most in priorities, timers and settings."""
+    """Return whether the requested layout can be reached without changing corosync.conf.
+
+    The running links must be those of the layout. Priorities, ping settings and totem settings may differ.
+    """
     plan = plan_request(replace(request, keeps_links=True).with_effective_layout(observed), observed)
     return not plan.steps and not errors(plan.findings)

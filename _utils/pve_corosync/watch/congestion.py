@@ -1,4 +1,7 @@
-"""What the watch reports while a network is full (``cluster.networks.load``). Pure."""
+"""What the watch reports while a network loses packets only because it is busy. Pure.
+
+``cluster.networks.load`` recognizes such a network.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +13,16 @@ from pve_corosync.watch import traits
 from pve_corosync.watch.decisions import Decision
 from pve_corosync.watch.watched_cluster import WatchedCluster
 
-#: no event says that writes have begun to hang, or that a transfer has ended, so it checks this often.
+#: seconds between checks of a busy network. No beacon reports when writes begin to hang, or a transfer ends.
 CHECK_S = 10
 
 
 def report_load(decision: Decision, seen: WatchedCluster) -> Decision:
-    """Return the decision beside a full network. A failback from a loaded one would break its transfers."""
+    """Return the decision, adapted if a network is busy: the watch reports the load, and checks again soon.
+
+    A failback is postponed while transfers load a network, because it would break them. Any other decision
+    that changes the cluster is returned as it is.
+    """
     loaded = load.list_loaded(seen.view)
     is_held = bool(loaded) and decision.do == "home"
     if not (loaded or load.is_congested(seen.view)) or (decision.acts and not is_held):

@@ -1,7 +1,12 @@
-"""The watch's guard against imports that would roll back or destroy a guest's disk.
+"""Protects guests' disks from imports that have lost their sender.
 
-It runs after a check has released its lock: a node may wait for an offline peer, and no failover may wait for
-that. The nodes decide what is an orphan (``node.stalled_transfers``). Ending one is no failover.
+An *import* is the receiving end of a replication or migration. When it fails, Proxmox VE rolls back or
+destroys the disk that it was writing. The nodes decide which imports are orphans
+(``node.stalled_transfers``), and an armed watch has them ended without that cleanup. This does not count as a
+failover.
+
+It happens after a check has released its lock. A node may have to wait for an offline peer, and that must not
+delay a failover.
 """
 
 from __future__ import annotations
@@ -28,7 +33,7 @@ _ANSWER_SCHEMA = {"ended!": [response_schemas.TRANSFER]}
 
 
 def outranks(decision: Decision, observed: Cluster, store: WatchStore) -> bool:
-    """Return whether a decision that all is well must not be reported, because a disk is in danger."""
+    """Return whether a check must not report that all is well, because an import endangers a disk."""
     if decision.do != "nothing" or decision.why["severity"] != "info":
         return False
     nodes = list_importing_nodes(observed)
@@ -36,9 +41,9 @@ def outranks(decision: Decision, observed: Cluster, store: WatchStore) -> bool:
 
 
 def guard_disks(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore, observed: Cluster) -> Report:
-    """End the orphaned imports if the watch is armed, and else report them.
+    """End the orphaned imports if the watch is armed, and otherwise only report them.
 
-    Return the keys that replace those in the report of the check.
+    :returns: The keys to overwrite in the report of the check; ``{}`` if there is nothing to report.
     """
     nodes = list_importing_nodes(observed)
     if not nodes:
@@ -66,7 +71,10 @@ def list_importing_nodes(observed: Cluster) -> list[Node]:
 
 
 def _end_imports(managed: ManagedCluster, nodes: list[Node]) -> tuple[list[Finding], list[Node]]:
-    """Return the findings on the imports that were ended, and the nodes that have ended none."""
+    """Have the nodes end their orphaned imports.
+
+    :returns: A finding for each import that was ended, and the nodes that have ended no import.
+    """
     answers, errors = _call_nodes(managed, nodes, "pvesr.end_orphans", {})
     for node in nodes:
         if node.receiving_guests and salt_errors.classify_error(errors.get(node.name, "")) == "unavailable":
@@ -83,7 +91,7 @@ def _end_imports(managed: ManagedCluster, nodes: list[Node]) -> tuple[list[Findi
 
 
 def _add_orphans(managed: ManagedCluster, nodes: list[Node]) -> list[Node]:
-    """Return the nodes with their orphaned imports as the fact ``stalls``."""
+    """Ask the nodes for their orphaned imports, and return the nodes with the answers in ``Node.stalls``."""
     answers = _call_nodes(managed, nodes, "pvesr.end_orphans", {"test": True})[0]
     schema = [response_schemas.STALL]
     return [
@@ -94,7 +102,7 @@ def _add_orphans(managed: ManagedCluster, nodes: list[Node]) -> list[Node]:
 def _call_nodes(
     managed: ManagedCluster, nodes: list[Node], function: str, call: dict[str, Any]
 ) -> tuple[dict[str, list[dict[str, Any]]], dict[str, str]]:
-    """Return ``{node: the imports in its answer}``, and the errors of the other nodes."""
+    """Call a function that ends imports; return ``{node: imports in its answer}`` and ``{node: error}``."""
     names = [node.name for node in nodes]
     answers, errors = phases.values(names, managed.call_nodes(names, function, call, WAIT_S))
     checked = {name: response_schemas.checked(answer, _ANSWER_SCHEMA)[0] for name, answer in answers.items()}
@@ -102,7 +110,10 @@ def _call_nodes(
 
 
 def _report_danger(store: WatchStore, item: Finding) -> bool:
-    """Fire the event, unless it would repeat within :data:`REPEAT_AFTER_S`; return whether it was fired."""
+    """Fire the event on an endangered disk, and return whether it was fired.
+
+    The same text is not sent again within :data:`REPEAT_AFTER_S`.
+    """
     now = time.time()
     note = store.read_import_note()
     if note and note["text"] == item["text"] and 0 <= now - note["time"] < REPEAT_AFTER_S:
@@ -113,7 +124,12 @@ def _report_danger(store: WatchStore, item: Finding) -> bool:
 
 
 def _conclude(store: WatchStore, item: Finding, was_fired: bool) -> Report:
-    """Store a finding as the last check's outcome, unless the next has begun; return it for the report."""
+    """Save a finding as the result of the last check, and return it as keys of the check's report.
+
+    Nothing is saved if the next check already holds the lock.
+
+    :param was_fired: Whether an event was sent for the finding.
+    """
     event = {"code": item["code"], "text": item["text"], "remedy": item["remedy"], "time": time.time()}
     with store.lock() as is_free:
         if is_free:

@@ -1,4 +1,4 @@
-"""The subject of a mail of the watch: what it has done, and then what is wrong, the worst first. Pure."""
+"""Builds the subject of a mail: first what the watch has done, then the faults, the worst first. Pure."""
 
 from __future__ import annotations
 

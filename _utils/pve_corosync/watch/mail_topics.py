@@ -1,7 +1,8 @@
-"""Which states of a cluster are worth a mail, and when. Pure.
+"""Decides which conditions of a cluster are worth a mail, and when. Pure.
 
-A topic is a fault of networks or writes that status reports, or a proven repair. Each mail names all topics
-of its time, so none of them has another while it lasts.
+Such a condition is a *topic*: a fault of a network or of writes that status reports, or the confirmed repair
+of a network. Each mail covers all topics that exist at that time. A topic that a mail has covered causes no
+further mail while it lasts.
 """
 
 from __future__ import annotations
@@ -21,47 +22,56 @@ from pve_corosync.watch.readiness import has_outage
 from pve_corosync.watch.state import DAY_S, HOUR_S, MailState, State
 from pve_corosync.watch.watched_cluster import WatchedCluster
 
-#: some node cannot write; no node has quorum; the failback waits only for its command, or for a highstate.
+#: topics. OUTAGE: some node cannot write. NO_QUORUM: no node has quorum. REPAIRED: the network works again,
+#: and the failback only waits for the operator's command or for a highstate.
 OUTAGE, NO_QUORUM, REPAIRED = "outage", "no-quorum", "repaired"
-#: faults in the nodes: writes fail, writes hang, Corosync keeps pausing.
+#: topics whose cause is in a node. READ_ONLY: writes fail. HANGS: writes hang. PAUSES: Corosync keeps
+#: pausing.
 READ_ONLY, HANGS, PAUSES = "read-only", "hangs", "pauses"
-#: before a network's name: it has a fault that load does not explain; it is unstable, for whatever reason.
+#: prefixes of the topics on a network, as in ``down:vrack``. DOWN: the network has a fault that load does not
+#: explain. UNSTABLE: the network is unstable, for whatever reason.
 DOWN, UNSTABLE = "down:", "unstable:"
-#: every backup may bring these back, so each causes at most one mail a day.
+#: the topics that cause at most one mail a day, because every backup job can bring them back.
 DAILY = (HANGS, PAUSES, UNSTABLE)
-#: with a check that takes two minutes more, the mail on an outage comes within five.
+#: seconds that an outage must last before it is mailed. If the check takes another two minutes, the mail
+#: still comes within five.
 OUTAGE_S = 180
 
 
 def note_topics(
     state: State, decision: Decision, seen: WatchedCluster, config: ClusterConfig, now: float
 ) -> State:
-    """Return the state with the topics that a check has seen."""
+    """Return the state with the mail topics that a check has found, and without those that have ended."""
     kept = state.mail
     pin = seen.pin
     topics = _list_network_topics(seen.diagnosis, kept) | _list_write_topics(seen.diagnosis)
     told = set(kept.told)
     awaits_repair = False
     running = [node.runs for node in seen.diagnosis.nodes.values()]
-    if not running or (not all(running) and decision.do == "wait"):  # a busy daemon reports no links
+    if not running or (not all(running) and decision.do == "wait"):
+        # Keep the earlier topics if this check cannot see the links: a busy Corosync reports none.
         topics.update(kept.since)
-    elif sum(running) < 2:  # it takes two nodes to see a network's repair
+    elif sum(running) < 2:
+        # Keep the network faults that were mailed (``told``): it takes two running nodes to see a repair.
         topics.update(topic for topic in told if topic.startswith((DOWN, UNSTABLE)))
     if pin:
         networks = pin.list_left(config.networks)
         left = {kind + name for kind in (DOWN, UNSTABLE) for name in networks}
         awaits_repair = kept.awaits_repair or any(name in seen.view.down for name in networks)
-        if pin.is_held(now):  # announced work
+        if pin.is_held(now):  # the operator has announced work on these networks, so no mail is due
             topics -= left
         elif pin.by == WATCH and abs(now - pin.since) < OUTAGE_S and REPAIRED not in told:
-            told |= left  # the mail on that failover may be another master's
+            # Count these faults as mailed: the mail on the failover covers them, and another master may send
+            # it.
+            told |= left
     told |= {UNSTABLE + name for name in seen.view.unstable if DOWN + name in told}
     wait = find_failback_wait(seen.diagnosis) if awaits_repair and not state.away else None
     is_proven = decision.why["code"] == "watch-home-ready" or (wait and not wait.reason)
     is_left_to_highstate = wait and wait.reason == wait.rule and config.failback == "auto"
     if is_proven or is_left_to_highstate:
         topics.add(REPAIRED)
-    # while the failover lasts, a short relapse makes its repair no news
+    # Forget the mailed topics that have ended. Only REPAIRED stays for as long as the failover lasts, so that
+    # a short relapse causes no second mail on the repair.
     told = {topic for topic in told if topic in topics or (pin and topic == REPAIRED)}
     since = {topic: min(now, kept.since.get(topic, now)) for topic in sorted(topics)}
     mailed = {topic: at for topic, at in kept.mailed.items() if 0 <= now - at < DAY_S}
@@ -70,15 +80,20 @@ def note_topics(
 
 
 def _list_network_topics(diagnosis: Diagnosis, kept: MailState) -> set[str]:
-    """Return the topics on networks. Transfers that come and go neither restart the hour nor make news."""
+    """Return the topics for the networks that are down or unstable.
+
+    A network that is merely busy gets only the topic UNSTABLE. So transfers that come and go neither restart
+    the hour before its mail, nor cause another mail.
+    """
     view = diagnosis.networks
     faulty = find_faulty_networks(diagnosis)
     full = list_full(view)
-    # loss near the threshold comes and goes, so after its mail only the daily topic stands for it
+    # Loss near the threshold comes and goes. So after its first mail, a lossy network gets only the topic
+    # UNSTABLE, which is mailed at most once a day.
     lossy_again = {name for name in view.unstable if UNSTABLE + name in kept.mailed and name not in view.cut}
     only_daily = lossy_again.union(full)
     down = {DOWN + name for name in faulty if name not in only_daily or DOWN + name in kept.told}
-    # measured loss varies, so a check that finds it slight does not end its topic
+    # Measured loss varies, so an existing topic stays even if this check finds the loss only slight.
     unstable = {UNSTABLE + name for name in view.unstable if name in faulty or UNSTABLE + name in kept.since}
     return down | unstable
 
@@ -94,7 +109,10 @@ def _list_write_topics(diagnosis: Diagnosis) -> set[str]:
 
 
 def note_told(kept: MailState, now: float) -> MailState:
-    """Return what root knows after a mail. A fault that has only just begun uses up no daily mail."""
+    """Return the mail state after a mail has been queued: all current topics count as mailed.
+
+    A topic with one mail a day uses that mail up only if it has lasted for :data:`OUTAGE_S`.
+    """
     mailed = dict(kept.mailed)
     for topic, since in kept.since.items():
         if topic.startswith(DAILY) and now >= since + OUTAGE_S:
@@ -103,11 +121,16 @@ def note_told(kept: MailState, now: float) -> MailState:
 
 
 def find_mail_time(state: State, config: ClusterConfig) -> float:
-    """Return when the first topic that root does not know has lasted long enough; infinite without one."""
+    """Return when the next mail is due; infinity if every current topic has been mailed.
+
+    A mail is due as soon as one topic that no mail has covered has lasted long enough.
+    """
     kept = state.mail
     delays: dict[str, float] = dict.fromkeys((OUTAGE, NO_QUORUM, READ_ONLY, HANGS), OUTAGE_S)
     delays[REPAIRED] = HOUR_S if config.failback == "auto" else 0
-    if config.watch and not state.away:  # after its own failover, the watch has waited for the proof already
+    if config.watch and not state.away:
+        # A repair must last for ``healthy_for``. After a failover of its own (``away``), the watch has
+        # already waited that long before it notes the topic.
         delays[REPAIRED] += config.watch.healthy_for
     times = [
         max(since + delays.get(topic, HOUR_S), kept.mailed.get(topic, -math.inf) + DAY_S)

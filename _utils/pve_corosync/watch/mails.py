@@ -1,7 +1,11 @@
-"""The mails of an armed watch: the verdict of status, after a move or for one of ``watch.mail_topics``.
+"""Composes and sends the mails of an armed watch.
 
-A check only queues them, in the cluster's folder. They go to a node once the watch's lock is free and no
-run is due, so that no mail delays a rescue. The node passes them to root (``node.mail``).
+A mail has the first paragraph of status. It is sent after a failover or failback, or for a lasting condition
+(``watch.mail_topics``).
+
+A check only queues the mails, in the cluster's folder on the master. They are handed to a node once the
+watch's lock is free and no run is due, so that no mail delays a failover. The node sends them to root
+(``node.mail``).
 """
 
 from __future__ import annotations
@@ -32,14 +36,18 @@ log = logging.getLogger(__name__)
 
 #: seconds for a node to hand a mail to its mail server.
 SEND_S = 25
-#: two masters report one move, outage or repair within so many seconds.
+#: seconds within which a node drops a second mail on the same move, outage or repair: two masters may send
+#: it.
 SAME_NEWS_S = 120
-#: the findings on side effects of a try. They wait for the mail on its move, even through further tries.
+#: codes of the findings on a run's side effects. They are collected over all tries of a move, for its mail.
 SIDE_EFFECTS = ("watch-certificates", TASK_AT_RISK)
 
 
 def note_senders(state: State, policy: WatchPolicy, observed: Cluster) -> State:
-    """Return the state with the minions that can send a mail now, the best first; none without mails."""
+    """Return the state with ``senders`` set to the minions that can send a mail now, the best first.
+
+    If the pillar turns mails or failovers off, there are no senders, and a pending mail on a move is dropped.
+    """
     if not (policy.failover and policy.mail):
         return replace(state, senders=[], mail=replace(state.mail, move="", notes=[]))
     nodes = [*observed.answered.values()]
@@ -54,17 +62,21 @@ def report_certificates(moved: Report) -> list[Finding]:
 
 
 def note_move(state: State, goal: Goal, findings: list[Finding]) -> State:
-    """Return the state with the mail on a move, if this try has ended it or if it keeps failing.
+    """Return the state with a pending mail on a failover or failback, if one try of that move calls for one.
 
-    :param state: after the try. :param goal: as it was during the try.
-    :param findings: those of the event on its end.
+    A mail is due if the move has succeeded, has been given up, or keeps failing. The next check queues it.
+
+    :param state: The state after the try.
+    :param goal: The pending move, as it was during the try.
+    :param findings: The findings that the try has ended with.
     """
     earlier = state.move_notes if goal.links is not None else []
     side_effects = [_format(item) for item in findings if item["code"] in SIDE_EFFECTS]
     notes = [*dict.fromkeys([format_message("mail/report"), *earlier, *side_effects])]
     state = replace(state, move_notes=notes if state.goal else [])
     outcome = _classify_try(goal, state, has_tasks=bool(select_tasks_at_risk(findings)))
-    # a skipped node is back: its failover has had a mail, and only new side effects are worth another
+    # The try has only completed the failover for a skipped node that is back. That failover has had its mail,
+    # so only new side effects are worth another.
     is_told = outcome == "failover" and goal.links and not earlier and not side_effects
     if not outcome or is_told or not state.senders:
         return state
@@ -75,9 +87,15 @@ def note_move(state: State, goal: Goal, findings: list[Finding]) -> State:
 
 
 def _classify_try(goal: Goal, state: State, has_tasks: bool) -> str | None:
-    """Return the kind of mail that a try calls for. A repeat only completes a move that has had its mail.
+    """Return the kind of mail that one try of a move calls for; None if it calls for no mail.
 
-    :param has_tasks: the try has restarted pve-cluster under a task, which is news even after a repeat.
+    The kinds are ``failover``, ``home`` (a failback), ``given-up`` and ``failing``. A successful repeat of
+    the run to the active layout usually gets no mail, because it only completes a move that has had one.
+
+    :param goal: The pending move, as it was during the try.
+    :param state: The state after the try.
+    :param has_tasks: Whether the try has restarted pve-cluster while a task was running. That is worth a mail
+        even after a repeat.
     """
     if state.last and state.last["ok"]:
         if goal.kind == "repeat":
@@ -85,7 +103,8 @@ def _classify_try(goal: Goal, state: State, has_tasks: bool) -> str | None:
         return goal.kind
     if not state.goal:
         return "given-up"
-    if goal.tries < state.goal.tries == REST_TRIES:  # it never gives up the links
+    if goal.tries < state.goal.tries == REST_TRIES:
+        # The watch never gives up a link change, so it mails once when that has failed REST_TRIES times.
         return "failing"
     return None
 
@@ -99,7 +118,10 @@ def is_block_due(state: State, now: float) -> bool:
 
 
 def queue_verdict(store: WatchStore, state: State, verdict: Verdict, diagnosis: Diagnosis) -> State:
-    """Queue a mail with the first paragraph of status, and the networks that it leaves out for worse news."""
+    """Queue a mail with the first paragraph of status, and return the state that records the mail.
+
+    Status may omit a faulty network because it has worse to report. The mail names such networks too.
+    """
     down = find_faulty_networks(diagnosis)
     named = re.findall(r"[\w-]+", verdict["text"])
     others = diagnosis.describe_down_networks({name: down[name] for name in down if name not in named})
@@ -113,12 +135,16 @@ def queue_verdict(store: WatchStore, state: State, verdict: Verdict, diagnosis: 
 
 
 def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> State:
-    """Queue a mail, with the move and the blocker that the state has; return the state that knows of it."""
+    """Queue a mail with this text, plus the state's paragraphs on a finished move and on a blocked watch.
+
+    :returns: The state in which that move and that blocker count as mailed.
+    """
     kept = state.mail
     paragraphs = [*kept.notes[:1], text, *kept.notes[1:]]
     topics = sorted(kept.since)
     if period := state.blocked:
-        if period.blocker.kind not in (readiness.OUTAGE, readiness.NO_NETWORK):  # those add nothing
+        if period.blocker.kind not in (readiness.OUTAGE, readiness.NO_NETWORK):
+            # These two kinds of blockers would add nothing to the text.
             paragraphs.append(_format(readiness.report_blocker(period.blocker)))
         topics.append(period.blocker.reason)
         mailed = sorted({*period.mailed, period.blocker.reason})
@@ -130,7 +156,10 @@ def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> Stat
 
 
 def exclude_members_without_mail(managed: ManagedCluster, observed: Cluster) -> None:
-    """Tell the nodes' timers which members could not send their alarm: they lack the timer or sendmail."""
+    """Tell the nodes which members cannot mail an alarm, because they lack the alarm timer or sendmail.
+
+    The alarm timers pass over these members when they choose the node that sends the mail.
+    """
     if observed.silent:
         return
     able = [name for name, node in observed.answered.items() if node.can_send_alarm]
@@ -142,7 +171,10 @@ def exclude_members_without_mail(managed: ManagedCluster, observed: Cluster) -> 
 
 
 def deliver(store: WatchStore) -> None:
-    """Have nodes send the queued mails, in their order. What no node takes waits for the next check."""
+    """Have a node send each queued mail, the oldest first.
+
+    If no node accepts a mail, that mail and all later ones stay queued for the next check.
+    """
     with store.open_mail_queue() as queue:
         for path, mail in queue.items():
             if not any(_send(store, minion, mail) for minion in store.load().senders):

@@ -1,4 +1,7 @@
-"""How well a cluster is protected against the failure of Corosync's network: see install.md. Pure."""
+"""Rates for status how well a cluster is protected against a failure of Corosync's network. Pure.
+
+See "Choose a protection" in ``docs/install.md``.
+"""
 
 from __future__ import annotations
 
@@ -16,16 +19,22 @@ from pve_corosync.report import Protection, Report
 from pve_corosync.rules.votes import advise_faster_membership
 from pve_corosync.watch.timer_price import check_unattended_timers
 
-#: the usual seconds from the watch's decision to its reload, and from that to the first write.
+#: the usual seconds that the watch takes from its decision to the reload of Corosync (DECISION_S), and from
+#: the reload to the first successful write (RECONNECT_S).
 DECISION_S = 2
 RECONNECT_S = 2
-#: the levels with one working link, and those with more.
+#: the levels of protection. MANUAL and WATCH have one working link, and the other two have more.
 MANUAL, WATCH = "manual", "watch"
 SECOND_LINK, LOSSY_LINKS = "second-link", "lossy-links"
 
 
 def add_protection(report: Report, config: ClusterConfig, observed: Cluster) -> Report:
-    """Return a status that has its ``watch`` with the protection. A cluster in trouble gets none."""
+    """Return the status report with the key ``protection``, and with findings on how to improve it.
+
+    The report of a cluster that is in trouble is returned unchanged.
+
+    :param report: The status report, which must have its key ``watch`` already.
+    """
     verdict = report["verdict"]
     if not verdict["ok"] or not verdict.get("next"):
         return report
@@ -46,7 +55,7 @@ class _Assessment:
         self.findings = {item["code"]: item for item in report["findings"]}
         self.has_ha = any(node.armed or node.ha.get("configured") for node in cluster.members.values())
         self.hold = config.watch.hold if config.watch else 0
-        #: each node with the links that it sends on.
+        #: ``(node, numbers of the links on which it sends to one peer)``, for each node and each peer.
         self.senders = [
             (node, traffic.choose_links(node, [number for number, is_up in links.items() if is_up]))
             for node in cluster.members.values()
@@ -73,7 +82,7 @@ class _Assessment:
         return (self.cluster.token() + self.cluster.consensus()) / 1000
 
     def estimate_cut(self) -> int | None:
-        """Return the usual seconds without a write after a cut; None if somebody must act."""
+        """Return the usual seconds without a write after a network fails; None if an operator must act."""
         if self.level == MANUAL:
             return None
         if self.level == WATCH:
@@ -82,7 +91,11 @@ class _Assessment:
         return math.ceil(max(ping_timeout(row, self.cluster.token()) for row in options) / 1000)
 
     def list_missing(self) -> list[str]:
-        """Return what the cluster lacks of the protection that is recommended for HA."""
+        """Return the parts of the protection for HA that are missing or do not work.
+
+        The parts are ``link`` (a second link), ``leave_lossy_links`` and ``watch``. The list is empty for a
+        cluster without HA.
+        """
         has_key = self.level == LOSSY_LINKS if self.is_redundant else self.cluster.layout.leaves_lossy_links
         parts = {"link": self.is_redundant, "leave_lossy_links": has_key, "watch": self.is_watched}
         return [name for name, is_there in parts.items() if self.has_ha and not is_there]
@@ -100,7 +113,10 @@ class _Assessment:
         return {"level": self.level, "cut_s": seconds, "missing": missing, "text": "; ".join(parts)}
 
     def recommend(self) -> Iterator[Finding]:
-        """Yield one tip with all that the pillar lacks. What it has in vain has a finding of its own."""
+        """Yield one tip that lists the parts of the protection for HA that the pillar does not configure.
+
+        A part that is configured but does not work is left out, because another finding reports it.
+        """
         policy = self.config.watch
         is_configured = {
             "link": len(self.cluster.links) > 1,
@@ -114,7 +130,10 @@ class _Assessment:
             yield found("ha-unprotected", missing=missing, words={"edits": [*edits.values()]})
 
     def check_time(self) -> Iterator[Finding]:
-        """The watch ends an outage in time for HA, even if the nodes lose the first token when they meet."""
+        """Yield a finding if a cluster with HA relies on the watch, and the failover could come too late.
+
+        The worst case adds one token timeout, because the nodes may lose the first token when they reconnect.
+        """
         usual_s = self.estimate_cut()
         if not usual_s or self.level != WATCH or not self.has_ha or "ha-slow-token" in self.findings:
             return

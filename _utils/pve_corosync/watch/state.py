@@ -1,6 +1,6 @@
-"""The state of the watch between checks: typed here, plain data on the master's disk.
+"""The state that the watch saves on the master's disk between two checks, as dataclasses.
 
-Times are epoch seconds.
+Times are epoch seconds. The names of the fields are keys of the stored file, and must not change.
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ T = TypeVar("T")
 
 HOUR_S = 3600
 DAY_S = 86400
-#: a check is due after this in any case. It waits for the next event, and so comes within the hour.
+#: seconds after which a routine check is due. Only the next beacon event starts that check, so this is a
+#: little less than an hour.
 ROUTINE_S = 3300
 
 
@@ -23,44 +24,50 @@ ROUTINE_S = 3300
 class Suspicion:
     """A suspected outage: links that were down at one check, pending confirmation by another."""
 
-    kind: str  #: ``quorum`` or ``primary``: what the outage costs the cluster
+    #: what the fault costs the cluster: ``quorum``, ``primary`` or ``backup``, as in ``Fault.kind``
+    kind: str
     first: float  #: when it was first detected
-    links: list[list]  #: per link: its nodes, its number, its down count and its pong count
+    #: for each link that is down: ``[node, node, link number, down counts, pong counts]`` of its two ends
+    links: list[list]
     seen: float  #: when it was last detected
     since: float  #: when the links went down
     due: float  #: when the next check is due
-    networks: list[str | None] = field(default_factory=list)  #: those of the links
-    is_unstable: bool = False  #: one of them was unstable at the last check
+    networks: list[str | None] = field(default_factory=list)  #: the networks that have the fault
+    is_unstable: bool = False  #: whether one of these networks was unstable at the last check
 
 
 @dataclass(frozen=True)
 class Goal:
-    """A pending failover or failback."""
+    """A failover or failback that the watch has begun, and retries until it is complete or given up."""
 
     layout: str
-    kind: str  #: ``failover``, ``home``, or ``repeat`` for a run to the active layout
+    kind: str  #: ``failover``, ``home`` for a failback, or ``repeat`` for a run to the active layout
     next: float  #: when the next try is due
     skip: list[str] = field(default_factory=list)
     tries: int = 0
     links: bool | None = None  #: whether the link change succeeded
-    unstable: bool | None = None  #: whether it leaves an unstable network
-    #: the faults that its last try was to end, as far as they last: only they wait for the next one.
+    unstable: bool | None = None  #: whether the move leaves an unstable network
+    #: the networks whose faults the last try should have ended and that still have them, and ``*`` if writes
+    #: are at stake. The wait for the next try applies only to these faults; a new one is handled at once.
     faults: list[str] | None = None
     version: int | None = None  #: the highest ``config_version`` of its last try; None before 0.11.0
-    origin: str | None = None  #: the layout that it leaves, if that is known
+    origin: str | None = None  #: the layout that was active before the move, if that is known
 
 
 @dataclass(frozen=True)
 class TimerState:
-    """What the watch knows of the timers of ``leave_lossy_links``; see ``watch.timers``."""
+    """What the watch remembers of the strict ping settings of ``leave_lossy_links``; see ``watch.timers``."""
 
-    #: ``{network: its link's timers without the key}`` of the links on which it has seen those of the key.
+    #: ``{network: the ping settings that its link has without the strict ones}``, for each link on which the
+    #: watch has seen the strict settings.
     own: dict[str, dict[str, str]] = field(default_factory=dict)
-    suspect: Suspicion | None = None  #: of a fallback that has failed
-    stable: StablePeriod | None = None  #: of a fallback that is back
-    restored: list[float] = field(default_factory=list)  #: when it has restored them, within a day
-    due: float | None = None  #: when they need another check
-    #: of a change that has not succeeded yet: its code, whether writes had stopped, its tries, the next one.
+    suspect: Suspicion | None = None  #: the suspected failure of a fallback link
+    stable: StablePeriod | None = None  #: since when a repaired fallback link has been stable
+    #: the times at which the watch has restored the strict settings in the last 24 hours
+    restored: list[float] = field(default_factory=list)
+    due: float | None = None  #: when the ping settings need another check
+    #: the next four fields describe a change of the settings that has not succeeded yet: the code of its
+    #: decision, whether it was tried in an outage, the number of tries, and when the next try is due.
     tried: str = ""
     in_outage: bool = False
     tries: int = 0
@@ -71,7 +78,7 @@ class TimerState:
 class SeenOutage:
     """An outage that the last check has found; see ``watch.boot_grace``."""
 
-    networks: list[str]  #: those that kept nodes from writing
+    networks: list[str]  #: the networks that kept nodes from writing
     first: float  #: when it was first detected
     seen: float  #: when it was last detected
 
@@ -90,35 +97,40 @@ class Blocker:
     """What keeps the watch from acting; see ``watch.readiness``."""
 
     kind: str
-    subject: str  #: the nodes, codes or network that it is about
+    subject: str  #: the nodes, finding codes or network that the blocker is about
     text: str
     remedy: str
 
     @property
     def reason(self) -> str:
-        """What stays the same while the blocker does. Its text may have times and counts."""
+        """A key that identifies the blocker across checks, unlike its text with times and counts."""
         return f"{self.kind}:{self.subject}"
 
 
 @dataclass(frozen=True)
 class BlockedPeriod:
-    """A time in which every check has found a blocker."""
+    """A period in which every check has found the watch unable to act."""
 
-    blocker: Blocker  #: the last one
-    since: float  #: from when the wait for the next mail counts
-    mailed: list[str] = field(default_factory=list)  #: the reasons that have had their mail
+    blocker: Blocker  #: the blocker that the latest check has found
+    since: float  #: the start of the hour after which the blocker is mailed
+    mailed: list[str] = field(default_factory=list)  #: each ``Blocker.reason`` that a mail has reported
 
 
 @dataclass(frozen=True)
 class MailState:
-    """What is worth a mail, and what root knows of that; see ``watch.mail_topics``."""
+    """The conditions (*topics*) that are worth a mail, and which were mailed; see ``watch.mail_topics``."""
 
     since: dict[str, float] = field(default_factory=dict)  #: ``{topic: when it was first seen}``
     told: list[str] = field(default_factory=list)  #: the topics that a mail has named
-    mailed: dict[str, float] = field(default_factory=dict)  #: when, for those with one mail a day
-    awaits_repair: bool = False  #: a network that the present failover has left was seen down
-    move: str = ""  #: the key of the mail on a move that has ended; the next check adds its verdict
-    notes: list[str] = field(default_factory=list)  #: the paragraphs on that move; the first opens the mail
+    #: ``{topic: time of its mail}``, for the topics that are mailed at most once a day
+    mailed: dict[str, float] = field(default_factory=dict)
+    #: whether a network that the present failover has left was seen down, so that its repair is worth a mail
+    awaits_repair: bool = False
+    #: ``"OUTCOME LAYOUT VERSION"`` of a move whose mail is pending, else "". The next check queues that mail.
+    move: str = ""
+    #: the paragraphs of that pending mail. The first stands before the text of status, and the others after
+    #: it.
+    notes: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -128,23 +140,28 @@ class State:
     suspect: Suspicion | None = None
     goal: Goal | None = None
     away: dict[str, Any] | None = None  #: ``{"since", "layout"}`` of a failover that awaits failback
-    healthy: StablePeriod | None = None  #: of the networks to fail back to
-    told: float | None = None  #: when the failback command was reported
+    healthy: StablePeriod | None = None  #: since when the networks that the failback needs have been stable
+    told: float | None = None  #: when the watch has reported that the operator can fail back
     lost: float | None = None  #: when the fault began that keeps a node from writing
     last: dict[str, Any] | None = None  #: ``{"do", "layout", "ok", "time"}`` of the last action
-    failovers: list[float] = field(default_factory=list)  #: their times, for the rate limit
-    unstable: list[float] = field(default_factory=list)  #: the times of those that left an unstable network
+    #: the times of the recent failovers, for ``at_most``
+    failovers: list[float] = field(default_factory=list)
+    #: the times of the recent failovers that have left an unstable network
+    unstable: list[float] = field(default_factory=list)
     paused_until: float = 0.0
     said: dict[str, Any] | None = None  #: ``{"code", "text", "remedy", "time"}`` of the last event
-    checked: dict[str, Any] | None = None  #: the same of the last check, which may have sent no event
+    #: ``{"code", "text", "remedy", "time"}`` of the last check, which may have sent no event
+    checked: dict[str, Any] | None = None
     times: dict[str, float] = field(default_factory=dict)  #: the timeline of the last action
-    blamed: list[str] = field(default_factory=list)  #: the networks that were left only for hanging writes
+    #: the networks that a failover has left with no other evidence against them than hanging writes
+    blamed: list[str] = field(default_factory=list)
     timers: TimerState = field(default_factory=TimerState)
     outage: SeenOutage | None = None
     rejoin: RejoinState = field(default_factory=RejoinState)
     blocked: BlockedPeriod | None = None
-    senders: list[str] = field(default_factory=list)  #: the minions for its mails; see ``watch.mails``
-    move_notes: list[str] = field(default_factory=list)  #: what the goal's tries have for the mail on it
+    senders: list[str] = field(default_factory=list)  #: the minions that can send a mail, the best first
+    #: paragraphs for the mail on the pending move (``goal``), collected over its tries
+    move_notes: list[str] = field(default_factory=list)
     mail: MailState = field(default_factory=MailState)
 
     @classmethod
@@ -164,11 +181,17 @@ class State:
         return [at for at in self.failovers if abs(now - at) < DAY_S]
 
     def count_relapses(self, leaves_unstable: bool = False) -> int:
-        """Return how often the watch has left an unstable network again, with a failover that is to come."""
+        """Return the number of recent failovers from an unstable network, not counting the first.
+
+        :param leaves_unstable: Whether to count one more such failover, which is about to begin.
+        """
         return max(0, len(self.unstable) + leaves_unstable - 1)
 
     def find_stable_since(self) -> float | None:
-        """Return from when the wait for the failback counts at the earliest; None if the watch has none."""
+        """Return the earliest time from which the networks count as stable for the watch's failback.
+
+        The result is None unless the watch has a failover to fail back from (``away``).
+        """
         if not self.away:
             return None
         return self.healthy["since"] if self.healthy else (self.checked or {}).get("time")

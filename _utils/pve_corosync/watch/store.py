@@ -127,14 +127,18 @@ class WatchStore:
         return State.from_dict(known | {"paused_until": self._read_pause()})
 
     def _read_pause(self) -> float:
-        """Return the end of the pause. It is 0 if only a wrong date can put it so far ahead."""
+        """Return when the pause ends; 0 if there is none.
+
+        An end that lies further ahead than any pause can last comes from a wrong clock, and also gives 0.
+        """
         pause = stored_records.read(self._path(PAUSE), _PAUSE_SHAPE) or {"until": 0.0}
         return float(pause["until"]) if pause["until"] < time.time() + MAX_PAUSE_S + DAY_S else 0.0
 
     def save(self, state: State) -> None:
         """Save the state; it is on disk when this returns."""
         files.write_json(self._path(STATE), state.to_dict())
-        if 0 < self._read_pause() <= time.time():  # or a clock that goes back would revive it
+        if 0 < self._read_pause() <= time.time():
+            # Delete an expired pause. Otherwise it would apply again if the clock were set back.
             files.remove(self._path(PAUSE))
 
     def pause(self, until: float) -> None:
@@ -160,9 +164,10 @@ class WatchStore:
 
     @contextlib.contextmanager
     def open_mail_queue(self) -> Iterator[dict[str, Mail]]:
-        """Yield the queued mails by their paths, the oldest first; none while another process sends them.
+        """Yield ``{path: mail}`` of the queued mails, the oldest first, and hold the queue's lock meanwhile.
 
-        A mail that no node has taken for a day is dropped.
+        The dict is empty if another process holds that lock. A mail that has been queued for a day is
+        deleted.
         """
         pattern = os.path.join(glob.escape(self._path(MAILS)), "*.json")
         queue = {}
@@ -178,7 +183,10 @@ class WatchStore:
             yield queue
 
     def has_mail_since(self, since: float) -> bool:
-        """Return whether a mail is queued that is younger than a time; their names are their times."""
+        """Return whether the queue has a mail that was queued at this time or later.
+
+        The name of each mail's file is the time at which it was queued.
+        """
         with self.open_mail_queue() as queue:
             return any(os.path.basename(path) >= f"{since:.3f}" for path in queue)
 
@@ -186,10 +194,12 @@ class WatchStore:
         files.remove(path)
 
     def record_check(self, minions: Iterable[str], due: float | None, checked_at: float) -> None:
-        """Record a check for the reactor: its lock, its minions, when the next routine check is due, and when
-        it queried the nodes (it missed any later event).
+        """Write the note from which the reactor decides whether a beacon event starts another check.
 
-        :param minions: ids that passed the pillar's schema, and so are safe in a file name.
+        :param minions: The cluster's minions; each gets a file. Their ids have passed the pillar's schema,
+            and so are safe in a file name.
+        :param due: When the next check is due. It is limited to :data:`ROUTINE_S` from now, also if None.
+        :param checked_at: When this check asked the nodes. It has missed any later change.
         """
         minions = sorted(minions)
         latest = time.time() + ROUTINE_S
@@ -203,7 +213,7 @@ class WatchStore:
         return files.changed(self._path(LOCK))
 
     def postpone_checks(self, minions: Iterable[str]) -> None:
-        """Keep beacon events from starting a check for :data:`IDLE_S`, as it would have nothing to do."""
+        """Schedule the next check in :data:`IDLE_S`, for a cluster on which a check has nothing to do."""
         now = time.time()
         self.record_check(minions, now + IDLE_S, now)
 
@@ -231,13 +241,17 @@ class WatchStore:
 
 
 def read_watch_data(master: Master, name: str, minions: dict[str, str]) -> dict:
-    """Return the master's data on a cluster's watch: ``{"state", "heard", "first", "minions", "now"}``.
+    """Return what the master has stored about a cluster's watch, as a dict with these keys:
 
-    ``state`` is from the last check. ``heard`` has, per node and in epoch seconds, when the reactor
-    (``corosync_heard.event``) last received its beacon, or when the master started if that is later; 0 if
-    it has never received any of this cluster. ``first`` is when it first started a check, or 0.
+    * ``state``: the :class:`State` that the last check has saved.
+    * ``heard``: ``{node: time}`` at which the reactor (``corosync_heard.event``) last received the node's
+      beacon, or at which the master started if that is later. All times are 0 if it has never received a
+      beacon of this cluster.
+    * ``first``: when the reactor first started a check of this cluster, or 0.
+    * ``minions`` and ``now``: the argument, and the current time. All times are epoch seconds.
 
-    :param name: the cluster's name. :param minions: ``{node: minion id}``.
+    :param name: The cluster's name.
+    :param minions: ``{node: minion id}``.
     """
     notes = os.path.join(master.state_dir(), NOTES)
     seen = {node: files.changed(os.path.join(notes, f"{minion}.seen")) for node, minion in minions.items()}

@@ -1,4 +1,4 @@
-"""The watch status for operators: its mode, its last decision, and events or checks that do not come."""
+"""Describes the watch for operators: its mode, its last decision, and any missing events or checks."""
 
 from __future__ import annotations
 
@@ -22,7 +22,8 @@ from pve_corosync.watch.headline import announce_watch
 from pve_corosync.watch.protection import add_protection
 from pve_corosync.watch.state import HOUR_S, State
 
-#: seconds without a beacon event that cannot be chance: five in a row are then lost.
+#: seconds without a beacon event after which a node counts as silent. Five events in a row are missing by
+#: then.
 BEACON_TIMEOUT_S = 300
 #: seconds after which the hourly check is overdue.
 CHECK_TIMEOUT_S = HOUR_S + 2 * BEACON_TIMEOUT_S
@@ -35,10 +36,12 @@ def add_watch_status(
     cluster: Cluster,
     skip: Collection[str] = (),
 ) -> Report:
-    """Add the watch status and the protection to the status report of a cluster.
+    """Return the status report of a cluster with the status of its watch and its level of protection added.
 
-    :param report: from ``diagnosis.status.build_status``. :param config: None if the pillar is invalid.
-    :param stored: from ``watch.store.read_watch_data``. :param skip: the nodes that were not waited for.
+    :param report: The result of ``diagnosis.status.build_status``.
+    :param config: The parsed pillar; None if it is invalid.
+    :param stored: The result of ``watch.store.read_watch_data``.
+    :param skip: The nodes whose answers were not waited for.
     """
     now = stored["now"]
     policy = config.watch if config else None
@@ -46,14 +49,16 @@ def add_watch_status(
     last_beacon = {node: at for node, at in stored["heard"].items() if node in reachable}
     silence = check_silence(policy, stored | {"heard": last_beacon})
     state = stored["state"]
-    # what a run has half done allows no judgement
+    # While a run is under way (``busy``), the half-changed cluster does not show whether the watch is
+    # blocked.
     if config and policy and policy.failover and report["verdict"]["kind"] != "busy":
         state = _renew_blocker(state, config, cluster, report["verdict"], skip, now)
     report |= {"watch": build_watch_status(policy, state, now, silence)}
     if config and report["watch"]["state"] == "armed":
         report = announce_watch(report, config, state, cluster, now)
     if report["watch"]["last_check"] and report["verdict"]["kind"] == "away" and _is_counting(state):
-        ago = lasting(now - state.checked["time"])  # the verdict has the time that is left
+        # The text of the last check has an outdated time until the failback. The verdict has the current one.
+        ago = lasting(now - state.checked["time"])
         report["watch"]["last_check"] = format_message("watch/last-waits", ago=ago)
     if silence and report["verdict"]["ok"]:
         report["findings"] = ordered([*report["findings"], silence])
@@ -65,7 +70,7 @@ def add_watch_status(
 def _renew_blocker(
     state: State, config: ClusterConfig, cluster: Cluster, verdict: Verdict, skip: Collection[str], now: float
 ) -> State:
-    """Return the state with the blocker that a check would note now."""
+    """Return the state with ``blocked`` as a check would set it now, judged by the facts of status."""
     if state.blocked and state.blocked.blocker.kind not in readiness.OBSERVED:
         return state
     skip = [*dict.fromkeys([*skip, *config.skip])]
@@ -79,7 +84,10 @@ def _renew_blocker(
 
 
 def _check_mail_setup(cluster: Cluster, minions: dict[str, str]) -> Iterator[Finding]:
-    """Yield a tip for nodes that cannot mail, and for those without the timer, as after an upgrade."""
+    """Yield findings for nodes without sendmail, and for those that lack the alarm timer.
+
+    The alarm timer can be missing after an upgrade.
+    """
     if nodes := [name for name, node in cluster.answered.items() if node.lacks_sendmail]:
         yield found("watch-no-sendmail", nodes=nodes)
     if nodes := [name for name, node in cluster.answered.items() if node.lacks_watch_timer]:
@@ -95,14 +103,15 @@ def _is_counting(state: State) -> bool:
 def build_watch_status(
     policy: WatchPolicy | None, state: State, now: float, silence: Finding | None = None
 ) -> WatchStatus:
-    """Return the watch status, as the master's files have it.
+    """Return the mode and the last check of the watch, from its saved state.
 
-    :param policy: None if the pillar has no watch. :param state: the saved state.
-    :param silence: from :func:`check_silence`.
+    :param policy: The pillar's settings for the watch; None if the pillar has no watch.
+    :param state: The saved state.
+    :param silence: The result of :func:`check_silence`.
     """
     paused = max(0, round(state.paused_until - now))
     used = len(state.list_recent_failovers(now))
-    check = state.checked or state.said  # an earlier release kept only the event
+    check = state.checked or state.said  # an earlier release saved only the last event (``said``)
     armed = bool(policy and policy.failover and not paused and used < policy.at_most)
     kind = "armed" if armed else "reports"
     if policy is None:
@@ -110,7 +119,8 @@ def build_watch_status(
         text = format_message("watch/off")
     elif silence and silence["severity"] == "warning":
         kind = "silent"
-        armed = armed and silence["code"] == "watch-unheard" and not silence["data"]["since"]  # it is new
+        # A new watch, from which no beacon event has ever arrived, still counts as armed.
+        armed = armed and silence["code"] == "watch-unheard" and not silence["data"]["since"]
         text = format_message("watch/silent", text=silence["text"], remedy=silence["remedy"])
         if paused:
             text = format_message("watch/also-paused", seconds=paused, text=text)
@@ -146,9 +156,10 @@ def build_watch_status(
 
 
 def check_silence(policy: WatchPolicy | None, stored: dict[str, Any]) -> Finding | None:
-    """Return the finding if the watch gets no events, or ends no check.
+    """Return a finding if the master receives no beacon events, or the watch finishes no checks; else None.
 
-    :param policy: None without a watch. :param stored: from ``watch.store.read_watch_data``.
+    :param policy: The pillar's settings for the watch; None if the pillar has no watch.
+    :param stored: The result of ``watch.store.read_watch_data``.
     """
     if policy is None:
         return None
@@ -174,7 +185,7 @@ def _check_beacons(last_beacon: dict[str, float], minions: dict[str, str], now: 
     It is a warning only if all nodes are affected, as with a broken reactor, because one node's event
     triggers a check of all nodes.
 
-    :param last_beacon: ``heard`` of ``watch.store.read_watch_data``, for the nodes that are reachable now.
+    :param last_beacon: ``{node: time of its last beacon event}``, for the nodes that are reachable now.
     :param minions: ``{node: minion id}``.
     """
     overdue = sorted(node for node, at in last_beacon.items() if now - at > BEACON_TIMEOUT_S)

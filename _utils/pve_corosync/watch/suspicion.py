@@ -1,15 +1,17 @@
-"""From the first check that finds a fault to the second: when did it begin, and has it lasted? Pure.
+"""Confirms a fault before the watch acts: when did it begin, and has it lasted for the hold time? Pure.
 
-A second check before acting is free up to some 6 s after the loss: Corosync carries a waiting reload out only
-when its new membership has formed. When a link went down is known from the pings: the beacon notes when the
-count of the answered ones last grew, and the first unanswered one was sent one interval later at the latest.
-With Proxmox VE's timers that is at most 1.3 s after a cut, and never before it.
+The first check that finds a fault records a :class:`Suspicion`, and a second check confirms it. Up to about
+6 s after a cut, waiting costs nothing, because Corosync executes a reload only when its new membership has
+formed. If the beacons have seen the fault for longer than the hold time, their record replaces the first
+check.
 
-An unstable network counts as down. Its links come and go, so a suspicion of it lasts while each check finds
-the network unstable, whatever pings were answered in between. If Corosync sends on it, the beacon knows since
-when pings are lost or messages resent.
+knet's pings show when a link went down. The beacon notes when the count of answered pings last grew, and the
+first unanswered ping was sent at most one interval later. With Proxmox VE's default settings, that time is at
+most 1.3 s after a cut, and never before it.
 
-If the beacons have seen the fault for longer than the hold, they stand for the first check.
+An unstable network counts as down. Its links come and go, so the suspicion lasts as long as each check finds
+the network unstable, even if pings were answered in between. If Corosync sends on that network, the beacon
+knows since when pings have been lost or messages resent.
 """
 
 from __future__ import annotations
@@ -19,14 +21,16 @@ from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.watch.state import Suspicion
 from pve_corosync.watch.watched_cluster import Fault, Link, WatchedCluster
 
-#: two checks of one suspicion are at most so far apart; while something is wrong an event comes every 10 s.
+#: seconds after which a suspicion expires unless a check has seen the fault again. While something is wrong,
+#: the beacon sends an event every 10 s.
 SUSPECT_GAP_S = 30
-#: a network without a link is checked this often while it is suspected; between two processes there is a
-#: longer gap.
+#: for a suspected network that is unstable or has no link: the seconds between two checks (PING_S), and after
+#: which the suspicion expires (PING_GAP_S). That is long, to bridge the gap between two processes of the
+#: watch.
 PING_S = 5
 PING_GAP_S = 150
-#: the least time between the first check and the second, in seconds, and in intervals of knet's pings: one
-#: that was sent meanwhile can have been answered.
+#: the least time between the first check and the second: in seconds (SECOND_LOOK_S), and in ping intervals of
+#: knet (SECOND_LOOK_PINGS). A link that works again has then had time to answer a ping.
 SECOND_LOOK_S = 1
 SECOND_LOOK_PINGS = 1.25
 
@@ -34,17 +38,21 @@ SECOND_LOOK_PINGS = 1.25
 def judge_fault(
     before: Suspicion | None, seen: WatchedCluster, fault: Fault, hold: float, now: float
 ) -> tuple[Suspicion, float]:
-    """Return the suspicion after a check, and the seconds until the next one; 0 if the fault is confirmed.
+    """Return the updated suspicion of a fault, and the seconds until the next check; 0 if it is confirmed.
 
-    :param before: that of the check before.
+    :param before: The suspicion that the previous check has saved, if any.
+    :param hold: The seconds for which the fault must have lasted.
     """
     view = seen.view
     unstable = fault.networks.keys() & view.unstable.keys()
     links = seen.list_links({name: pairs for name, pairs in fault.networks.items() if name not in unstable})
-    if fault.kind == "quorum":  # the outage began with the link that failed last, which may answer again
+    if fault.kind == "quorum":
+        # An outage begins when the last link between two nodes fails. Include that link even if it answers
+        # pings again, and is only not connected yet.
         apart = [link for link in seen.list_links() if link[0] in seen.diagnosis.separated_pairs]
         links = sorted({*links, *(link for link in apart if not links or _is_counting(seen, link))})
-    # no beacon reports the changes of what the master has measured
+    # Only the master's own tests show that a network is unstable, or is down without having a link. No beacon
+    # reports when that changes.
     is_measured = bool(unstable) or not all(view.linked.get(name, True) for name in fault.networks)
     marks = [_mark_link(seen, link) for link in links]
     gap_s = PING_GAP_S if is_measured else SUSPECT_GAP_S
@@ -56,14 +64,19 @@ def judge_fault(
     intervals = ((look.get("interval") or {}).values() for look in seen.daemons.values())
     second = max([SECOND_LOOK_S, *(SECOND_LOOK_PINGS * seconds for row in intervals for seconds in row)])
     downtimes = [seen.measure_downtime(link) for link in links]
-    if unstable:  # the seconds of the measurement count
+    if unstable:
+        # Count from when the nodes were asked, so that the time of the measurement is part of the hold.
         disturbed_s = _measure_disturbance(seen) if fault.kind == "quorum" else 0
         since = asked - min(hold, disturbed_s)
-        # a pause of one node has messages resent and writes hang, too
+        # If only hanging writes show the fault, the beacon's record cannot replace a second check: a pause of
+        # one node also causes resent messages and hanging writes.
         recorded_s = 0 if any(view.quality(name).stalls for name in unstable) else disturbed_s
         if all(view.quality(name).is_slight for name in unstable):
-            recorded_s = 0  # beside a backup, one burst may read twice the true loss
-    else:  # an answer needs both directions and both ends, so the end that knows longer counts
+            # Slight loss needs a second check too: during a backup, one test may show twice the true loss.
+            recorded_s = 0
+    else:
+        # An answered ping needs both directions and both ends of a link. So the link has been down for the
+        # longer of the two times that its ends report.
         known = [[seconds or 0 for seconds in ends] for ends in downtimes if not is_measured] or [[0]]
         since = asked if is_measured else now - min(hold, *map(max, known))
         recorded_s = min(map(min, known)) - (now - asked)
@@ -71,7 +84,8 @@ def judge_fault(
     due = max(since + hold, first + second)
     marks = before.links if before else marks
     suspicion = Suspicion(str(fault.kind), first, marks, now, since, due, [*fault.networks], bool(unstable))
-    # a check tells of the moment when it began, and a beacon notes an answer up to a second late
+    # A check shows the cluster as it was when the nodes were asked, so compare with that time. The beacon's
+    # record needs a margin, because the beacon notes an answered ping up to a second late.
     if (before and due <= asked) or recorded_s >= hold + second + SECOND_LOOK_S:
         return suspicion, 0
     is_unknown = not unstable and (is_measured or not links or any(None in ends for ends in downtimes))
@@ -80,17 +94,20 @@ def judge_fault(
 
 
 def is_unrefuted(before: Suspicion, seen: WatchedCluster) -> bool:
-    """Return whether a suspicion outlives a check that has not found its fault."""
+    """Return whether to keep an earlier suspicion although this check has not found its fault."""
     networks = set(before.networks)
-    if before.kind == "primary":  # or a frequent transfer would restart every hold
+    if before.kind == "primary":
+        # Keep the suspicion while a transfer explains the loss. Otherwise frequent transfers would keep
+        # restarting the hold time.
         return not networks.isdisjoint(list_loaded(seen.view))
-    # the write of a node that leaves the membership ends, while those of the others still hang
+    # On a slow network, the test write ends on a node that drops out of the membership, while the writes of
+    # the other nodes still hang.
     hangs = any(node.write_hangs for node in seen.diagnosis.nodes.values())
     return hangs and not networks.isdisjoint(seen.view.slow)
 
 
 def adopt_outage(hold: float, now: float) -> Suspicion:
-    """Return the suspicion after a run that has ended in an outage: the next check confirms it."""
+    """Return a suspicion for the outage that has stopped a run, dated so that one check can confirm it."""
     return Suspicion("quorum", now - HANGING_S, [], now, now - hold, now)
 
 
@@ -101,13 +118,19 @@ def _is_same(before: Suspicion, fault: Fault, marks: list[list], unstable: set[s
 
 
 def _measure_disturbance(seen: WatchedCluster) -> float:
-    """Return for how long a beacon has seen trouble on an unstable path that Corosync sends on."""
+    """Return the longest time in seconds for which a beacon has seen lost pings or resent messages on a link.
+
+    Only links count that Corosync sends on, and whose network is unstable.
+    """
     times = (seen.read_ends(link, "disturbed_for") for link in seen.list_links(seen.view.disturbing))
     return max((seconds or 0 for ends in times for seconds in ends), default=0)
 
 
 def _mark_link(seen: WatchedCluster, link: Link) -> list:
-    """Return what changes if a link is up in between. knet notices that late, so one answered ping counts."""
+    """Return a link's identity and counters, which differ at the next check if the link was up in between.
+
+    knet is slow to mark a link as up, so the count of answered pings is included: one answer is a change.
+    """
     pongs = None if _is_counting(seen, link) else seen.read_ends(link, "pongs")
     return [*link[0], str(link[1]), seen.read_ends(link, "downs"), pongs]
 

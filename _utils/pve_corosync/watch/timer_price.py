@@ -1,4 +1,4 @@
-"""The tip for a cluster on which nothing would lift the timers of ``leave_lossy_links``. Pure."""
+"""Warns of strict ping settings that no watch would remove after their fallback link has failed. Pure."""
 
 from __future__ import annotations
 
@@ -14,9 +14,13 @@ from pve_corosync.pillar import lossy_links
 
 
 def check_unattended_timers(cluster: Cluster, is_watched: bool) -> Iterator[Finding]:
-    """The watch can act when the preferred link has lost its fallbacks.
+    """Yield a finding if a link has strict ping settings, and the watch could not remove them when needed.
 
-    :param cluster: seen from its active layout. :param is_watched: whether the pillar arms the watch.
+    They must be removed when the link loses its fallback links. The watch cannot do that if it is not armed,
+    or if the master reaches the nodes over the network of a fallback link.
+
+    :param cluster: The cluster, seen from its active layout.
+    :param is_watched: Whether the pillar arms the watch.
     """
     layout = cluster.layout
     slow = [

@@ -1,4 +1,8 @@
-"""What the watch decides on: the diagnosis of status, and what the beacons add of the time before. Pure."""
+"""The input of the watch's decisions: the diagnosis that status makes, plus the links' recent history. Pure.
+
+The history comes from the nodes' beacons. It is part of each node's *look*, which is what
+``corosync_look.look`` reports of the node's Corosync daemon.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,7 @@ from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 
-#: a link between two nodes.
+#: one link between two nodes: the pair of node names, and the link's number.
 Link = tuple[Pair, int]
 
 
@@ -31,8 +35,9 @@ Link = tuple[Pair, int]
 class Fault:
     """The networks that are down or unstable, and what that costs."""
 
-    #: ``quorum``: a pair has no link left, or writes stall. ``primary``: names, migration or replication are
-    #: cut off. ``backup``: anything else. None if nothing is wrong.
+    #: ``quorum``: two nodes have no link left, or writes stall. ``primary``: node names, migration or
+    #: replication are cut off. ``backup``: any other fault, such as that of a standby link. None if nothing
+    #: is wrong.
     kind: str | None
     networks: dict[str, list[Pair]]
 
@@ -45,12 +50,12 @@ class WatchedCluster:
     layout: str | None  #: the active layout
     #: ``{node: what corosync_look.look returned}``, with the seconds since then in ``ago``.
     looks: dict[str, dict[str, Any]] = field(default_factory=dict)
-    held: Collection[str] = ()  #: the nodes that a run locks
+    held: Collection[str] = ()  #: the nodes on which a run holds the lock
     locked: bool = False  #: whether a run of this master is under way
-    may_displace: bool = False  #: whether that run loses its lock in an outage
+    may_displace: bool = False  #: whether a failover in an outage may take the lock from that run
     skipped: tuple[str, ...] = ()  #: the nodes that the watch goes on without
     planned: dict[str, Any] | None = None  #: ``{"layout", "until", "why"}`` of a planned failover
-    pin: LayoutRecord | None = None  #: the record of the failover that the cluster is on
+    pin: LayoutRecord | None = None  #: the nodes' record of the current failover; None if there is none
     chosen_layout: str | None = None  #: the layout that suits the outage, if the watch may choose
 
     @property
@@ -59,7 +64,11 @@ class WatchedCluster:
 
     @cached_property
     def daemons(self) -> dict[str, dict[str, Any]]:
-        """The looks of the nodes that count and answer. A daemon may have become busy before its facts."""
+        """``{node: its report of its Corosync daemon}``, for the members that answer and are not skipped.
+
+        A daemon that was running at first, but did not answer when the node then gathered its facts, gets the
+        state ``busy``.
+        """
         looks = {name: self.looks[name] for name in sorted(self.diagnosis.members) if name in self.looks}
         for name, look in looks.items():
             if look["state"] == "running" and not self.diagnosis.observed.node(name).runs:
@@ -68,14 +77,14 @@ class WatchedCluster:
 
     @cached_property
     def presumed_networks(self) -> list[str]:
-        """The networks against which nothing speaks but hanging writes."""
+        """The networks that are suspected only because writes hang, with no lost pings or resent messages."""
         if any(node.is_resending or node.lost_pings for node in self.diagnosis.nodes.values()):
             return []
         return [name for name in self.view.disturbing if self.view.quality(name).stalls]
 
     @cached_property
     def left_networks(self) -> list[str]:
-        """The networks that a failback needs again, besides those of its links."""
+        """The networks that the failover has left and the failback needs, with or without a link on them."""
         home = self.diagnosis.layouts[self.diagnosis.wanted]
         left = list_regained_networks(self.diagnosis.observed.as_seen_by(*self.daemons).toward(home))
         return left if self.diagnosis.layout.primary == home.primary else [*left, home.primary]
@@ -87,9 +96,14 @@ class WatchedCluster:
         return self.list_usages([name for name in networks if not self.view.list_blocked_ports(name)])
 
     def find_fault(self, layout: Layout | None, may_choose: bool) -> Fault:
-        """Return what is wrong. What load explains is no fault.
+        """Return the failed networks, and whether they cost quorum, the primary network or only a backup.
 
-        :param layout: the active one. :param may_choose: else only the network of link and names is primary.
+        Packet loss that congestion explains does not count as a fault.
+
+        :param layout: The active layout, or None if the running links match no layout.
+        :param may_choose: Whether the watch chooses the failover layout itself. If so, a network that carries
+            node names, migration or replication counts as primary. Otherwise only the layout's primary
+            network does, and only if it has a Corosync link.
         """
         view, apart = self.view, self.diagnosis.separated_pairs
         cut = view.select_cut(view.topology.dead())
@@ -114,7 +128,11 @@ class WatchedCluster:
         return "; ".join(self.diagnosis.describe_down_networks(networks)) or format_message("cause/no-link")
 
     def describe_outage(self, networks: dict[str, list[Pair]]) -> str:
-        """Add who has no quorum. Nodes without any link report their quorum for some seconds more."""
+        """Describe the failed networks, and add their effect: stalled writes, or which nodes lack quorum.
+
+        If no link is connected at all, quorum counts as lost, although the nodes report it for some seconds
+        more.
+        """
         cause = self.describe(networks)
         if self.view.disturbing:
             hangs = any(node.write_hangs for node in self.diagnosis.nodes.values())
@@ -126,14 +144,20 @@ class WatchedCluster:
         return format_message("cause/quorum", cause=cause) if is_lost else cause
 
     def list_links(self, networks: Mapping[str, Collection[Pair]] | None = None) -> list[Link]:
-        """Return the links on ``{network: pairs}``; by default all."""
+        """Return ``(pair of nodes, link number)`` of the running links.
+
+        :param networks: ``{network: pairs}`` to which the result is limited; by default there is no limit.
+        """
         rows = self.view.list_links()
         return sorted(
             (pair, n) for name, pair, n in rows if networks is None or pair in networks.get(name, ())
         )
 
     def read_ends(self, link: Link, key: str) -> list[Any]:
-        """Return a value of the looks for both ends of a link; None where it is not reported."""
+        """Return what each of the two nodes of a link reports of it under a key, such as ``pongs``.
+
+        The value is None for a node that does not report it.
+        """
         pair, number = link
         tables = ((self.looks.get(name, {}).get(key), peer) for name, peer in itertools.permutations(pair))
         return [(table or {}).get(peer, {}).get(str(number)) for table, peer in tables]
@@ -147,7 +171,11 @@ class WatchedCluster:
     def extend_stable_period(
         self, kept: stability.StablePeriod | None, networks: Collection[str], now: float
     ) -> stability.StablePeriod:
-        """Return since when networks that are up now have been stable, by the counters of their links."""
+        """Return the period for which some networks that are up now have been stable.
+
+        :param kept: The period that the previous check has saved. It continues unless the counters of the
+            networks' links show a fault since then; otherwise a new period begins now.
+        """
         links = self.list_links({name: self.view.linked.get(name, ()) for name in networks})
         marks = [[*link[0], str(link[1]), self.read_ends(link, "downs")] for link in links]
         ends = (zip(self.read_ends(link, "pings"), self.read_ends(link, "pongs")) for link in links)
@@ -161,20 +189,25 @@ class WatchedCluster:
 class Answers:
     """What the nodes reported: for the decision, for the next check, and for the run that it starts."""
 
-    asked: float  #: when, in seconds of the epoch
+    asked: float  #: when the nodes were asked, in epoch seconds
     change_mark: float  #: ``WatchStore.read_change_mark`` at that time
-    facts: WatchedCluster  #: what is decided on
+    facts: WatchedCluster  #: the input of the decision
     observed: Cluster
-    with_dead_locks: Cluster  #: only for a run, which must take them over
+    #: like ``observed``, but still with the locks that killed runs have left. A new run must take these over.
+    with_dead_locks: Cluster
     findings: list[Finding]
-    runs: list[str] | None  #: the journals that were there; None if a run was changing things
-    failover: Failover  #: the one that status would name, if the watch may choose
+    #: the master's journals at that time, which show whether a run has begun since; None if one was under way
+    runs: list[str] | None
+    #: the failover that status would recommend; empty unless the watch may choose the layout
+    failover: Failover
 
 
 def parse_responses(answers: dict) -> tuple[dict, dict]:
-    """Return the ``looks`` of the valid responses, and all responses in the form of corosync.facts.
+    """Split the nodes' responses into their reports of the Corosync daemon (*looks*), and their facts.
 
-    :param answers: ``{node: return event}`` of corosync.watch_facts.
+    :param answers: ``{node: return event}`` of ``corosync.watch_facts``.
+    :returns: ``{node: look}`` of the valid responses, and ``{node: return event}`` of all responses, in the
+        form that ``corosync.facts`` would have returned.
     """
     looks = {}
     facts = dict(answers)
@@ -195,10 +228,13 @@ def choose_nodes_to_skip(
     The failover search chooses them. The others keep more than half of all votes, which rules out split
     brain.
 
-    :param skip: nodes that are skipped anyway. :param looks: from :func:`parse_responses`.
+    :param skip: The nodes that are skipped anyway.
+    :param looks: The nodes' reports of their Corosync daemons, from :func:`parse_responses`.
     """
-    busy = any(look["state"] == "busy" for look in looks)  # lasts a second after a membership change
-    is_disturbed = bool(quality.list_disturbing_paths(cluster))  # then it can last as long as the loss
+    # Corosync is busy for about a second after each change of the membership.
+    busy = any(look["state"] == "busy" for look in looks)
+    # If Corosync sends on a lossy network, it can stay busy for as long as the loss lasts.
+    is_disturbed = bool(quality.list_disturbing_paths(cluster))
     if (busy and not is_disturbed) or {*cluster.with_quorum} - {*ha.list_stalled_nodes(cluster)}:
         return []
     failover = search_failover({layout.name: layout}, cluster, layout.name, skip=skip)
