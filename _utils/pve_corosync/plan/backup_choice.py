@@ -1,4 +1,7 @@
-"""Which link a planned change keeps as its backup link (``layouts.backup_link``), and how long. Pure."""
+"""Chooses the backup link that a planned change keeps on the network which it leaves. Pure.
+
+``cluster.layouts.backup_link`` recognizes such a link in a running cluster.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +21,14 @@ class BackupPolicy(enum.Enum):
     """What a plan does about a backup link."""
 
     NONE = enum.auto()
-    REMOVE_LAST = enum.auto()  #: its last step removes the link
-    KEEP = enum.auto()  #: it ends before that step, because other phases follow
+    REMOVE_LAST = enum.auto()  #: the plan keeps a backup link, and removes it in its last step
+    KEEP = enum.auto()  #: the plan leaves the backup link in place, because other phases of the run follow
 
 
 def choose_backup_link(view: Topology, carrier: Addresses | None) -> dict[int, Link]:
-    """Return the backup link by its number; nothing if the change needs none, or cannot have one.
+    """Return ``{link number: backup link}``; ``{}`` if the change needs no backup link, or cannot have one.
 
-    :param carrier: the addresses of the working link that Corosync prefers now.
+    :param carrier: The addresses of the working link that Corosync prefers now.
     """
     wanted = address_sets(view.goal)
     if not carrier or view.unreached or not view.list_working(view.goal):
@@ -33,20 +36,24 @@ def choose_backup_link(view: Topology, carrier: Addresses | None) -> dict[int, L
     running = view.current[view.running[0]]
     working = view.list_working(running)
     marked = {n: link for n, link in find_backup_links(view.cluster, view.layout).items() if n in working}
-    if marked:  # a layout on that network goes back to it, and needs none
+    if marked:
+        # An earlier run has left a backup link. Keep it, unless the layout has a link on that network itself.
         return {n: link for n, link in marked.items() if running[n].addresses not in wanted}
-    if carrier in wanted or view.layout.name == FAILOVER:  # a failover must not wait for what it leaves
+    if carrier in wanted or view.layout.name == FAILOVER:
+        # No backup is needed if the network in use keeps a link. A failover gets none, because it must not
+        # wait for a link on the network that it leaves.
         return {}
     network = view.network_of(carrier)
     for number in working:
         if running[number].addresses == carrier and number not in view.goal:
             options = remove_timers(read_link_options(view.cluster.view, number)) | BACKUP_MARK
             return {number: Link(network, carrier.of, options, is_backup=True)}
-    # a new number has a new port, which can be opened and tested only on a network of the pillar
+    # The backup link needs a new number, and so a new UDP port. That port can be opened and tested only on a
+    # network of the pillar.
     if network not in view.layout.networks:
         return {}
     preferred = view.find_preferred_link([*view.pairs, *view.watched][0])
     if any(view.goal.get(number) == running[number] for number in working if number != preferred):
-        return {}  # a link of the layout serves the purpose
+        return {}  # a standby link of the layout works already, and serves as the backup
     free = free_numbers(links_in([view.goal, *view.current.values()]), view.elsewhere)
     return {free[0]: Link(network, carrier.of, BACKUP_MARK, is_backup=True)} if free else {}

@@ -1,8 +1,8 @@
-"""A pillar that is in doubt changes nothing, unless a failover needs it. Pure.
+"""Refuses a run while the pillar cannot be trusted, unless the run is an urgent failover. Pure.
 
-It is in doubt if it does not compile or is invalid: what is left of it, or a node's old copy, may lack the
-latest edit, and a run would undo that edit. It is also in doubt if the nodes get another one than the master
-compiles, by which their next highstate would undo the run.
+A pillar cannot be trusted if it does not compile or is invalid. The part that is left, or a node's old copy,
+may lack the latest edit, and a run would undo that edit. Nor can it be trusted if the nodes get a different
+pillar than the master compiles, because their next highstate would undo the run.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def has_pillar_error(findings: Iterable[Finding]) -> bool:
 
 
 def is_pillar_broken(findings: Iterable[Finding]) -> bool:
-    """Return whether the key ``corosync`` is invalid, or a file does not compile that may hold a part."""
+    """Return whether the pillar key ``corosync`` is invalid, or may lack a file that does not compile."""
     return bool(list_pillar_errors(findings))
 
 
@@ -44,7 +44,7 @@ def list_pillar_errors(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def grade_findings(findings: Iterable[Finding], request: Request, observed: Cluster) -> list[Finding]:
-    """Return the findings with a broken pillar as an error, unless the run cannot wait."""
+    """Return the findings with those on a broken pillar raised to errors, unless the run is urgent."""
     findings = list(findings)
     if not is_pillar_broken(findings) or is_urgent(request, observed):
         return findings
@@ -52,16 +52,21 @@ def grade_findings(findings: Iterable[Finding], request: Request, observed: Clus
 
 
 def check_skip(request: Request) -> list[Finding]:
-    """Return the errors on names in the pillar's ``skip`` that mean a node of the run, in another case."""
+    """Return errors for names in the pillar's ``skip`` that differ from a node's name only in capitalization.
+
+    Such an entry skips nothing, so the run would work on a node that the operator meant to skip.
+    """
     nodes = {name.lower() for name in request.nodes}
     unknown = [item for item in request.config.warnings if item["code"] == "skip-unknown"]
     return [item | {"severity": "error"} for item in unknown if item["data"]["value"].lower() in nodes]
 
 
 def check_copies(request: Request, copies: Mapping[str, object]) -> list[Finding]:
-    """Return the error on the nodes whose highstate would undo a run; one without a pillar cannot.
+    """Return an error if some nodes have a different pillar, so that their highstate would undo the run.
 
-    :param copies: ``{node: its pillar corosync}``.
+    A node that has no pillar ``corosync`` at all undoes nothing, and is ignored.
+
+    :param copies: ``{node: its value of the pillar key corosync}``.
     """
     rows = [
         (name, (key, kind))
@@ -80,7 +85,11 @@ def check_copies(request: Request, copies: Mapping[str, object]) -> list[Finding
 
 
 def _can_undo(request: Request, copy: dict, key: str) -> bool:
-    """Return whether highstate takes the requested links or names from a key, such as ``corosync:token``."""
+    """Return whether a difference in one pillar key could make a node's highstate undo the requested change.
+
+    :param copy: The node's value of the pillar key ``corosync``.
+    :param key: The path of the key that differs from the master's, such as ``corosync:token``.
+    """
     layout, configured = request.layout, request.config.default_layout
     match key.split(":")[1:]:
         case ["layouts", name, *_]:
@@ -97,7 +106,11 @@ def _can_undo(request: Request, copy: dict, key: str) -> bool:
 
 
 def is_urgent(request: Request, observed: Cluster) -> bool:
-    """Return whether a run is needed in an outage or for the last link, or finishes a failover."""
+    """Return whether a run cannot wait for the pillar to be corrected.
+
+    A run is urgent if the cluster needs a failover, if the run removes the strict ping settings from the last
+    working link, or if it finishes a failover that has begun.
+    """
     cluster = observed.toward(request.layout, request.skip)
     view = reach.view_networks(cluster)
     if (view.needs_failover and not load.can_failback_wait(view)) or _lifts_timers(cluster):
@@ -106,7 +119,10 @@ def is_urgent(request: Request, observed: Cluster) -> bool:
 
 
 def _lifts_timers(cluster: Cluster) -> bool:
-    """Return whether a run takes the timers from a link that has lost its fallback, and moves no name."""
+    """Return whether a run removes the strict ping settings from a link whose fallback link is down.
+
+    The result is False if the run would also move node names.
+    """
     links = set(list_links_without_fallback(cluster))
     return any(links.intersection(node.slow_links) for node in cluster.members.values()) and not movers(
         cluster
@@ -114,7 +130,7 @@ def _lifts_timers(cluster: Cluster) -> bool:
 
 
 def _has_failover_begun(request: Request, observed: Cluster) -> bool:
-    """Return whether the requested failover has its links, or a run has stopped between two layouts."""
+    """Return whether the requested failover's links are active, or a run has stopped between two layouts."""
     config = request.config
     if request.layout.name == config.default_layout:
         return False

@@ -1,8 +1,9 @@
-"""How a plan leaves unstable networks. Pure.
+"""Finds the unstable networks that a plan must move away from, and which nodes block them first. Pure.
 
-Such a network connects most of the time, so its links look as if a plan could rely on them. The planner
-treats it as down instead. If Corosync sends on it, no write and no reload may get through: the first step
-then goes into the local files, and may block the network's links (``node.link_block``).
+An unstable network connects most of the time, so its links look as if a plan could rely on them. The planner
+treats such a network as down instead. If Corosync sends on it, writes and reloads may not get through at all.
+The first step then goes into each node's local corosync.conf, and the nodes may *block* the network: they
+drop Corosync's packets on it (``node.link_block``).
 """
 
 from __future__ import annotations
@@ -17,38 +18,43 @@ from pve_corosync.cluster.ha import SAFE_LOSS
 from pve_corosync.cluster.networks import quality, reach
 from pve_corosync.cluster.topology import Addresses, Pair, Topology, address_sets
 
-#: how long a node with an unstable path tries a reload before it blocks the link.
+#: seconds for which a node on an unstable network waits for a reload to take effect, before it blocks the
+#: link.
 BLOCK_AFTER_S = 1.0
-#: the loss from which a reload is not worth a try.
+#: the share of lost packets from which a node blocks the link at once, without waiting for the reload.
 HOPELESS_LOSS = 0.15
-#: how long a block may last. The rest of HA's time is for noticing the fault, and for the way out.
+#: seconds that a block may last. The rest of the time that HA allows is for noticing the fault, and for the
+#: failover.
 BLOCK_LIMIT_S = SAFE_LOSS - 10
 
 
 @dataclass(frozen=True)
 class Escape:
-    """The unstable networks that a layout has a better link for."""
+    """The unstable networks that a plan avoids, because the requested layout has a link on a better one."""
 
-    #: ``{pair: address sets}`` that the plan does not rely on.
+    #: ``{pair of nodes: the addresses of each link}`` that the planner treats as down between these two
+    #: nodes.
     paths: dict[Pair, set[Addresses]] = field(default_factory=dict)
     #: ``{network: pairs}`` between which Corosync sends on an unstable network now.
     disturbed: dict[str, list[Pair]] = field(default_factory=dict)
-    #: the nodes that block first: the one with the bad cable, or else all that are disturbed.
+    #: the nodes that block the network first: the node that is in every disturbed pair, and so probably has a
+    #: bad cable, or else all nodes of these pairs.
     suspects: list[str] = field(default_factory=list)
-    #: no reload gets through in time, so the suspects block at once.
+    #: whether the loss is too high for a reload to get through in time. The ``suspects`` then block at once.
     is_hopeless: bool = False
 
     @property
     def addresses(self) -> set[str]:
-        """The nodes' addresses on these networks."""
+        """The nodes' addresses on the networks that the plan avoids."""
         return {address for sets in self.paths.values() for rows in sets for _, address in rows}
 
     def schedule_block(self, nodes: Iterable[str], membership_s: float) -> tuple[dict[str, float], int]:
-        """Return after how many seconds each node blocks, and when all blocks end.
+        """Return ``{node: seconds until it blocks the network}``, and the seconds until all blocks end.
 
-        The others wait for the membership that the suspects' block leads to, if there is time for two.
+        The ``suspects`` block first. The other nodes wait until Corosync has formed the membership that
+        results from that, provided that :data:`BLOCK_LIMIT_S` leaves time to form a second one.
 
-        :param membership_s: the time that Corosync needs to form one.
+        :param membership_s: The seconds that Corosync needs to form a new membership.
         """
         first_s = 0.0 if self.is_hopeless else BLOCK_AFTER_S
         turn_s = math.ceil(BLOCK_AFTER_S + membership_s) + 2
@@ -58,10 +64,11 @@ class Escape:
 
 
 def find_escape(topology: Topology) -> Escape:
-    """Return the unstable networks that the topology's layout leaves.
+    """Return the unstable networks that a plan to the topology's layout must avoid.
 
-    One that is unstable between some nodes is left by all: a measurement can miss a pair. While writes get
-    through, two nodes that have nothing else still rely on it.
+    A network that is unstable between some nodes is avoided between all, because a measurement can miss a
+    pair. As an exception, while writes get through, two nodes keep relying on it if it is their only
+    connection and was not found unstable between them.
     """
     if not quality.has_losses(topology.cluster):
         return Escape()
@@ -71,11 +78,14 @@ def find_escape(topology: Topology) -> Escape:
     for network, unstable in networks.unstable.items():
         sets = _find_address_sets(networks, network)
         leaving = [pair for pair in topology.pairs if _prefers_other_network(topology, pair, sets)]
-        # a lossy or slow link may seem to count its pongs, but will not get to the end
+        # A lossy or slow link may answer pings and so seem about to reconnect, but never reaches its pong
+        # count.
         counting = [
             pair for pair in networks.bypassed.get(network, ()) if (network, pair) in networks.counting
         ]
-        if not networks.quality(network).is_failing:  # a slow link carries a plan that has no other
+        if not networks.quality(network).is_failing:
+            # The network is only slow. Avoid just its links that are not connected yet, and only between
+            # nodes that have or get another link.
             counting = [pair for pair in counting if topology.connected[pair] or pair in leaving]
             leaving = []
         busy = [pair for pair in unstable if any(map(is_presumed, map(topology.cluster.node, pair)))]
@@ -84,7 +94,9 @@ def find_escape(topology: Topology) -> Escape:
         for pair in (*leaving, *counting):
             if pairs or pair in unstable or not _is_last_path(topology, pair, sets):
                 paths.setdefault(pair, set()).update(sets)
-    if topology.whole and not disturbed:  # no rollback gets through once writes stall on a skipped member
+    if topology.whole and not disturbed:
+        # Also avoid a network that is unstable towards a skipped member. Once writes stall on that member,
+        # not even a rollback gets through.
         for network in absent_members.find_unstable(networks):
             sets = _find_address_sets(networks, network)
             for pair in (*topology.pairs, *topology.watched):
@@ -100,9 +112,11 @@ def find_escape(topology: Topology) -> Escape:
 
 
 def _list_suspects(networks: reach.NetworkView, disturbed: dict[str, list[Pair]]) -> list[str]:
-    """Return the node with the bad cable, or else all that are disturbed.
+    """Return the nodes that block first: the node that is in every disturbed pair, or else all their nodes.
 
-    The first to leave a slow ring looks like that node, but the others form no membership in time either.
+    A node that is in every pair probably has a bad cable. On a slow network, the first node to drop out of
+    the membership looks the same. But there the other nodes form no membership in time either, so their pairs
+    count too.
     """
     cluster = networks.cluster
     ends = [set(pair) for pairs in disturbed.values() for pair in pairs]
@@ -134,12 +148,12 @@ def _find_address_sets(networks: reach.NetworkView, network: str) -> set[Address
 
 
 def _is_last_path(topology: Topology, pair: Pair, sets: set[Addresses]) -> bool:
-    """Return whether only links on these address sets connect a pair."""
+    """Return whether two nodes are connected, and only by links that have one of these address sets."""
     connected = {topology.get_links(pair)[number].addresses for number in topology.connected[pair]}
     return bool(connected) and connected <= sets
 
 
 def _prefers_other_network(topology: Topology, pair: Pair, unstable: set[Addresses]) -> bool:
-    """Return whether the layout's best link that can connect a pair is on none of these address sets."""
+    """Return whether the layout's best working link between two nodes avoids the unstable addresses."""
     number = topology.find_preferred_link(pair)
     return number is not None and topology.goal[number].addresses not in unstable

@@ -1,4 +1,7 @@
-"""What the nodes' facts leave open about the networks, and what may stay open in a hurry. Pure."""
+"""Decides which network tests a command still needs after it has gathered the nodes' facts. Pure.
+
+The tests cost time, so the answer depends on the command's :class:`Purpose`. ``run.survey`` runs them.
+"""
 
 from __future__ import annotations
 
@@ -35,9 +38,11 @@ class Purpose(enum.Enum):
 
 
 def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: Collection[Finding]) -> bool:
-    """Return whether the facts are enough for a purpose, but for :func:`list_required`.
+    """Return whether a command may skip the usual pings and the measurement of packet loss.
 
-    A failback needs the networks that were left. A broken or wrong pillar is used only in an outage.
+    The networks of :func:`list_required` are pinged in any case. A failback may not skip the tests, because
+    it needs the state of the networks that the failover has left. Nor may a run with a broken or wrong pillar
+    while all nodes have quorum, because such a pillar is used only in an outage.
     """
     if purpose is Purpose.OUTCOME:
         return not (quality.has_losses(observed) or any(n.lost_quorum for n in observed.answered.values()))
@@ -54,10 +59,11 @@ def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: C
 
 
 def list_required(request: Request, observed: Cluster, purpose: Purpose) -> list[str]:
-    """Return the untested networks that must be pinged even in a hurry, or while all is well.
+    """Return the untested networks that must be pinged even if :func:`can_hurry` is true, or all seems well.
 
-    With quorum, the test of the ports (``run.probe``) covers those of a change, except the ones that it
-    leaves: no step may wait for a temporary link on a network that is down.
+    Before a change with quorum, the test of the UDP ports (``run.probe``) covers the layout's networks. Only
+    the networks that the change leaves are then listed, because no step may wait for a temporary link on a
+    network that is down.
     """
     if purpose is Purpose.INVENTORY:
         view = reach.view_networks(request.view(observed))
@@ -75,11 +81,13 @@ def list_required(request: Request, observed: Cluster, purpose: Purpose) -> list
 def list_late(
     request: Request, observed: Cluster, purpose: Purpose, is_patient: bool
 ) -> dict[str, dict[str, str]]:
-    """Return the addresses on the networks that may be too slow for the usual tests, and are worth a wait.
+    """Return ``{network: {node: address}}`` of the networks to test again with a longer timeout.
 
-    A rescue waits only if it has no other network.
+    These networks did not answer in time, and may be very slow instead of down. In an outage, a failover
+    waits for such a test only if it has no other network.
 
-    :param is_patient: the caller only examines, so it also waits for the networks in use.
+    :param is_patient: Whether the caller only examines the cluster, and so also has time to wait for the
+        networks that are in use.
     """
     is_patient |= purpose is Purpose.VERDICT
     if not (is_patient or purpose in (Purpose.CHANGE, Purpose.CHOICE)) or _is_lone_console(request, observed):
@@ -95,7 +103,8 @@ def list_late(
             late = silent & options
     elif is_patient:
         late = {name for name in silent if view.usage[name].has_movable_users}
-        if purpose is not Purpose.CHOICE:  # the watch would wait in each check, for as long as a cut lasts
+        if purpose is not Purpose.CHOICE:
+            # Not when choosing a failover: the watch would wait in every check, for as long as the cut lasts.
             late |= silent.intersection(view.left)
         late.update(name for name in view.pairs if _has_only_heard(view, name))
     elif purpose is Purpose.CHANGE:
@@ -104,7 +113,10 @@ def list_late(
 
 
 def _has_only_heard(view: reach.NetworkView, network: str) -> bool:
-    """Return whether two nodes got each other's test packets, but no answers in time."""
+    """Return whether two nodes received each other's test packets on a network, but no replies in time.
+
+    On a network that a failover has left, it is enough that one of the two nodes reports this.
+    """
     addresses = view.get_addresses(network)
     for pair in itertools.combinations(addresses, 2):
         ways = itertools.permutations(pair)
@@ -115,7 +127,11 @@ def _has_only_heard(view: reach.NetworkView, network: str) -> bool:
 
 
 def list_writers(request: Request, observed: Cluster, purpose: Purpose) -> list[str]:
-    """Return the nodes that still have to time a write, also if their reads hang. Lost quorum comes first."""
+    """Return the nodes that still have to time a test write to ``/etc/pve``, even if reading it hangs there.
+
+    The list is empty if a node has lost quorum, which must be handled first, unless the purpose is a reboot.
+    It is also empty if a node is cut off from a member.
+    """
     members = request.view(observed).members.values()
     nodes = [node for node in members if node.quorate and (node.writable or pve.hangs(node.pmxcfs))]
     is_urgent = purpose is not Purpose.REBOOT and any(node.lost_quorum for node in members)
@@ -129,8 +145,10 @@ def _needs_write(request: Request, observed: Cluster, purpose: Purpose) -> bool:
     if purpose in (Purpose.VERDICT, Purpose.REBOOT):
         return True
     if any(node.guard for node in observed.answered.values()):
-        return False  # the guards of a run are timing writes
-    if disturbing := quality.list_disturbing_paths(observed):  # the fault is known, unless it may be none
+        return False  # the write guards of a run are timing writes already
+    if disturbing := quality.list_disturbing_paths(observed):
+        # Corosync sends on an unstable network. A write adds nothing, unless congestion could explain the
+        # loss.
         measured = [quality.measure_path(observed, ends) for ends in disturbing]
         may_wait = purpose is Purpose.CHOICE or request.layout.name == request.config.default_layout
         return may_wait and all(row and row.may_be_congested for row in measured)
@@ -141,15 +159,16 @@ def _needs_write(request: Request, observed: Cluster, purpose: Purpose) -> bool:
 
 
 def _is_lone_console(request: Request, observed: Cluster) -> bool:
-    """Return whether the run is on a node without quorum, whose facts have its own pings."""
+    """Return whether this is a masterless run on a node without quorum, whose facts include pings."""
     return request.console is not None and not observed.node(request.console.node).quorate
 
 
 def may_hide_loss(request: Request, observed: Cluster) -> bool:
-    """Return whether links are to change, and no echo shows if they lose packets, as behind a firewall.
+    """Return whether a link change needs a test for packet loss, because ICMP echoes cannot show the loss.
 
-    Without links and quorum it counts as a cut, so that the usual failover is not delayed. If that is wrong,
-    the first step may hang; see ``LayoutRun.has_lost_network``.
+    That happens if a firewall drops the echoes. If the links are down and quorum is lost, the network counts
+    as cut without a test, so that the usual failover is not delayed. If it is in fact lossy, the first step
+    may hang; see ``LayoutRun.has_lost_network``.
     """
     is_reached = runs_links_of(observed, request.layout) and not find_backup_links(observed, request.layout)
     if quality.has_losses(observed) or (is_reached and not _may_readmit_link(request, observed)):
@@ -160,7 +179,10 @@ def may_hide_loss(request: Request, observed: Cluster) -> bool:
 
 
 def may_hide_delay(request: Request, observed: Cluster) -> bool:
-    """Return whether the names leave a working network for one that no echo or test of a link measures."""
+    """Return whether a planned change moves the node names to a network whose latency nothing would measure.
+
+    That is the case if the network has returned no ICMP echoes, and gets no link that the run would test.
+    """
     primary = request.layout.primary
     if any(link.network == primary for link in request.layout.links.values()):
         return False
@@ -172,7 +194,11 @@ def may_hide_delay(request: Request, observed: Cluster) -> bool:
 
 
 def _may_readmit_link(request: Request, observed: Cluster) -> bool:
-    """Return whether the layout ends what may keep a lossy link out: its rank, or timers while it is down."""
+    """Return whether the requested layout could bring Corosync back to a link that may be lossy.
+
+    It could if it prefers another link than the daemons do now, or if it removes the high pong count from a
+    link that is down.
+    """
     quick = {n for n, (_, options) in goal_links(request.layout).items() if not is_slow_to_return(options)}
     return prefers_other_link(observed, request.layout) or any(
         not node.seen(peer, number)
@@ -185,7 +211,7 @@ def _may_readmit_link(request: Request, observed: Cluster) -> bool:
 def list_untested(request: Request, observed: Cluster, with_used: bool = False) -> list[str]:
     """Return the networks of the request's layout that neither links nor pings have tested.
 
-    :param with_used: also those that names, migration or replication use now.
+    :param with_used: Whether to include the networks that node names, migration or replication use now.
     """
     view = reach.view_networks(observed.toward(request.layout, request.skip))
     needed = {request.layout.primary, *(link.network for link in request.layout.links.values())}
@@ -200,14 +226,19 @@ def list_untested(request: Request, observed: Cluster, with_used: bool = False) 
 
 
 def list_doubtful(view: reach.NetworkView) -> list[str]:
-    """Return the networks that carry packets between two nodes, and whose quality the bursts leave open."""
+    """Return the networks that pass packets, but need a UDP exchange to show whether they are stable.
+
+    The bursts of ICMP echoes in the nodes' facts have not settled that for some pair of nodes.
+    """
     cluster = view.cluster
 
     def is_doubtful(ends: dict[str, str]) -> bool:
         if not any(cluster.node(name).sends_bursts for name in ends):
             return False
         if quality.is_loss_evident(cluster, ends) and not view.topology.list_absent_members():
-            return False  # the path to an absent member is judged by the exchange of the others
+            # The loss is proven. With an absent member the exchange is still needed: the path to that member
+            # is judged by the exchange between the other nodes.
+            return False
         measured = quality.measure_path(cluster, ends)
         is_final = any(cluster.node(name).has_exchanged(at) for name in ends for at in ends.values())
         is_final |= quality.is_slow(cluster, ends) and not quality.list_bursts(cluster, ends)

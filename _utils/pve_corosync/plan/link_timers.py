@@ -1,11 +1,13 @@
-"""The ping timers and pong counts in the steps of a plan. Pure.
+"""Chooses the ping settings and pong counts that the links have in each step of a plan. Pure.
 
-A link that is slow to return (``corosync_timers.is_slow_to_return``) would make a step wait, and turns a
-short fault of the last working link into a long one. So:
+A link's *pong count* is the number of pings that must be answered before knet uses the link again. This file
+calls a link *slow* if a high count keeps it down for long (``corosync_timers.is_slow_to_return``). Such a
+link would make a step wait, and turns a short fault of the last working link into a long one. So:
 
-* A link gets such a count only in a step after the one that adds it.
-* It gets that of ``leave_lossy_links`` only once its fallback runs, and loses it with the last other link.
-* A step that restores quorum does not wait for a count. If no other link works, it removes the count.
+* A link gets a high count only in a step after the step that adds the link.
+* A link gets the count of ``leave_lossy_links`` only once its fallback link runs, and loses the count when no
+  other link works.
+* A step that restores quorum does not wait for a high count. If no other link works, it removes the count.
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ from pve_corosync.pillar.link_options import to_conf
 from pve_corosync.pillar.lossy_links import PONG_COUNT
 from pve_corosync.plan.escape import list_unstable_addresses
 
-#: Corosync's own ping timeout for two nodes. On a slower link, every write hangs.
+#: Corosync's default ping timeout for two nodes. On a link with a longer round trip, every write hangs.
 LATE_TIMEOUT_MS = 1500
 
 
@@ -34,9 +36,9 @@ def list_sound(view: Topology, links: Links) -> list[int]:
 
 
 def choose_yielding(view: Topology) -> list[int]:
-    """Return the links of the layout that should have the timers of ``leave_lossy_links`` now.
+    """Return the links of the layout that should have the strict ping settings of ``leave_lossy_links`` now.
 
-    Where no two nodes show which links work, none gains or loses them.
+    If there is no pair of nodes to show which links work, each link keeps the settings that it has.
     """
     if not (yielding := lossy_links.list_yielding(view.layout)):
         return []
@@ -49,7 +51,7 @@ def choose_yielding(view: Topology) -> list[int]:
 
 
 def list_slow_links(text: str) -> set[int]:
-    """Return the links of a corosync.conf that are slow to return."""
+    """Return the links of a corosync.conf whose high pong count keeps them down for long after a failure."""
     links = conf.parse(text).links() if PONG_COUNT in text else {}
     return {number for number, link in links.items() if is_slow_to_return(link["options"])}
 
@@ -61,16 +63,20 @@ def limit_pong_counts(
     running: Mapping[int, dict[str, str]],
     restores_quorum: bool,
 ) -> dict[int, dict[str, str]]:
-    """Return the options of a step's links, without the long pong counts that the step must not have.
+    """Return the options of a step's links, without the high pong counts that this step must not have.
 
-    :param running: the options of those of its links that all nodes run before it.
+    :param links: The links after the step.
+    :param options: ``{link: options}`` that the step would have without this limit.
+    :param running: ``{link: options}`` before the step, of those links that all nodes run already.
+    :param restores_quorum: Whether the step is meant to reconnect nodes that are cut off.
     """
     limited = dict(options)
     slow = [number for number in links if is_slow_to_return(options[number])]
     sound = list_sound(view, links) if slow else []
     is_known = bool(view.pairs or view.watched)
     quick = links.keys() - slow
-    # a link whose count must wait is still a fallback, so those that are slow already come last
+    # Handle the links last that have a high count already. A link whose count is put off to a later step can
+    # then serve as their fallback.
     for number in sorted(slow, key=lambda n: is_slow_to_return(running.get(n, {}))):
         own = lossy_links.get_own_options(view.layout, links[number].addresses.of)
         is_ours = lossy_links.has_count(options[number], own)
@@ -100,7 +106,10 @@ def limit_pong_counts(
 
 
 def list_held_back(view: Topology) -> set[int]:
-    """Return the links on which only the count of ``leave_lossy_links`` keeps a node from a peer."""
+    """Return the links that stay down only because of the high pong count of ``leave_lossy_links``.
+
+    A link counts only if it is down between two nodes that have no other link.
+    """
     held = set()
     for name in view.running:
         node = view.members[name]
@@ -117,7 +126,12 @@ def _is_connected(view: Topology, number: int) -> bool:
 
 
 def skip_counting(waits: dict[int, list[list[str]]], slow: Collection[int]) -> dict[int, list[list[str]]]:
-    """Return ``{link: pairs}`` to wait for, without a slow link between nodes that another one connects."""
+    """Return ``{link: pairs of nodes}`` that a step waits for, without needless waits for a high pong count.
+
+    A pair is dropped from such a link if the step waits for another link between the same two nodes.
+
+    :param slow: The links that have a high pong count.
+    """
     served = [pair for number, pairs in waits.items() if number not in slow for pair in pairs]
     return {
         number: [pair for pair in pairs if number not in slow or pair not in served]
@@ -126,10 +140,13 @@ def skip_counting(waits: dict[int, list[list[str]]], slow: Collection[int]) -> d
 
 
 def allow_for_delay(view: Topology, fast: dict[str, str]) -> dict[str, str]:
-    """Return the timers of new links, with a longer timeout if a pong may be late: that connects no link.
+    """Return the fast ping settings for new links, with a longer timeout if a network may be slow.
 
-    To echoes, a slow network is as silent as a firewall. Consoles of a minority must all write the same
-    file, whatever each has measured.
+    A link never connects if its pongs arrive after the timeout. A network that has returned no ICMP echoes
+    may be slow too, because echoes cannot tell delay from a firewall.
+
+    The settings are unchanged if the running nodes have no majority. Runs on their consoles must all write
+    the same file, whatever each node has measured.
     """
     if not fast or not view.has_majority(view.running):
         return fast
@@ -146,9 +163,14 @@ def allow_for_delay(view: Topology, fast: dict[str, str]) -> dict[str, str]:
 
 
 def bridge_timers(before: list[PingTimers], options: dict[str, str], token: int) -> dict[str, str]:
-    """Return the timers that keep a link up on the way from its earlier ones to new options, if it needs any.
+    """Return intermediate ping settings that keep a link up while its settings change.
 
-    These are the shorter interval and the longer timeout. Nothing helps options that flap by themselves.
+    They combine the shortest interval with the longest timeout of the old and the new settings. The result is
+    ``{}`` if the link needs no such settings, or if the new settings would make it flap anyway.
+
+    :param before: All ping settings that a daemon may be running for the link now.
+    :param options: The link's new options.
+    :param token: The token timeout in ms, from which Corosync derives the default settings.
     """
     after = compute_ping_timers(options, token)
     unsafe = [timers for timers in before if not timers.can_change_to(after)]

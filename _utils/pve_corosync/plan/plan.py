@@ -9,7 +9,7 @@ from pve_corosync.findings import Finding
 
 #: keys that are omitted from a serialised step (for a node, a report or the journal) if they are empty.
 OMITTED_IF_EMPTY = ("nodes", "writers", "mode", "starts_from", "block", "trial", "carrier")
-#: keys that only the nodes need.
+#: keys of a serialised step that only the nodes need, and that reports omit.
 FOR_NODES = ("conf", "carrier")
 
 
@@ -25,12 +25,12 @@ class Block(LinkEnds):
 
     after_s: dict[str, float]  #: ``{node: seconds that it waits for the effect first}``
     until_s: int  #: the seconds after the start of the step at which every block ends
-    loss_s: float  #: the seconds without quorum that it costs; 0 if other links keep the quorum
+    loss_s: float  #: the seconds without quorum that the block costs; 0 if other links keep the quorum
 
 
 @dataclass(frozen=True)
 class Wait:
-    """The conditions that nodes wait for at the end of a step, besides its version."""
+    """What the nodes wait for at the end of a step, besides Corosync running the step's version."""
 
     connected: dict[int, list[list[str]]] = field(default_factory=dict)  #: ``{link: [[node, node]]}``
     quorate: bool = False
@@ -41,12 +41,15 @@ class Wait:
 class Step:
     """One change of corosync.conf."""
 
-    act: str  #: ``local``, ``cluster``, ``publish`` or ``restart``
+    #: how the file is applied. ``local``: each node writes its own file, and reloads. ``cluster``: one node
+    #: writes ``/etc/pve/corosync.conf``. ``publish``: the file that the nodes run already is copied to
+    #: ``/etc/pve``. ``restart``: each node writes its own file, and restarts Corosync.
+    act: str
     version: int  #: its ``config_version``
     conf: str  #: the complete file
     text: str  #: a description for the operator
     number: int = 1
-    links: dict[int, str] = field(default_factory=dict)  #: ``{link: network}`` after it
+    links: dict[int, str] = field(default_factory=dict)  #: ``{link: network}`` after the step
     add: list[int] = field(default_factory=list)
     remove: list[int] = field(default_factory=list)
     change: list[int] = field(default_factory=list)
@@ -56,11 +59,14 @@ class Step:
     nodes: list[str] = field(default_factory=list)  #: the participating nodes; empty if all participate
     writers: list[str] = field(default_factory=list)  #: nodes that can write the cluster file, best first
     mode: str = ""  #: for a restart: ``rolling`` or ``together``
-    starts_from: list[str] = field(default_factory=list)  #: digests of the files it may replace
+    #: digests of the versions of corosync.conf that the step may overwrite
+    starts_from: list[str] = field(default_factory=list)
     block: Block | None = None
-    #: the links that take over the traffic. They must carry test writes, or the nodes block them.
+    #: the links to which the step moves Corosync's traffic. If test writes fail on them, the nodes block
+    #: them.
     trial: LinkEnds | None = None
-    #: ``{node: address}`` of the sound network that carries it through ``/etc/pve``. It ends if that fails.
+    #: ``{node: address}`` of the stable network that Corosync sends on while ``/etc/pve`` distributes this
+    #: step. A node gives the step up if that network fails.
     carrier: dict[str, str] = field(default_factory=dict)
 
     @classmethod
@@ -96,7 +102,8 @@ class Plan:
     complete: bool = False  #: whether the layout is reached at the end
     backup: list[int] = field(default_factory=list)  #: the number of its backup link, if it has one
     keeps_backup: bool = False  #: whether that link is left for a later plan to remove
-    #: the first step of a plan that needs all nodes, and therefore has no steps in a masterless run
+    #: set only in a masterless run, if the plan needs all nodes: ``steps`` is then empty, and this is the
+    #: step that would have come first.
     first: Step | None = None
 
     @property

@@ -1,4 +1,7 @@
-"""What a pillar lacks for the recommended protection, and what its networks do not allow. Pure."""
+"""Plans the pillar keys for the recommended protection: a second link, ``leave_lossy_links`` and the watch.
+
+Findings explain the choice of the network, and what the cluster's networks cannot protect against. Pure.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ from pve_corosync.pillar.layout import Link
 from pve_corosync.rules import all_rules, totem
 from pve_corosync.rules import links as link_rules
 
-#: the fields of ``Usage`` that can fill a network.
+#: the fields of ``Usage`` for the kinds of traffic that can saturate a network.
 BULK_USERS = ("ceph", "storages", "migration", "replication")
 
 
@@ -84,10 +87,12 @@ def _rank_links(links: Mapping[int, Link]) -> list[int]:
 
 
 def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> dict[int, dict[str, Any]]:
-    """Return the pillar's links of a failover layout with each network on its normal number; {} if it is.
+    """Return the links of the failover layout in pillar form, renumbered to match the normal layout.
 
-    A link that changes its number is replaced twice, and may be the only one that works. So priorities give
-    the order instead, and a normal link that the layout lacks stays.
+    A link that changes its number is replaced twice, and may be the only link that works. So each network
+    keeps its number from the normal layout, and priorities express the failover's order of preference. A
+    normal link that the failover layout lacks is added. The result is ``{}`` if the failover layout should
+    stay as it is.
     """
     numbers = {link.network: number for number, link in normal.items()}
     if all(numbers.get(link.network, number) == number for number, link in failover.items()):
@@ -96,8 +101,11 @@ def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> di
     order = [*(preferred | numbers)]
     first = normal[_rank_links(normal)[0]].network
     if first == order[0] != normal[min(normal)].network:
-        return {}  # both prefer the same link, so only the numbers say which network the failover leaves
-    if first not in [*preferred][:-1]:  # no added link ranks below the network that the failover leaves
+        # Both layouts prefer the same network, so only their link numbers show which network the failover
+        # leaves. The numbers must therefore stay.
+        return {}
+    if first not in [*preferred][:-1]:
+        # Rank the network that the failover leaves last, below any added link.
         order.sort(key=lambda name: name == first)
     links = {}
     for rank, name in enumerate(order):
@@ -120,9 +128,12 @@ def find_free_number(cluster: Cluster) -> int:
 
 
 def list_second_links(cluster: Cluster, may_share_cards: bool = False) -> list[str]:
-    """Return the networks that can have an independent link beside the layout's only one, the best first.
+    """Return the networks that suit an independent second link, the best first.
 
-    :param may_share_cards: also those on its cards that outlast a failure of its VLAN.
+    The list is empty unless the layout has exactly one link.
+
+    :param may_share_cards: Whether to include networks on the same network cards as that link. They survive a
+        failure of its VLAN, but not of the cards.
     """
     accepted = ["same-card"] * may_share_cards
     layout = cluster.layout
@@ -136,7 +147,7 @@ def list_second_links(cluster: Cluster, may_share_cards: bool = False) -> list[s
             continue
         both = cluster.links | {find_free_number(cluster): Link(network, addresses)}
         goal = cluster.toward(replace(layout, links=both), cluster.skip)
-        # the rules find one card for both, or an address that is not there
+        # The second link must cause no new finding, such as a shared network card or a missing address.
         if _list_link_faults(goal, accepted) <= _list_link_faults(cluster, accepted):
             networks.append(network)
     return networks
@@ -185,7 +196,10 @@ def _explain_choice(
 
 
 def _check_addresses(cluster: Cluster, network: str) -> Iterator[Finding]:
-    """Yield a finding if a network is a tunnel, or else if ``/etc/network/interfaces`` does not fix it."""
+    """Yield findings for nodes whose address on a network is on a tunnel, or is not set statically.
+
+    A static address is one that is written in ``/etc/network/interfaces``.
+    """
     tunnelled, foreign = [], []
     for name, node in cluster.members.items():
         address = ip.canonical(cluster.layout.networks[network][name])
@@ -199,7 +213,10 @@ def _check_addresses(cluster: Cluster, network: str) -> Iterator[Finding]:
 
 
 def _check_master(cluster: Cluster, first: str, has_second_link: bool) -> Iterator[Finding]:
-    """Yield a finding if the master is cut off together with the preferred link, or with the node names."""
+    """Yield a finding if a failure of the preferred link or the primary network cuts off the master.
+
+    :param first: The network of the preferred link.
+    """
     routes = [name for name, row in find_usage(cluster).items() if row.master]
     for network in dict.fromkeys([first, cluster.layout.primary]):
         if any(name == network or substitutes.fails_with(cluster, name, network) for name in routes):

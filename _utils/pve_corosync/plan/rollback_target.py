@@ -1,8 +1,12 @@
-"""The target of a rollback: the configuration that ran before a change, with or without a name. Pure.
+"""Finds the target of a rollback: a layout that describes what the cluster ran before a change. Pure.
 
-After an edit, the pillar lacks the links that run. The target then has a copy of the pillar in which the
-active layout has these links again. So nodes of every release can roll back to it, and they record the layout
-that they had before.
+A rollback is an ordinary run to a layout, so it needs a pillar that defines that layout. After a failover or
+failback, the operator's pillar usually does. But if the change applies an edit of the pillar, the pillar no
+longer has the links that run. The target then gets a copy of the pillar, in which the active layout has the
+running links again. Nodes of every release can roll back to such a copy, and they record the same layout name
+as before the change.
+
+``run.rollback`` decides when to roll back, and hands the target to the nodes.
 """
 
 from __future__ import annotations
@@ -29,35 +33,43 @@ from pve_corosync.pillar.config import ClusterConfig, parse_pillar
 from pve_corosync.pillar.keys import KNET_MTU, TOTEM_KEYS
 from pve_corosync.pillar.layout import Layout
 
-#: ``{link: {node: address}}``
+#: the links that Corosync runs, as ``{link number: {node: address}}``.
 RunningLinks = dict[int, dict[str, str]]
 
 
 @dataclass(frozen=True)
 class RollbackTarget:
-    """A layout, and the configuration that defines it."""
+    """The name of the layout to roll back to, and the parsed pillar that defines that layout."""
 
     config: ClusterConfig
     layout: str
-    #: False if the operator's pillar has other links or settings under this name.
+    #: False if ``config`` is a changed copy, and the operator's pillar has other links or settings under this
+    #: name.
     is_in_pillar: bool = True
 
 
 def find_rollback_target(
     config: ClusterConfig, cluster: Cluster, origins: Iterable[str] = ()
 ) -> RollbackTarget | None:
-    """Return the configuration that runs now; None if no layout can describe it.
+    """Return the target that restores what the cluster runs now; None if no layout can describe that.
 
-    :param cluster: seen from the requested layout, before any change.
-    :param origins: the layouts that were active before a run that stopped halfway. They count only if that
-        run has left links that no layout can describe, such as a temporary one.
+    The first of these that exists is taken:
+
+    1. An active layout other than the requested one, if its link options and totem settings run too.
+    2. The current layout, redefined with the running links in a copy of the pillar.
+    3. Another active layout, or else one of ``origins``, that has a link on a network which is not down.
+
+    :param cluster: The cluster before any change, seen from the requested layout.
+    :param origins: The layouts that were active before an earlier run that stopped halfway. They are used
+        only if that run has left links that no layout can describe, such as a temporary link.
     """
     config = _correct_pillar(rebase_config(config, cluster, anew=True), cluster)
     position = locate(cluster, config.layouts)
     others = [name for name in position.active if name != cluster.layout.name]
     for name in others:
         if _has_running_settings(config.layouts[name], cluster):
-            # the run replaces the record that has a derived layout's base, so the nodes get its links
+            # A derived layout is not in the pillar. The nodes rebuild it from their layout record, which this
+            # run replaces. So write its links into the pillar that the nodes get for the rollback.
             spelled_out = name not in config.layouts and _restore_running_links(config, cluster, name)
             return RollbackTarget(replace(config, raw_pillar=(spelled_out or config).raw_pillar), name)
     if restored := _restore_running_links(config, cluster, position.current):
@@ -79,7 +91,10 @@ def is_running(config: ClusterConfig, cluster: Cluster) -> bool:
 
 
 def _correct_pillar(config: ClusterConfig, cluster: Cluster) -> ClusterConfig:
-    """Return the configuration of a pillar without wrong addresses, for which a rollback would be refused."""
+    """Return the configuration with each wrong pillar address replaced by the node's actual address.
+
+    A rollback to an address that the node does not have would be refused.
+    """
     if not (wrong := config.layouts.home.wrong_addresses):
         return config
     pillar = copy.deepcopy(reader.plain(config.raw_pillar))
@@ -103,7 +118,10 @@ def _has_running_settings(layout: Layout, cluster: Cluster) -> bool:
 
 
 def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -> ClusterConfig | None:
-    """Return the configuration with the running links as the layout ``name``; None if it is not valid."""
+    """Return a copy of the configuration in which the layout ``name`` has the running links and settings.
+
+    The result is None if the daemons run different links, or if the changed pillar is not valid.
+    """
     running = _read_running_links(cluster)
     if not running:
         return None
@@ -116,7 +134,7 @@ def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -
         own = read_own_options(cluster.view, number, addresses, defined)
         options = link_options.from_conf(dict(own.items() - PRECISION.items()))
         links[number] = {"network": network, **options} | ({"optional": True} if network in down else {})
-    # a node of an earlier release refuses the newer keys, so they stay out unless they are needed
+    # Include ``knet_mtu`` only if the layout sets it, because a node of an earlier release refuses that key.
     keys = [key for key in TOTEM_KEYS if key != KNET_MTU or key in defined.totem]
     totem = {key: cluster.view.totem[key] for key in keys if key in cluster.view.totem}
     pillar.pop(lossy_links.KEY, None)
@@ -124,7 +142,8 @@ def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -
         pillar[lossy_links.KEY] = True
     layouts = pillar["layouts"] = {str(key): layout for key, layout in pillar["layouts"].items()}
     _move_totem_to_layouts(pillar)
-    # a totem setting is removed only if another layout has it, so the replaced layout stays
+    # Keep the replaced layout under another name. A run removes a totem setting only if another layout of the
+    # pillar has it, and the rollback must remove the settings that the edit adds.
     if name in layouts:
         layouts[find_free_name(f"{name}-edited", layouts)] = layouts[name]
     primary = _add_network(pillar, config, defined.primary_addresses)
@@ -133,7 +152,7 @@ def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -
 
 
 def _read_running_links(cluster: Cluster) -> RunningLinks:
-    """Return the links of the daemons, with IP addresses for host names; none if the daemons disagree."""
+    """Return the links that Corosync runs, with host names resolved; ``{}`` if the daemons' links differ."""
     nodes = [node for node in cluster.members.values() if node.runs]
     if not nodes or any(node.running != nodes[0].running for node in nodes):
         return {}
@@ -146,7 +165,7 @@ def _read_running_links(cluster: Cluster) -> RunningLinks:
 
 
 def _add_network(pillar: dict[str, Any], config: ClusterConfig, addresses: dict[str, str]) -> str:
-    """Return the name of the network with these addresses, and add it to the pillar if that lacks it."""
+    """Return the name of the network with these addresses; if there is none, add it to ``pillar``."""
     for name, known in sorted(config.networks.items()):
         if all(known.get(node) == address for node, address in addresses.items() if node in config.nodes):
             return name
@@ -158,7 +177,10 @@ def _add_network(pillar: dict[str, Any], config: ClusterConfig, addresses: dict[
 
 
 def _move_totem_to_layouts(pillar: dict[str, Any]) -> None:
-    """Give each layout the cluster's totem settings, so that a further layout can do without them."""
+    """Move the pillar's cluster-wide totem settings into each of its layouts, in place.
+
+    A layout that is added afterwards then does not inherit these settings.
+    """
     shared = {key: pillar.pop(key) for key in TOTEM_KEYS if key in pillar}
     for name, layout in pillar["layouts"].items():
         pillar["layouts"][name] = shared | layout

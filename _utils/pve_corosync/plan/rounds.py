@@ -1,4 +1,4 @@
-"""The rounds in which the nodes execute one step of a plan. Pure."""
+"""Splits one step of a plan into *rounds*, each of which is one call to a group of nodes. Pure."""
 
 from __future__ import annotations
 
@@ -20,23 +20,24 @@ class Round:
     """One round of a step, as it was carried out."""
 
     step: Step
-    phase: str  #: of a restart, ``files`` or ``restart``; else none
+    phase: str  #: ``files`` or ``restart`` in a step that restarts Corosync; otherwise ""
     begun: float  #: in seconds since the start of the run
     results: Mapping[str, StepResult]  #: by node
     failed: list[Finding] = field(default_factory=list)
 
     @property
     def outcomes(self) -> dict[str, StepOutcome]:
-        """The results without the errors."""
+        """The results of the nodes that have returned an outcome of the step, and not an error."""
         return select_outcomes(self.results)
 
 
 def list_rounds(step: Step, nodes: list[str]) -> list[tuple[str, list[str]]]:
-    """Return the rounds in which a step is carried out: ``[(phase, nodes)]``.
+    """Return the rounds in which a step is carried out, as ``[(phase, nodes)]``.
 
-    Before any daemon restarts, every node must have its file; a rolling restart then goes node by node.
+    Only a restart has several rounds. Every node must have its file before any daemon restarts, and a rolling
+    restart then goes node by node.
 
-    :param step: the step of the plan; if it has ``nodes``, only those execute it.
+    :param step: The step of the plan. If it has ``nodes``, only those execute it.
     """
     taking = [name for name in nodes if name in (step.nodes or nodes)]
     if step.act != "restart":
@@ -51,5 +52,8 @@ def describe_round(step: Step, phase: str) -> str:
 
 
 def compute_step_timeout(step: Step, times: dict) -> float:
-    """Return how many seconds the answers to a step are waited for."""
+    """Return the seconds to wait for the nodes' answers to a step.
+
+    :param times: The run's settings, of which ``step_margin`` is used.
+    """
     return float(step.deadline_s) + times["step_margin"]

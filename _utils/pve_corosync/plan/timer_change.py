@@ -1,6 +1,6 @@
-"""A change of nothing but the timers of ``leave_lossy_links``, as the watch makes it. Pure.
+"""Builds the layout with which the watch removes or restores strict ping settings, and changes nothing else.
 
-Its layout is read from the running cluster, so it cannot apply an edit of the pillar.
+The layout is read from the running cluster, so such a run cannot apply a pending edit of the pillar. Pure.
 """
 
 from __future__ import annotations
@@ -14,12 +14,15 @@ from pve_corosync.pillar import lossy_links
 from pve_corosync.pillar.layout import Layout, Link
 from pve_corosync.plan import link_timers
 
-#: a link's values for the keys of ``lossy_links.TIMERS``.
+#: a link's ping interval, ping timeout and pong count as far as they are set, by their keys in corosync.conf.
 Timers = dict[str, str]
 
 
 def read_running_layout(view: Topology) -> Layout | None:
-    """Return the view's layout with the links and options that run; None if the daemons have other links."""
+    """Return the view's layout with its links and their options replaced by those that Corosync runs.
+
+    The result is None if no daemon runs, or if the daemons' links differ from each other.
+    """
     maps = [view.current[node] for node in view.running]
     if not maps or any(links != maps[0] for links in maps):
         return None
@@ -34,9 +37,12 @@ def read_running_layout(view: Topology) -> Layout | None:
 
 
 def find_own_timers(view: Topology, link: Link, remembered: Timers | None) -> Timers | None:
-    """Return the timers that a running link has without the key; None if the key has no part in them.
+    """Return the ping settings that a running link would have without ``leave_lossy_links``.
 
-    :param remembered: an earlier result. It holds while the timers are lifted, or between the two reloads.
+    The result is None if ``leave_lossy_links`` has not set the link's pong count, now or earlier.
+
+    :param remembered: The result of an earlier check for this link. It stays valid while the strict settings
+        are removed, and between the two reloads that a change of the settings can take.
     """
     timers = lossy_links.select_timers(link.options)
     own = lossy_links.get_own_options(view.layout, link.addresses)
@@ -52,12 +58,18 @@ def find_own_timers(view: Topology, link: Link, remembered: Timers | None) -> Ti
 
 
 def build_timer_layout(view: Topology, running: Layout, timers: Mapping[int, Timers]) -> Layout:
-    """Return the running layout with other timers on some links. No step waits for a link that has failed."""
+    """Return the running layout with new ping settings on some links.
+
+    Links that are down or unstable are marked as optional, so that no step waits for them.
+
+    :param timers: ``{link: the ping settings that it should get}``.
+    """
     sound = link_timers.list_sound(view, view.current[view.running[0]])
     links = {}
     for number, link in running.links.items():
         options = {key: value for key, value in link.options.items() if key not in lossy_links.TIMERS}
         options |= timers.get(number, lossy_links.select_timers(link.options))
         links[number] = replace(link, options=options, optional=number not in sound)
-    # for a network that is left, the planner would set priorities; no address is from the pillar
+    # Without abandoned addresses, the planner changes no priorities. The pillar's wrong addresses do not
+    # matter, because all addresses are the running ones.
     return replace(running, links=links, abandoned_addresses=[], wrong_addresses=())

@@ -1,4 +1,4 @@
-"""The choice of the node that writes the cluster file. Pure."""
+"""Chooses the node that writes ``/etc/pve/corosync.conf`` in a step. Pure."""
 
 from __future__ import annotations
 
@@ -11,11 +11,13 @@ from pve_corosync.cluster.step_outcome import ObservedState, StepOutcome
 def choose_writer(
     candidates: Iterable[str], cluster: Cluster, since: Iterable[dict[str, StepOutcome]] = ()
 ) -> str:
-    """Return the node that writes the cluster file: the first that was last seen with a writable /etc/pve,
-    else with quorum.
+    """Return the node that should write ``/etc/pve/corosync.conf``.
 
-    :param candidates: node names in the order of preference.
-    :param since: ``{node: outcome}`` of each step since, in their order.
+    That is the first candidate that was last seen with a writable ``/etc/pve``, else the first with quorum,
+    else the first of all.
+
+    :param candidates: Node names in the order of preference.
+    :param since: ``{node: outcome}`` for each step that has run since ``cluster`` was observed, in order.
     """
     last: dict[str, ObservedState] = {}
     for name, node in cluster.answered.items():
