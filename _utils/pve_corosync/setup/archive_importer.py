@@ -1,12 +1,14 @@
-"""Imports the package from one archive. Setup serves this file as the package's ``__init__.py``.
+"""Imports the package from one zip archive. Setup serves this file as the package's ``__init__.py``.
 
 Salt's sync asks the master for each file in turn, so the number of files decides how long a highstate takes.
 
 Nothing is unpacked, so there is no copy to protect or to delete. A process reads the whole archive once, and
-keeps that release whatever a sync does meanwhile. Python's ``zipimport`` would read the file again for each
-module, and keeps no bytecode. A module's ``__file__`` is the path that it would have without the archive.
+keeps running that release even if a sync replaces the archive. Python's ``zipimport`` would read the file
+again for each module, and keeps no bytecode. A module's ``__file__`` is the path that it would have without
+the archive.
 
-Each access to ``/etc/pve`` starts a process that runs this file, so it imports little: no ``zipfile``.
+Each access to ``/etc/pve`` starts a process that runs this file. To start quickly, the file imports few
+modules, and not ``zipfile``.
 """
 
 from __future__ import annotations
@@ -19,13 +21,15 @@ import zlib
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from types import CodeType
 
-#: what Salt's loader of utils offers of this file.
+#: empty, so that Salt's loader of utils exposes no function of this file.
 __load__ = ()
 
 CORE = "pve_corosync"
-#: Salt copies in the order of the names, and stops at an error: ``__init__.py`` never precedes its archive.
+#: the archive's name, which sorts before ``__init__.py``. Salt syncs files in the order of their names and
+#: stops at an error, so a node never gets a new ``__init__.py`` before its archive.
 ARCHIVE = "__code__.zip"
-#: also served as files: what running processes of any release import to renew themselves, and the programs.
+#: the modules that are also served as plain files beside the archive. Running processes of any release import
+#: the first two to reload the package after an upgrade, and the others are started as programs.
 LOOSE = (
     "node/__init__.py",
     "node/upgrade.py",
@@ -33,14 +37,16 @@ LOOSE = (
     "node/watch_alarm.py",
     "node/write_guard.py",
 )
-#: the archive ends with its comment, which is the checksum of all bytes before it.
+#: the size in bytes of the archive's checksum. It is the zip comment at the end, and covers all bytes before
+#: it.
 CHECKSUM_SIZE = 8
 #: the header before each file of a zip: CRC, compressed size, size, and the lengths of name and extra field.
 _HEADER = struct.Struct("<14x3L2H")
 _HEADER_MARK = b"PK\x03\x04"
 #: the size of the header of a bytecode file (PEP 552).
 _BYTECODE_HEADER_SIZE = 16
-#: the errors of ``marshal`` for damaged bytecode. Before 3.12.8, Python keeps what a full disk has cut short.
+#: what ``marshal`` raises for damaged bytecode. Before 3.12.8, Python keeps a file that a full disk has cut
+#: short.
 _BYTECODE_ERRORS = (EOFError, ValueError, TypeError)
 
 
@@ -85,7 +91,10 @@ class Archive:
         return zlib.decompress(self.data[place], -zlib.MAX_WBITS)
 
     def read_sources(self, on_disk: dict[str, bytes]) -> dict[str, bytes]:
-        """Return ``{relative path: content}`` of the code that runs, given the files beside the archive."""
+        """Return ``{relative path: content}`` of the package's source files.
+
+        :param on_disk: The files beside the archive. The modules in :data:`LOOSE` are taken from these.
+        """
         return {name: on_disk.get(name, b"") if name in LOOSE else self.read(name) for name in self.entries}
 
     def find_spec(self, module: str) -> ModuleSpec | None:
@@ -105,7 +114,10 @@ class Archive:
 
 
 class _Loader(SourceFileLoader):
-    """Loads one module. Python asks it for two paths: that of the source, and that of the bytecode."""
+    """Loads one module from the archive, and keeps its bytecode on disk.
+
+    The base class calls :meth:`get_data` with two paths: that of the source, and that of the bytecode.
+    """
 
     def __init__(self, module: str, archive: Archive, entry: str):
         super().__init__(module, f"{archive.folder}/{entry}")
@@ -122,7 +134,10 @@ class _Loader(SourceFileLoader):
             return super().get_code(fullname)
 
     def path_stats(self, path: str) -> dict[str, int]:
-        """Tie the bytecode to the content: processes of two releases may write it in turn."""
+        """Return the source's CRC in place of its modification time, so that bytecode is tied to the content.
+
+        Processes of two releases may write the same bytecode file in turn.
+        """
         crc, size, _place = self.archive.entries[self.entry]
         return {"mtime": crc, "size": size}
 
@@ -134,11 +149,15 @@ class _Loader(SourceFileLoader):
         return super().get_data(self._locate_bytecode(path))
 
     def set_data(self, path: str, data: bytes, **_options: int) -> None:  # type: ignore[override]
-        if os.path.exists(self.archive.path):  # or it would bring back the folder after a removal
+        if os.path.exists(self.archive.path):
+            # After the project has been removed, writing bytecode would create its folder again.
             super().set_data(self._locate_bytecode(path), data, _mode=0o644)
 
     def _locate_bytecode(self, usual_path: str) -> str:
-        """Use one folder for all: on a master, a package's folder made by root would block a downgrade."""
+        """Return the path of this module's bytecode, in the one ``__pycache__`` beside the archive.
+
+        No subpackage gets a folder: on a master, such a folder made by root would block a downgrade.
+        """
         suffix = os.path.basename(usual_path).partition(".")[2]
         return f"{self.archive.folder}/__pycache__/{self.name}.{suffix}"
 
@@ -159,13 +178,14 @@ class _Listing:
         return modules
 
     def find_spec(self, module: str, target: object = None) -> None:
-        """Python asks here only for a module that the archive lacks."""
+        """Return None. Python calls this only for a module that ``_Finder`` has not found in the archive."""
 
 
 class _Finder:
-    """Asks the archive of the package that is imported now; after a downgrade there is none.
+    """Finds the package's modules in the archive of the release that is imported now.
 
-    The first finder of a process serves all later releases, so they must keep ``archive.find_spec``.
+    After a downgrade to a release without an archive, it finds nothing. A process keeps its first finder
+    across upgrades, so every later release must keep the method ``archive.find_spec``.
     """
 
     def find_spec(self, module: str, path: object = None, target: object = None) -> ModuleSpec | None:
@@ -176,8 +196,8 @@ class _Finder:
 def _remove_damaged_bytecode(path: str) -> None:
     """Delete the bytecode of this file if it is damaged.
 
-    Python's own loader reads that bytecode, and the next process would fail before any line here runs. So the
-    process that has written it must check it.
+    Python's own loader reads that bytecode, so the next process would fail before any line of this file runs.
+    The process that has written the bytecode must therefore check it.
     """
     try:
         with open(path, "rb") as file:
@@ -192,7 +212,8 @@ def _remove_damaged_bytecode(path: str) -> None:
 
 if __spec__ and __spec__.cached:
     _remove_damaged_bytecode(__spec__.cached)
-if __name__ == CORE:  # setup and Salt's loader of utils run this file under other names
+if __name__ == CORE:
+    # Only when imported as the package: setup and Salt's loader of utils run this file under other names.
     archive = Archive(os.path.dirname(__file__))
     if not any(type(finder).__module__ == CORE for finder in sys.meta_path):
         sys.meta_path.insert(0, _Finder())

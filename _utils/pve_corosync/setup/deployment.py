@@ -1,6 +1,8 @@
-"""This project's own files on a master: the served copy, the code that the master runs, and the drop-in.
+"""Reads and writes this project's own files on a master.
 
-An installation, an upgrade, their rollback and the removal each write one :class:`Deployment`.
+There are three parts: the *served copy*, from which the file server gives the nodes their states and code;
+the modules that the master itself loads; and the *drop-in*, this project's file in ``master.d``. An
+installation, an upgrade, their rollback and the removal each write one :class:`Deployment`.
 """
 
 from __future__ import annotations
@@ -27,29 +29,31 @@ from pve_corosync.setup.packing import pack_package
 Tree = dict[str, bytes]
 #: the kinds of Salt modules that a master loads.
 MASTER_KINDS = ("utils", "modules", "output", "runners", "states")
-#: the package, in the served copy.
+#: the path of the Python package within the served copy.
 PACKAGE = "states/_utils/pve_corosync/"
-#: what marks a Salt module of any release as this project's.
+#: a line by which a Salt module of any release is recognized as this project's.
 SIGNATURE = b"from pve_corosync.node.upgrade import renew\n"
 
 
 @dataclass(frozen=True)
 class Deployment:
-    """The content of these files; the empty one is a master without this project."""
+    """The content of all of this project's files on a master. An empty deployment means "not installed"."""
 
-    served: Tree = field(default_factory=dict)  #: ``states/…`` and ``docs/…``
-    code: Tree = field(default_factory=dict)  #: below ``extension_modules``
+    served: Tree = field(default_factory=dict)  #: the served copy, with the folders ``states`` and ``docs``
+    code: Tree = field(default_factory=dict)  #: the master's own modules, below ``extension_modules``
     drop_in: bytes = b""
     is_private: bool = False  #: only root and the master's user may read the drop-in
 
 
 def build_deployment(settings: Mapping[str, Any], is_private: bool = False, packs: bool = True) -> Deployment:
-    """Return the deployment of the running release, with these settings in the drop-in.
+    """Return the deployment of the running release, with these settings of the master in the drop-in.
 
-    :param packs: serve the package as one archive.
+    :param is_private: Whether only root and the master's user may read the drop-in.
+    :param packs: Whether to serve the Python package as one archive, and not file by file.
     """
     base = Path(__file__).resolve().parents[3]
-    states = base / "states" if (base / "states").is_dir() else base  # a checkout, or the package
+    # The code runs either from a Git checkout, or from the package that pip has installed.
+    states = base / "states" if (base / "states").is_dir() else base
     served = _read_tree(states, "states") | _read_tree(states.parent / "docs", "docs")
     if packs:
         names = [name for name in served if name.startswith(PACKAGE) and name.endswith(".py")]
@@ -66,7 +70,7 @@ def build_deployment(settings: Mapping[str, Any], is_private: bool = False, pack
 
 
 class MasterDisk:
-    """The places of a deployment."""
+    """Reads and writes a :class:`Deployment` at its paths on this master."""
 
     def __init__(self, opts: Mapping[str, Any]):
         self.link = get_served_folder(opts)
@@ -99,22 +103,23 @@ class MasterDisk:
         )
 
     def require_access(self) -> None:
-        """Raise OSError unless this process may write the copy and the drop-in."""
+        """Raise OSError unless this process may write the served copy and the drop-in."""
         for path in (self.link.parent, self.drop_in.parent):
             if not os.access(folder := _find_existing(path), os.W_OK):
                 raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(folder))
 
     def is_loaded(self) -> bool:
-        """Return whether the master has started since the copy and the drop-in were written."""
+        """Return whether the master has started since the served copy and the drop-in were last written."""
         written = max(files.changed(str(path)) for path in (self.link, self.drop_in))
         return files.changed(self.pidfile) >= written
 
     def write(self, wanted: Deployment) -> None:
-        """Write what differs from a deployment."""
+        """Make the files on this master match a deployment. Parts that match already are not written."""
         present = self.read()
         if present.served != wanted.served:
             self._switch_copy(wanted.served)
-        # saltutil.sync_all would also delete the administrator's modules that `base` does not serve
+        # Write the master's modules directly. saltutil.sync_all would also delete those of the
+        # administrator's modules that the environment `base` does not serve.
         with _acting_as_owner(self.modules):
             _update_tree(self.modules, present.code, wanted.code)
             _delete_orphaned_bytecode(self.modules)
@@ -128,13 +133,17 @@ class MasterDisk:
     def _write_drop_in(self, wanted: Deployment) -> None:
         self.drop_in.parent.mkdir(exist_ok=True)
         files.replace(str(self.drop_in), wanted.drop_in, 0o600 if wanted.is_private else 0o644)
-        # Salt passes over a main file that its user may not read, but fails on such a drop-in
+        # The master's user must be able to read the drop-in. Salt ignores a main configuration file that it
+        # may not read, but fails on such a drop-in.
         if wanted.is_private and self.user != "root":
             os.chown(self.drop_in, -1, pwd.getpwnam(self.user).pw_gid)
             self.drop_in.chmod(0o640)
 
     def _switch_copy(self, served: Tree) -> None:
-        """Replace the served copy in one step: a sync deletes from a node whatever is not served."""
+        """Replace the served copy atomically, by switching a symbolic link; remove it if ``served`` is empty.
+
+        A node that synced from an incomplete copy would delete the files that are missing there.
+        """
         home = self.link.parent
         outdated = list(home.glob("copy-*"))
         if served:
@@ -190,7 +199,10 @@ def _find_existing(folder: Path) -> Path:
 
 @contextlib.contextmanager
 def _acting_as_owner(folder: Path) -> Iterator[None]:
-    """Act as the owner of a folder, or of the nearest one above it: Salt's own sync must write there too."""
+    """If this process is root, run the block as the owner of a folder, or of its nearest existing parent.
+
+    Salt's own sync must be able to write there too, so the new files must belong to that owner.
+    """
     owner = _find_existing(folder).stat()
     with contextlib.ExitStack() as stack:
         if os.geteuid() == 0:

@@ -1,4 +1,4 @@
-"""From the arguments of ``corosync_master`` to its report."""
+"""The entry point of ``corosync_master.setup`` and ``.remove``: checks arguments, builds the report."""
 
 import contextlib
 import fcntl
@@ -50,7 +50,11 @@ def run_command(name: str, folder: str, arguments: dict[str, Any]) -> Report:
 
 @contextlib.contextmanager
 def _working_in(folder: str) -> Iterator[None]:
-    """Exclude other calls, let the master's user read new files, and turn system errors into findings."""
+    """Lock the master's configuration folder against another setup or removal, for the length of the block.
+
+    Meanwhile, the umask lets the master's user read new files, and a system error is raised as a ``RunError``
+    with a finding.
+    """
     with contextlib.ExitStack() as stack, ignore_hangup():
         stack.callback(os.umask, os.umask(0o022))
         try:

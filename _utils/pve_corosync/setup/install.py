@@ -1,4 +1,4 @@
-"""The sequence of ``corosync_master.setup``: it surveys, plans, and only then changes."""
+"""The steps of ``corosync_master.setup``: survey the master and the nodes, plan, and only then change."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ from pve_corosync.setup.plan import (
 )
 from pve_corosync.setup.salt_cli import SaltCli
 
-#: one line for each state that succeeds, and the details of a failure. The line has the ID of the state,
-#: because the name of a ``cmd.run`` is its whole shell program.
+#: the option with which ``salt`` prints one line for each state that succeeds, and the details of a failure.
+#: The line shows the state's ID, because the name of a ``cmd.run`` is its whole shell program.
 BRIEF_OUTPUT = "--state-output=mixed_id"
 
 
@@ -42,7 +42,8 @@ class Setup(MasterChange):
         super().__init__(cli, target, test)
         self.protect = protect
         self.code = files.code(__file__)["core"]
-        self.answers: dict[str, dict] = {}  #: to ``corosync.fleet_facts``, of the nodes with this release
+        #: ``{minion: its answer to corosync.fleet_facts}``, for the nodes that run this release
+        self.answers: dict[str, dict] = {}
 
     def _change(self) -> list[str]:
         own = salt_config.MasterFiles(self.opts)
@@ -55,7 +56,9 @@ class Setup(MasterChange):
         if plan.syncs and self.announce(format_message("setup/sync", minions=self.minions)):
             self._sync_nodes()
         self._write_pillars(plan)
-        self.findings += plan.findings  # no earlier: a top file that names a missing pillar breaks all states
+        # Report the edits for the administrator only now that the pillar files exist. A top file that names a
+        # missing pillar breaks all states.
+        self.findings += plan.findings
         nodes = self._write_tops(plan) or survey.nodes
         if not self.test:
             self.refresh_pillar()
@@ -70,7 +73,7 @@ class Setup(MasterChange):
         return self._list_next_steps(plan, nodes, has_edit=plan.lacks_pillar or lacks_protection)
 
     def _survey(self, own: salt_config.MasterFiles) -> MasterSurvey:
-        own.build_drop_in()  # these refusals need no node
+        own.build_drop_in()  # called early for its errors, which can be found without asking any node
         self.disk.require_access()
         self.require_idle()
         self.find_nodes()
@@ -108,7 +111,11 @@ class Setup(MasterChange):
     def _find_shared_names(
         self, own: salt_config.MasterFiles, settings: dict[str, Any], wanted: Deployment, environment: str
     ) -> Iterator[SharedNames]:
-        """Yield, for each folder and backend of an environment, its files with this project's names."""
+        """Yield the administrator's files that have the same path as a file that this project serves.
+
+        There is one result for each folder in the environment's ``file_roots``, and for each other file
+        server backend.
+        """
         served = {name.removeprefix("states/") for name in wanted.served if name.startswith("states/")}
         names = {name for name in served if not name.endswith("__init__.py")} | {"corosync.sls"}
         for root in own.list_own_roots(settings, environment):
@@ -122,7 +129,7 @@ class Setup(MasterChange):
                 )
 
     def _query(self, function: str, call: dict[str, Any]) -> dict[str, Any]:
-        """Return the answers, by minion, of the nodes that have this release."""
+        """Call a function on the nodes that run this release, and return ``{minion: answer}``."""
         words = [f"{name}={value}" for name, value in call.items()]
         return self.cli.call([*self.answers], function, *words) if self.answers else {}
 
@@ -145,7 +152,7 @@ class Setup(MasterChange):
             raise RunError(found("setup-node", "code", minions=lacking))
 
     def _write_pillars(self, plan: SetupPlan) -> None:
-        """Generate the new pillars, and write them once all have succeeded."""
+        """Generate the new pillar files, and write them only after all have been generated."""
         texts = [self._generate_pillar(pillar.minions) for pillar in plan.pillars]
         for pillar, text in zip(plan.pillars, texts):
             if not pillar.path:
@@ -165,11 +172,15 @@ class Setup(MasterChange):
 
     def _call_minions(self, minions: list[str], function: str, arguments: dict[str, Any]) -> dict[str, Any]:
         words = [f"{name}={json.dumps(value)}" for name, value in arguments.items()]
-        targeted = [minion for minion in minions if minion in self.answers]  # a node may report any id
+        # Call only minions that setup knows, because a node can report any minion id in its facts.
+        targeted = [minion for minion in minions if minion in self.answers]
         return self.cli.call(targeted, function, *words)
 
     def _write_tops(self, plan: SetupPlan) -> list[NodeSurvey]:
-        """Write the top files, and return the nodes as they are with them; none if nothing is written."""
+        """Write the top files, survey the nodes again, and check that they now get their pillar and states.
+
+        :returns: The new survey of the nodes; ``[]`` if no top file was written.
+        """
         for path, top in plan.tops.items():
             if self.announce(format_message("setup/write", path=str(path))):
                 self.site.create(path, "\n".join([*format_top(top), ""]))
@@ -186,7 +197,10 @@ class Setup(MasterChange):
         return nodes
 
     def _check_protection(self, nodes: list[NodeSurvey], generated: set[str]) -> bool:
-        """Report the lines that the older pillars lack for ``protect``; return whether there are any."""
+        """Report the lines that existing pillars lack for ``protect=True``; return whether there are any.
+
+        :param generated: The minions whose pillar this setup has generated. Their clusters are not checked.
+        """
         pillars = [
             cluster.nodes[0].pillar
             for cluster in group_clusters(nodes)
@@ -204,11 +218,14 @@ class Setup(MasterChange):
         return is_lacking
 
     def _check_health(self, cluster: str) -> None:
-        """Keep the verdict of status, unless the cluster is healthy or only waits for its highstate."""
+        """Run ``corosync.status`` for a cluster, and add its verdict to the report if something is wrong.
+
+        A cluster that only waits for a highstate to apply its pillar counts as healthy.
+        """
         self.begin_step(format_message("setup/status", cluster=cluster))
         try:
             status = self.cli.run("corosync.status", f"cluster={cluster}")
-        except files.Failed as exc:  # the master is set up all the same
+        except files.Failed as exc:  # a failing status does not make the setup fail
             status = {"summary": files.why(exc)}
         verdict = status.get("verdict")
         if not verdict:
@@ -222,7 +239,8 @@ class Setup(MasterChange):
             command = f"salt-call --local corosync_master.setup {shlex.quote(self.target)}"
             command += " protect=True" if self.protect else ""
             return [format_message("setup/do-it" if self.test else "setup/again", command=command)]
-        # the master may have more clusters than the target
+        # The commands name their cluster, because the master may manage more clusters than the target
+        # matches.
         clusters = [cluster.name for cluster in group_clusters(nodes)]
         if not self.protect and all(row["facts"].get("manages_firewall") for row in self.answers.values()):
             return [format_message("setup/check", cluster=name) for name in clusters]

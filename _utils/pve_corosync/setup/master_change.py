@@ -1,4 +1,4 @@
-"""What the setup and the removal share: the nodes, the progress, and a deployment with its rollback."""
+"""The base class of setup and removal: finds the nodes, reports progress, and deploys with a rollback."""
 
 from __future__ import annotations
 
@@ -41,11 +41,12 @@ class MasterChange(BaseBackend):
         self.opts = salt_config.load_options(cli.folder)
         self.disk = MasterDisk(self.opts)
         self.site = SiteFiles(self.opts)
-        self.minions: list[str] = []  #: of the nodes that answer
+        self.minions: list[str] = []  #: the minion ids of the nodes that answer
         self.offline: list[str] = []  #: the other minions that the target matches
-        self.done: list[DoneRow] = []  #: the changes, or in a preview those that are due
+        self.done: list[DoneRow] = []  #: the changes that were made; in a preview, those that would be made
         self.findings: list[Finding] = []
-        self.verdicts: dict[str, Verdict] = {}  #: of the clusters that are not healthy, by name
+        #: ``{cluster: verdict of status}`` of the clusters that are not healthy
+        self.verdicts: dict[str, Verdict] = {}
         self.step = format_message("setup/survey")
         self.reported_at = 0.0
 
@@ -58,14 +59,14 @@ class MasterChange(BaseBackend):
         raise NotImplementedError
 
     def announce(self, text: str) -> bool:
-        """Report a change, and return whether to make it: not in a preview."""
+        """Add a change to the report, and return whether the caller should make it: False in a preview."""
         self.done.append({"text": text})
         if not self.test:
             self.begin_step(text)
         return not self.test
 
     def begin_step(self, text: str) -> None:
-        """Report what is being worked on."""
+        """Show a line of progress for the step that begins now."""
         self.step, self.reported_at = text, self.elapsed()
         self.report_progress(text)
 
@@ -80,7 +81,10 @@ class MasterChange(BaseBackend):
         return f"salt {option}{shlex.quote(self.target)} {call}"
 
     def find_nodes(self) -> None:
-        """Set :attr:`minions` and :attr:`offline`; refuse a target that has no node, or another machine."""
+        """Set :attr:`minions` and :attr:`offline` from the minions that the target matches.
+
+        :raises RunError: No node answers, or the target matches a machine without Corosync.
+        """
         answers = self.cli.ask(self.target, "cmd.has_exec", "corosync-cfgtool")
         self.minions = sorted(minion for minion, answer in answers.items() if answer is True)
         if others := sorted(minion for minion, answer in answers.items() if answer is False):
@@ -90,11 +94,13 @@ class MasterChange(BaseBackend):
         self.offline = sorted(answers.keys() - self.minions)
 
     def survey_nodes(self) -> list[NodeSurvey]:
-        """Ask the nodes with Salt's own functions; refuse if a pillar does not compile.
+        """Return each node's cluster, pillar and states, asked for with Salt's built-in functions only.
 
-        A machine that is no member leaves :attr:`target` and :attr:`minions`.
+        A machine that is no member of a cluster is removed from :attr:`target` and :attr:`minions`.
+
+        :raises RunError: The pillar of a node does not compile.
         """
-        if self.opts["pillar_cache"] and not self.test:  # only a refresh renews it
+        if self.opts["pillar_cache"] and not self.test:  # Only a refresh renews the master's pillar cache.
             self.refresh_pillar()
         answers = self.call_nodes(dict, *nodes.QUESTION)
         if broken := [minion for minion, answer in answers.items() if answer["is_broken"]]:
@@ -120,7 +126,7 @@ class MasterChange(BaseBackend):
         return answers
 
     def require_idle(self) -> None:
-        """Refuse while a run holds a cluster's lock: new code or a restart could end it."""
+        """Refuse while a run holds a cluster's lock, because new code or a restart could break that run."""
         for lock in Path(self.opts["cachedir"]).glob(f"pve-corosync/*/{cluster_store.LOCK}"):
             if not cluster_store.is_idle(str(lock.parent)):
                 raise RunError(found("run-under-way", "setup", cluster=lock.parent.name))
@@ -150,7 +156,11 @@ class MasterChange(BaseBackend):
 
 
 def list_clusters(pillars: Iterable[Any], answers: Mapping[str, dict]) -> list[tuple[ClusterConfig, Cluster]]:
-    """Return the cluster of each pillar ``corosync``, from ``{minion: answer to corosync.fleet_facts}``."""
+    """Return the parsed pillar and the observed cluster, once for each cluster that the pillars describe.
+
+    :param pillars: Values of the pillar key ``corosync``; empty ones are ignored.
+    :param answers: ``{minion: its answer to corosync.fleet_facts}``.
+    """
     clusters = {}
     for pillar in filter(None, pillars):
         config = load_config(pillar)

@@ -1,4 +1,7 @@
-"""What the nodes report before they have this project's code: cluster, environments, pillar and states."""
+"""Surveys the nodes before they have this project's code, and groups them into clusters.
+
+Salt's built-in functions report each node's cluster, environments, pillar and states.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +14,10 @@ from pve_corosync.pillar import reader
 from pve_corosync.texts import parse_integer
 from pve_corosync.tools import corosync
 
-#: The arguments of the one job that asks for all but the states. Unlike a plain call, a template can compile
-#: the pillar afresh and return one key of it, unmasked (``wrap_tmpl_func`` in salt/utils/templates.py).
-#: corosync.conf may hold the cluster's key, so only its names and its version are read.
+#: The Salt call that asks a node for everything except its states. It renders a template, because a template,
+#: unlike a plain call, can compile the pillar afresh and return one key of it unmasked (``wrap_tmpl_func`` in
+#: salt/utils/templates.py). corosync.conf may hold the cluster's secret key, so only the names and the
+#: version are read from that file.
 QUESTION = (
     "slsutil.renderer",
     "default_renderer=jinja|json",
@@ -29,7 +33,7 @@ QUESTION = (
     "is_broken='_errors' in items"
     ") | tojson }}",
 )
-#: the call for the states. It also answers during a highstate.
+#: the Salt call that asks a node which states its top files assign. It also works during a highstate.
 TOP_QUESTION = ("state.show_top", "concurrent=True", "queue=False")
 
 
@@ -40,8 +44,8 @@ class NodeSurvey:
     minion: str
     name: str
     cluster: str | None = None  #: None without a corosync.conf
-    members: tuple[str, ...] = ()  #: the names of all nodes in that file
-    version: int = 0  #: of that file
+    members: tuple[str, ...] = ()  #: the names of all nodes in its corosync.conf
+    version: int = 0  #: the ``config_version`` of its corosync.conf
     quorate_ring: str | None = None  #: the ring id of its membership, if that has quorum
     saltenv: str | None = None
     pillarenv: str | None = None
@@ -55,7 +59,10 @@ class NodeSurvey:
 
     @property
     def environment(self) -> str:
-        """The environment for this project's states: one from which its highstate syncs the code."""
+        """The environment in which to assign this project's states to the node.
+
+        It is an environment from which the node's highstate syncs, so that the node also gets the code.
+        """
         assigning = [name for name, states in self.top.items() if "corosync" in states]
         return self.saltenv or min(assigning or self.top or ["base"], key=lambda name: (name != "base", name))
 
@@ -81,7 +88,10 @@ class ClusterSurvey:
         return not set(reader.map_minions(pillar).values()).isdisjoint(self.minions)
 
     def list_lacking(self) -> list[NodeSurvey]:
-        """Return the nodes that get no pillar, or that of another cluster. An invalid one is theirs."""
+        """Return the nodes that get no pillar ``corosync``, or get that of another cluster.
+
+        A pillar that is merely invalid counts as this cluster's.
+        """
         return [node for node in self.nodes if node.pillar is None or self._is_foreign(node.pillar)]
 
     def _is_foreign(self, pillar: Any) -> bool:
@@ -95,7 +105,8 @@ def parse_node(
 ) -> NodeSurvey:
     """Return a node from its answers to :data:`QUESTION` and :data:`TOP_QUESTION`.
 
-    :param opts: the master's, which decide if a node has no ``pillarenv`` (salt/pillar/__init__.py).
+    :param opts: The master's configuration. It decides the pillar environment of a node that sets no
+        ``pillarenv`` (salt/pillar/__init__.py).
     """
     default = answer["saltenv"] if opts.get("pillarenv_from_saltenv") else opts.get("pillarenv")
     pillarenv = answer["pillarenv"] or default
@@ -123,9 +134,11 @@ def _read_quorate_ring(output: str) -> str | None:
 
 
 def list_outsiders(nodes: Sequence[NodeSurvey]) -> list[NodeSurvey]:
-    """Return the removed nodes, the clones, and the fresh machines that no cluster lacks.
+    """Return the machines that are no cluster members, and that setup must leave out.
 
-    A machine that gets a pillar, or is in one, stays: it may be about to join.
+    These are removed nodes, clones, and freshly installed machines that have the name of no absent member. A
+    machine is not listed if it gets its cluster's pillar, or a pillar names it, because it may be about to
+    join.
     """
     clusters = group_clusters(nodes)
     grouped = {minion for cluster in clusters for minion in cluster.minions}
@@ -136,7 +149,8 @@ def list_outsiders(nodes: Sequence[NodeSurvey]) -> list[NodeSurvey]:
             outsiders.append(node)
     for cluster in clusters:
         quorate = [node for node in cluster.nodes if node.quorate_ring]
-        # a clone or a twin cluster can have quorum too, but not together with a node that has no namesake
+        # Find the names that real members hold. A clone or a twin cluster can have quorum too, but not in one
+        # ring with a node whose name is unique.
         names = [node.name for node in cluster.nodes]
         rings = {node.quorate_ring for node in quorate if names.count(node.name) == 1}
         taken = {node.name for node in quorate if node.quorate_ring in rings}
@@ -148,9 +162,10 @@ def list_outsiders(nodes: Sequence[NodeSurvey]) -> list[NodeSurvey]:
 
 
 def is_disowned(node: NodeSurvey, witnesses: Sequence[NodeSurvey]) -> bool:
-    """Return whether another node's file shows that this machine is no member.
+    """Return whether the corosync.conf of another node (a *witness*) shows that this machine is no member.
 
-    An older file shows nothing, since the machine may have joined later.
+    The witness's file must lack the machine, and be newer than the machine's own. An equal version is enough
+    if only the witness has quorum. An older file shows nothing, since the machine may have joined later.
     """
     if node.quorate_ring and sum(other.quorate_ring == node.quorate_ring for other in witnesses) > 1:
         return False  # it has quorum together with another node
@@ -172,9 +187,10 @@ def enclose(pattern: str) -> str:
 
 
 def group_clusters(nodes: Sequence[NodeSurvey]) -> list[ClusterSurvey]:
-    """Return the clusters of these nodes. Two of one name are told apart if they share no member.
+    """Group the nodes into clusters. Two clusters with the same name stay apart if they share no member.
 
-    A reinstalled node belongs to the cluster that lacks a member of its name, if only one does.
+    A node without a corosync.conf, as after a reinstallation, is added to the cluster that misses a member of
+    its name, if exactly one cluster does.
     """
     groups: list[list[NodeSurvey]] = []
     for node in (node for node in nodes if node.cluster):
@@ -190,7 +206,7 @@ def group_clusters(nodes: Sequence[NodeSurvey]) -> list[ClusterSurvey]:
 
 
 def _list_members(group: Sequence[NodeSurvey]) -> set[str]:
-    """Return the names in the newest files; an older one may list a node that was removed since."""
+    """Return the node names in a group's newest corosync.conf; an older file may list a removed node."""
     newest = max(node.version for node in group)
     return {name for node in group if node.version == newest for name in node.members}
 

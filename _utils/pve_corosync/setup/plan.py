@@ -1,4 +1,4 @@
-"""From what setup has learnt of a master and its nodes to its changes, or to a refusal. Pure."""
+"""Plans the changes of setup from its survey of the master and the nodes, or refuses the setup. Pure."""
 
 from __future__ import annotations
 
@@ -29,11 +29,11 @@ STATES = ("corosync", "corosync.watch", "corosync.minion")
 
 @dataclass(frozen=True)
 class SharedNames:
-    """The administrator's files in one place that have the names of this project's."""
+    """The administrator's files in one folder or backend that have the same paths as this project's."""
 
     place: str
     names: list[str]
-    is_in_front: bool  #: Salt serves them in place of this project's
+    is_in_front: bool  #: whether Salt serves the administrator's files in place of this project's
 
 
 @dataclass(frozen=True)
@@ -49,7 +49,7 @@ class MasterSurvey:
     is_loaded: bool  #: the master has started since the present deployment was written
     is_synced: bool  #: every node has this release's code
     shared: list[SharedNames]
-    #: by their names; None if the master lacks one.
+    #: the nodes' pillar environments by name. The value is None if the master lacks that environment.
     pillar_environments: dict[str, Environment | None]
     state_environments: dict[str, Environment]
 
@@ -61,30 +61,32 @@ class NewPillar:
     minions: list[str]
     sls: str
     environment: str
-    path: Path | None  #: None if the administrator must save it
+    path: Path | None  #: where to write the file; None if the administrator must save it
 
 
 @dataclass
 class SetupPlan:
     """The changes of one setup, in their order, and what is left to the administrator."""
 
-    restarts: bool  #: it deploys, and restarts the master
+    restarts: bool  #: whether setup writes this project's files, and restarts the master
     syncs: bool
     pillars: list[NewPillar] = field(default_factory=list)
     tops: dict[Path, Top] = field(default_factory=dict)
-    #: the minions that get their pillar, and their states, from these top files.
+    #: the minions to which the new top files assign a pillar (``given_pillar``), and states
+    #: (``given_states``).
     given_pillar: list[str] = field(default_factory=list)
     given_states: list[str] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
-    lacks_pillar: bool = False  #: a node gets its pillar only after an edit
-    has_other_states: bool = False  #: a highstate would apply more, or less, than this project's states
+    lacks_pillar: bool = False  #: whether the administrator must edit a file before some node gets its pillar
+    #: whether a highstate would apply other states too, or not all of this project's
+    has_other_states: bool = False
 
 
 def plan_setup(survey: MasterSurvey, protect: bool) -> SetupPlan:
-    """Return what setup must do.
+    """Return the changes that setup must make.
 
-    :raises RunError: it must do nothing.
-    :raises reader.LayoutError: ``protect`` cannot be checked against an invalid pillar.
+    :raises RunError: Setup must refuse, and change nothing.
+    :raises reader.LayoutError: ``protect`` is set, and an existing pillar is invalid.
     """
     restarts = survey.present != survey.wanted or not survey.is_loaded
     plan = SetupPlan(restarts, syncs=restarts or not survey.is_synced)
@@ -104,13 +106,18 @@ def plan_setup(survey: MasterSurvey, protect: bool) -> SetupPlan:
         elif protect:
             load_config(cluster.nodes[0].pillar)
     foreign = {node.minion for cluster in clusters for node in cluster.list_lacking() if node.pillar}
-    if foreign <= {*plan.given_pillar}:  # or a scheduled highstate would apply another cluster's pillar
+    if foreign <= {*plan.given_pillar}:
+        # Assign no states while a node would keep another cluster's pillar: a scheduled highstate would apply
+        # it.
         _plan_states(plan, survey)
     return plan
 
 
 def get_pillar_environment(node: NodeSurvey) -> str:
-    """Return the environment for a node's pillar; without a ``pillarenv``, it gets that of all."""
+    """Return the environment in which to put a node's pillar.
+
+    That is ``base`` for a node without a ``pillarenv``, which gets the pillar of all environments.
+    """
     return node.pillarenv or "base"
 
 
@@ -152,7 +159,10 @@ def _check_identities(clusters: Sequence[ClusterSurvey]) -> None:
 
 
 def _plan_fresh_nodes(plan: SetupPlan, survey: MasterSurvey, clusters: Sequence[ClusterSurvey]) -> None:
-    """A node that is in no cluster needs a pillar that adds it to one."""
+    """Ask the administrator to assign a pillar to each node that is in no cluster and has no pillar.
+
+    Such a node needs the pillar of the cluster that it should join. If no node has a pillar, setup refuses.
+    """
     members = {minion for cluster in clusters for minion in cluster.minions}
     fresh = [node for node in survey.nodes if node.minion not in members and node.pillar is None]
     if fresh and all(node.pillar is None for node in survey.nodes):
@@ -167,7 +177,7 @@ def _ask_for_pillar(plan: SetupPlan, nodes: Sequence[NodeSurvey]) -> None:
 
 
 def _check_environment(survey: MasterSurvey, cluster: ClusterSurvey) -> None:
-    """Refuse unless all nodes of a cluster can get one pillar."""
+    """Refuse unless all nodes of a cluster use the same pillar environment, and the master has it."""
     names = sorted(set(map(get_pillar_environment, cluster.nodes)))
     if len(names) > 1 or survey.pillar_environments[names[0]] is None:
         case = "environments" if len(names) > 1 else "environment"
@@ -175,7 +185,10 @@ def _check_environment(survey: MasterSurvey, cluster: ClusterSurvey) -> None:
 
 
 def _check_adoption(survey: MasterSurvey, cluster: ClusterSurvey, file: str) -> None:
-    """Refuse to generate a pillar file unless all members can report their networks, and only they do."""
+    """Refuse to generate a cluster's pillar if a member does not answer, or a surveyed machine is no member.
+
+    The pillar is generated from the networks that the machines report.
+    """
     if doubtful := [node.minion for node in cluster.nodes if is_disowned(node, cluster.nodes)]:
         words = {"cluster": cluster.name, "pattern": exclude_minions(survey.target, doubtful)}
         raise RunError(found("setup-target", "unlisted", target=survey.target, minions=doubtful, words=words))
@@ -184,7 +197,10 @@ def _check_adoption(survey: MasterSurvey, cluster: ClusterSurvey, file: str) -> 
 
 
 def _explain_absence(survey: MasterSurvey, cluster: ClusterSurvey, node: str, file: str) -> Finding:
-    """Return why a member did not answer, by the key that has its name; a minion id may be any other."""
+    """Return a finding on why a member did not answer, judged by the minion key that has the node's name.
+
+    If there is no such key, the reason may be unknown, because a minion id need not match the node's name.
+    """
     answering = {node.minion for node in survey.nodes}
     minions = sorted(minion for minion in survey.keys.keys() - answering if minion.partition(".")[0] == node)
     if offline := [minion for minion in minions if minion in survey.offline]:
@@ -199,15 +215,19 @@ def _explain_absence(survey: MasterSurvey, cluster: ClusterSurvey, node: str, fi
 
 
 def _plan_pillar(plan: SetupPlan, survey: MasterSurvey, cluster: ClusterSurvey) -> None:
-    """Give a cluster a pillar file of its own, and no other."""
+    """Plan a cluster's pillar file, and the top file entry that gives its nodes this pillar and no other.
+
+    If setup may not write the top file, the plan gets a finding that asks the administrator for the edit.
+    """
     name = get_pillar_environment(cluster.nodes[0])
     environment = survey.pillar_environments[name] or Environment()
     sls = _plan_pillar_file(plan, survey, cluster, name, environment)
     others = sorted({str(read_cluster_name(node.pillar)) for node in cluster.nodes if node.pillar})
-    # beside another cluster, the minions that are offline may be that one's
+    # If there is another cluster, the offline minions may belong to it. Then list the minions by name.
     pattern = _choose_pattern(survey, cluster.nodes, bool(survey.offline and (others or sls != "corosync")))
     top = _get_own_top(plan, environment)
-    # the other cluster's pillar must come from this file, or its entry could not be narrowed here
+    # If these nodes get another cluster's pillar now, setup must narrow that cluster's entry. It can do so
+    # only if the entry is in the top file that setup has written itself.
     if top is None or not environment.top or (others and name not in (environment.own_top or ())):
         words = {"exclusion": f"and not {enclose(pattern)}", "others": others, "minions": cluster.minions}
         case = "foreign" if others else ""
@@ -225,7 +245,8 @@ def _plan_pillar_file(
 ) -> str:
     """Return the SLS of a cluster's pillar, and plan to generate it unless it exists."""
     taken = {*environment.pillars, *(pillar.sls for pillar in plan.pillars if pillar.environment == name)}
-    is_free = environment.root and "corosync" not in taken  # Git may have such a file
+    # Without a root, the pillar may come from Git, and may have a corosync.sls that setup cannot see.
+    is_free = environment.root and "corosync" not in taken
     is_own = cluster.is_named_in(environment.pillars.get("corosync"))
     sls = "corosync" if is_free or is_own else "corosync-" + re.sub(r"\W", "-", cluster.name)
     present = environment.pillars.get(sls)
@@ -255,9 +276,12 @@ def _plan_states(plan: SetupPlan, survey: MasterSurvey) -> None:
 
 
 def _choose_pattern(survey: MasterSurvey, nodes: Sequence[NodeSurvey], is_exact: bool = False) -> str:
-    """Return the target, which also matches later nodes, unless it has other nodes than these.
+    """Return the pattern for a top file entry that covers these nodes.
 
-    :param is_exact: match no other minion in any case.
+    That is setup's target, which also matches nodes that are added later. If the target matches other nodes
+    than these, the pattern lists the minions by name.
+
+    :param is_exact: Whether to list the minions by name in any case.
     """
     is_whole = len(nodes) == len(survey.nodes) and not is_exact
     return survey.target if is_whole else f"L@{','.join(node.minion for node in nodes)}"

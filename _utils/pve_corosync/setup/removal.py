@@ -1,4 +1,7 @@
-"""The sequence of ``corosync_master.remove``. The nodes come first, while they have code and pillar."""
+"""The steps of ``corosync_master.remove``.
+
+The nodes are cleaned up before the master, because that needs the code and the pillar that they still have.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +51,8 @@ class Removal(MasterChange):
             self.findings.append(found("setup-kept", "settings", severity="warning", keys=keys))
 
         self._delete(state_tops)
-        if state_tops and not self.test:  # they may have hidden another one
+        if state_tops and not self.test:
+            # The deleted top files may have hidden another top file that also assigns this project's states.
             _require_unassigned(self.survey_nodes())
         self._clean_nodes(timed)
         self._delete(pillar_files)
@@ -65,7 +69,10 @@ class Removal(MasterChange):
         return [format_message("setup/do-it", command=command)]
 
     def _check_clusters(self, survey: list[NodeSurvey], answers: dict[str, dict]) -> list[str]:
-        """Refuse if something would stay that only this project can undo; return the minions with timers."""
+        """Refuse the removal if it would leave something behind that only this project can undo.
+
+        :returns: The minions of the clusters from which the strict ping settings must be removed first.
+        """
         timed: list[str] = []
         names = set()
         for config, cluster in list_clusters((answer["pillar"] for answer in answers.values()), answers):
@@ -75,7 +82,8 @@ class Removal(MasterChange):
                 raise RunError(found("setup-in-use", "absent", cluster=name, nodes=absent))
             if find_pin(config, cluster) or not all(node.quorate for node in cluster.answered.values()):
                 raise RunError(found("setup-in-use", "layout", cluster=name))
-            # it may be lossy: without its timers Corosync would return to it, and writes would stall
+            # A link that is down may be lossy. Without the strict ping settings, Corosync would return to
+            # that link, and writes would stall.
             if links := _list_down_timed_links(cluster):
                 raise RunError(found("setup-in-use", "down", cluster=name, link=links[0]))
             if any(node.slow_links for node in cluster.answered.values()):
@@ -92,9 +100,10 @@ class Removal(MasterChange):
         return timed
 
     def _choose_pillar_files(self, state_tops: list[Path]) -> list[Path]:
-        """Return setup's unedited files of the pillar, the top files first, and report those that stay.
+        """Return the pillar files to delete, the top files first, and report the files that stay.
 
-        No file goes while another top file may name it: an entry without a file breaks all states.
+        Only files that setup has created and nobody has edited are deleted. A pillar file also stays while a
+        top file of the administrator may name it, because an entry without its file breaks all states.
         """
         tops, unedited = self.site.list_tops(PILLAR_ROOTS), self.site.list_unedited()
         paths = [top for top in tops if top in unedited]
@@ -131,16 +140,19 @@ class Removal(MasterChange):
 
 
 def _require_unassigned(survey: list[NodeSurvey], own: Iterable[str] = ()) -> None:
-    """Refuse if a top file names other states of this project than setup's own does."""
+    """Refuse if the nodes' top files assign states of this project, which would fail after the removal.
+
+    :param own: The states to ignore, because setup's own top file assigns them and is about to be deleted.
+    """
     assigned = {name for node in survey for name in node.states} - {*own}
     if states := sorted(name for name in assigned if name.partition(".")[0] == "corosync"):
         raise RunError(found("setup-in-use", states=states))
 
 
 def _require_no_edit(cluster: Cluster, survey: list[NodeSurvey]) -> None:
-    """Refuse if the state that lifts the timers would change anything else.
+    """Refuse if the state that removes the strict ping settings would also apply a pending pillar edit.
 
-    It gets the pillar as it is on the master now, which may be newer than that of the nodes' last refresh.
+    That state gets the pillar as it is on the master now, which may be newer than the nodes' last refresh.
     """
     for node in survey:
         if not isinstance(node.pillar, dict):
@@ -152,7 +164,7 @@ def _require_no_edit(cluster: Cluster, survey: list[NodeSurvey]) -> None:
 
 
 def _list_down_timed_links(cluster: Cluster) -> list[int]:
-    """Return the links that have the timers, and were not seen connected between all running nodes."""
+    """Return the links with strict ping settings that were not seen connected between all running nodes."""
     running = [node for node in cluster.answered.values() if node.runs]
     down = {
         number
@@ -164,7 +176,10 @@ def _list_down_timed_links(cluster: Cluster) -> list[int]:
 
 
 def _check_ports(cluster: Cluster) -> Iterator[Finding]:
-    """Yield a warning if links stay that this project's firewall rules have opened or shielded."""
+    """Yield a warning for each link whose port this project's firewall rules have opened or protected.
+
+    The link stays after the removal, but the rules do not.
+    """
     running = {
         number for node in cluster.answered.values() if node.manages_firewall for number in node.running
     }

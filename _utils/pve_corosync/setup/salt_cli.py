@@ -1,6 +1,6 @@
-"""Salt's commands and the master's service, as child processes.
+"""Runs Salt's commands, and systemctl for the master's service, as child processes.
 
-The commands become the master's user by themselves, so root leaves no file in the master's cache.
+Salt's commands switch to the master's user by themselves, so no file of root's is left in the master's cache.
 """
 
 from __future__ import annotations
@@ -17,24 +17,25 @@ from pve_corosync.cluster.responses import shorten_error
 from pve_corosync.node import files, subprocesses
 from pve_corosync.tools.salt_errors import matches_no_minion
 
-#: seconds for a minion's answer to a quick question, and for a sync or a state.
+#: seconds to wait for a minion: for a quick question (ANSWER_S), and for a sync or a state (JOB_S).
 ANSWER_S = 10
 JOB_S = 300
 #: seconds in which minions reconnect to a restarted master, or load new code.
 SETTLE_S = 180
 PAUSE_S = 1
-#: one line of JSON for each return. These options outrank the master's settings for output.
+#: the options that make Salt print each return as one line of JSON, whatever the master's output settings
+#: are.
 OUTPUT = ("--out=json", "--out-indent=-1", "--out-file=")
 
 
 class SaltCli:
-    """The commands of the master whose configuration is in a folder. Failures raise ``files.Failed``."""
+    """Runs Salt's commands with the master's configuration in a folder. Failures raise ``files.Failed``."""
 
     def __init__(self, folder: str):
         self.folder = folder
 
     def is_master_running(self) -> bool:
-        """Return whether this machine runs the service that setup restarts."""
+        """Return whether the service ``salt-master`` is active on this machine."""
         return subprocesses.run(["systemctl", "is-active", "salt-master"], ANSWER_S).rc == 0
 
     def list_keys(self) -> dict[str, bool]:
@@ -44,27 +45,30 @@ class SaltCli:
         return known | dict.fromkeys(folders["minions"], True)
 
     def run(self, *call: str) -> Any:
-        """Return what a runner returns."""
+        """Call a runner with ``salt-run``, and return its result."""
         return self._run_program("salt-run", *call)[-1]
 
     def ask(self, target: str, *call: str, wait: int = ANSWER_S) -> dict[str, Any]:
-        """Return ``{minion: its answer, or the text of an error}`` for a compound target.
+        """Call a function on a compound target, and return ``{minion: its answer, or the text of an error}``.
 
-        ``--static`` would leave out the minions that are offline, and give ``{}`` for a late answer
-        (``run`` in salt/cli/batch.py).
+        The option ``--static`` is not used. It would leave out the minions that are offline, and give ``{}``
+        for a late answer (``run`` in salt/cli/batch.py).
         """
         returns = self._run_program("salt", f"--timeout={wait}", "-C", "--", target, *call)
         return {minion: answer for row in returns for minion, answer in row.items()}
 
     def call(self, minions: Collection[str], *call: str, wait: int = JOB_S) -> dict[str, Any]:
-        """Return what :meth:`ask` does, with an entry for each of these minions."""
+        """Call a function on these minions, and return ``{minion: answer or error text}`` for each."""
         answers = self.ask(f"L@{','.join(minions)}", *call, wait=wait)
         return {minion: answers.get(minion, "no answer") for minion in minions}
 
     def poll(
         self, minions: Collection[str], function: str, is_wanted: Callable[[Any], bool]
     ) -> dict[str, Any]:
-        """Repeat a call for up to :data:`SETTLE_S`, and return the wanted answers."""
+        """Repeat a call until each minion's answer passes ``is_wanted``, or :data:`SETTLE_S` is over.
+
+        :returns: ``{minion: answer}`` of the answers that have passed.
+        """
         deadline = time.monotonic() + SETTLE_S
         wanted: dict[str, Any] = {}
         while (pending := sorted({*minions} - {*wanted})) and time.monotonic() < deadline:
@@ -83,7 +87,10 @@ class SaltCli:
         subprocesses.output(["systemctl", "restart", "salt-master"], JOB_S)
 
     def _run_program(self, name: str, *arguments: str) -> list[Any]:
-        """Return the mappings and lists that a command prints, without the lines of ``show_jid`` and such."""
+        """Run one of Salt's commands, and return the JSON values that it prints, one for each line.
+
+        Lines that are no JSON, such as those of ``show_jid``, are ignored.
+        """
         beside = os.path.join(os.path.dirname(sys.argv[0]), name)
         program = beside if os.path.isfile(beside) else name
         done = subprocesses.run([program, f"--config-dir={self.folder}", *OUTPUT, *arguments], 2 * JOB_S)
@@ -93,7 +100,8 @@ class SaltCli:
         for line in done.out.encode("latin-1").splitlines():
             with contextlib.suppress(ValueError):
                 returns.append(json.loads(line))
-        if errors := [row for row in returns if isinstance(row, str)]:  # Salt prints an exception so
+        if errors := [row for row in returns if isinstance(row, str)]:
+            # Salt prints an exception as a JSON string.
             raise files.Failed(f"{name}: {shorten_error(errors[-1])}")
         if not returns or done.late:
             error = done.complaint if done.late else shorten_error(done.err or done.out)

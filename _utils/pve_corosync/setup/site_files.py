@@ -1,4 +1,4 @@
-"""The administrator's pillar and states: what may be created among them, and what was."""
+"""Finds where setup may create pillar and top files among the administrator's, and records its files."""
 
 from __future__ import annotations
 
@@ -25,10 +25,14 @@ Top = dict[str, dict[str, list[str]]]
 class Environment:
     """The files of one environment of the pillar or of the states."""
 
-    root: Path | None = None  #: the folder for a new file; None if there is none, or Git may have the file
-    top: Path | None = None  #: the top file for this environment, or its place; None if that is not here
-    own_top: Top | None = None  #: its content, if setup may write it
-    #: ``{SLS: its key corosync}`` of the pillar files with setup's names; None if a file needs a renderer.
+    #: the folder for a new file; None if there is no folder, or if Git or another backend may have that file
+    root: Path | None = None
+    #: the environment's top file, or the path at which to create it; None if it is not on this machine
+    top: Path | None = None
+    #: the content of that top file, ``{}`` for a new one; None if setup may not write it
+    own_top: Top | None = None
+    #: ``{SLS name: value of its key corosync}`` of the pillar files named ``corosync*``. The value is None if
+    #: the file is not plain YAML, or lacks the key.
     pillars: dict[str, Any] = field(default_factory=dict)
 
 
@@ -39,11 +43,11 @@ class SiteFiles:
         self.opts = opts
         self.top_name = opts["state_top"].removeprefix("salt://")
         self.home = get_served_folder(opts).parent
-        #: has ``{path: digest}`` of the created files
+        #: the JSON file that has ``{path: digest}`` of each file that setup has created
         self.record = self.home / "created.json"
 
     def read_pillar_environment(self, name: str) -> Environment | None:
-        """Return an environment of the pillar; None if the master has no such one."""
+        """Return the files of a pillar environment; None if the master does not have that environment."""
         roots = self._list_roots(PILLAR_ROOTS, name)
         if not roots and not self.opts["ext_pillar"]:
             return None
@@ -58,10 +62,11 @@ class SiteFiles:
     def read_state_environment(self, name: str, is_pinned: bool) -> Environment:
         """Return the top file that assigns the states of an environment (``get_tops`` in salt/state.py).
 
-        :param is_pinned: the nodes have it as their ``saltenv``, so they read no other top file.
+        :param is_pinned: Whether the nodes have this environment as their ``saltenv``, and so read no other
+            environment's top file.
         """
         home = name if is_pinned else self.opts.get("state_top_saltenv") or self._find_section(name)
-        # a further top file changes how Salt merges the administrator's
+        # Create a top file only if the administrator has none. One more would change how Salt merges theirs.
         return self._describe(FILE_ROOTS, str(home), {*self.list_tops(FILE_ROOTS)} <= {*self.list_unedited()})
 
     def list_tops(self, kind: str) -> list[Path]:
@@ -71,7 +76,10 @@ class SiteFiles:
         return [*dict.fromkeys(filter(None, tops))]
 
     def has_remote(self, kind: str) -> bool:
-        """Return whether the master also gets such files from Git, or from another backend."""
+        """Return whether the master also gets pillar or state files from Git, or from another backend.
+
+        :param kind: :data:`PILLAR_ROOTS` or :data:`FILE_ROOTS`.
+        """
         if kind == FILE_ROOTS:
             return self.opts["fileserver_backend"] != ["roots"]
         return any(isinstance(source, dict) and "git" in source for source in self.opts["ext_pillar"] or ())
@@ -98,31 +106,35 @@ class SiteFiles:
         return next((path for path in paths if path.exists() or path.is_symlink()), None)
 
     def _find_section(self, name: str) -> str:
-        """Return the environment whose top file has this one's section; one in ``base`` hides its own."""
+        """Return the environment whose top file assigns the states of the environment ``name``.
+
+        That is ``name`` itself if it has a top file, and the top file of ``base`` has no section for it.
+        Otherwise it is ``base``.
+        """
         base = self._find_top(FILE_ROOTS, "base")
         is_in_base = base and re.search(rf"(?m)^['\"]?{re.escape(name)}['\"]?:", files.read_text(str(base)))
         return name if self._find_top(FILE_ROOTS, name) and not is_in_base else "base"
 
     def create(self, path: Path, text: str) -> None:
-        """Write a file of setup's own, and record it for the removal."""
+        """Write a pillar or top file, and record its digest, so that the removal can detect an edit."""
         record = self._read_record() | {str(path): _digest(text.encode())}
         files.replace(str(self.record), json.dumps(record).encode())
         path.parent.mkdir(parents=True, exist_ok=True)
         files.replace(str(path), text.encode())
 
     def list_created(self) -> list[Path]:
-        """Return the created files that still exist."""
+        """Return the files that setup has created, and that still exist."""
         return [path for path in map(Path, self._read_record()) if path.exists()]
 
     def list_unedited(self) -> list[Path]:
-        """Return the created files that nobody has changed."""
+        """Return the files that setup has created, and that nobody has changed since."""
         record = self._read_record()
         return [Path(path) for path, digest in record.items() if _digest(files.read(path) or b"") == digest]
 
     def drop_record(self) -> None:
-        """Forget the created files."""
+        """Delete the record of the files that setup has created, and its folder if that is empty then."""
         self.record.unlink(missing_ok=True)
-        with contextlib.suppress(OSError):  # it has other files, or is gone
+        with contextlib.suppress(OSError):  # the folder has other files, or is gone
             self.home.rmdir()
 
     def _read_record(self) -> dict[str, str]:
