@@ -46,8 +46,8 @@ from pve_corosync.watch.watched_cluster import Answers
 
 def _has_met_outage(run: Report) -> bool:
     """Return whether a failed network has stopped a run, its steps or its rollback."""
-    has_begun = run.get("retcode") and (run.get("done") or run.get("back"))
-    is_dire = bool(has_begun) and "verdict" in run and run["verdict"]["kind"] in verdict.DIRE
+    has_failed_midway = run.get("retcode") and (run.get("done") or run.get("back"))
+    is_dire = bool(has_failed_midway) and "verdict" in run and run["verdict"]["kind"] in verdict.DIRE
     return is_dire or any(item["code"] == "run-outage" for item in run.get("findings", ()))
 
 
@@ -141,25 +141,28 @@ class WatchAction:
         ok = moved.get("retcode") == exit_codes.OK
         links = next(iter(moved.get("phases") or ()), None)
         links_ok = links is not None and links["retcode"] == exit_codes.OK
-        if moved:
-            times["links"] = min(begun + (links["seconds"] or 0), ended) if links and links_ok else ended
-        if links_ok:
+        # In the timeline, ``links`` is the end of the link change, and ``way`` the end of the whole run.
+        if links and links_ok:
+            times["links"] = min(begun + (links["seconds"] or 0), ended)
             times["way"] = ended
+        elif moved:
+            times["links"] = ended
         times = _round_times(times)
         has_waited = {item["code"] for item in errors(moved.get("findings", []))} == {TASKS_RUNNING}
         state = followup.after(state, decision, ok, links_ok, ended, has_waited)
         state = dataclasses.replace(state, times=times)
         if has_outage := _has_met_outage(moved):
             state = dataclasses.replace(state, suspect=suspicion.adopt_outage(self.policy.hold, ended))
-        self.keep(state, state.goal.next if state.goal and not has_outage else ended, self.seen)
+        next_check = state.goal.next if state.goal and not has_outage else ended
+        self.keep(state, next_check, self.seen)
         findings = refused
         if not ok:
             words = {"layout": layout, "why": moved.get("summary") or "see the journal"}
             words["command"] = commands.to_layout(layout, self.home)
-            findings = [*refused, found("watch-refused", "" if state.goal else "by-hand", words=words)]
-        findings = (
-            findings + select_tasks_at_risk(moved.get("findings", ())) + mails.report_certificates(moved)
-        )
+            is_given_up = not state.goal
+            findings = [*refused, found("watch-refused", "by-hand" if is_given_up else "", words=words)]
+        side_effects = select_tasks_at_risk(moved.get("findings", ())) + mails.report_certificates(moved)
+        findings = findings + side_effects
         if goal:
             self.kept.save(mails.note_move(state, goal, findings))
         return layout, {
@@ -275,8 +278,8 @@ class WatchAction:
             given = {"until": planned["until"], "why": planned["why"]}
         advised = self.seen.failover.skip if self.seen.failover.layout == layout else ()
         skip = [*dict.fromkeys([*self.seen.facts.skipped, *self.request.skip, *advised])]
-        way = search_failover({layout: self.layouts[layout]}, self.seen.observed, layout, skip=skip)
-        skipped = way.skip if way.skip_reasons else skip
+        failover = search_failover({layout: self.layouts[layout]}, self.seen.observed, layout, skip=skip)
+        skipped = failover.skip if failover.skip_reasons else skip
         request = build_request(self.request.config, layout, skip=skipped, **given)
         # Unless there is an outage, try to leave the links as they are. The corosync.conf of a skipped node
         # then stays valid.
@@ -290,8 +293,10 @@ class WatchAction:
         plan = plan_request(request, observed)
         # Blocking a lossy link can cost quorum, but writes stall already, so waiting would be worse. A block
         # therefore counts only if it may last longer than HA allows.
-        blocks = [step.block["until_s"] for step in plan.steps if step.block and step.block["loss_s"]]
-        loss_s = max([plan.expected_loss_s, *(seconds for seconds in blocks if seconds > SAFE_LOSS)])
+        loss_s = plan.expected_loss_s
+        for step in plan.steps:
+            if step.block and step.block["loss_s"] and step.block["until_s"] > SAFE_LOSS:
+                loss_s = max(loss_s, step.block["until_s"])
         refused = followup.ha_refuses(loss_s, self.seen.facts, state, time.time())
         # If the plan has errors, let the run start. It then refuses by itself, and reports all reasons.
         if not refused or errors(plan.findings):
@@ -322,12 +327,12 @@ class WatchAction:
                 known = None
                 if cluster_store.list_journals(managed.folder) == self.seen.runs:
                     known = (self.seen.with_dead_locks, self.seen.findings)
-                nobody = ProgressScreen(lambda text: None, managed.elapsed)
+                no_screen = ProgressScreen(lambda text: None, managed.elapsed)
                 about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
                 if self.may_choose and request.layout.name != self.home and not request.keeps_links:
                     about["may_switch"] = may_switch
                 command = format_master_command(request)
-                return run_failover(request, managed, nobody, command, observation=known, **about)
+                return run_failover(request, managed, no_screen, command, observation=known, **about)
 
         return salt_master.reported("failover", fail_over, {})
 

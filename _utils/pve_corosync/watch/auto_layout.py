@@ -35,7 +35,9 @@ def choose_failover(request: Request, observed: Cluster) -> Failover:
     The result has no layout if a network is merely busy, or if the failover would have to restart Corosync.
     """
     diagnosis = diagnose_request(request, observed)
-    failover = Failover() if load.is_only_full(diagnosis.networks) else advise_failover(diagnosis).failover
+    if load.is_only_full(diagnosis.networks):
+        return Failover()
+    failover = advise_failover(diagnosis).failover
     return failover if failover.strategy == "live" else Failover()
 
 
@@ -57,7 +59,8 @@ def choose_move_without_offline(
 
     :param advised: The result of :func:`choose_failover`; empty unless the watch may choose the layout.
     """
-    if not policy.failover or {*observed.silent} <= {*request.skip}:
+    is_node_missing = bool({*observed.silent} - {*request.skip})
+    if not policy.failover or not is_node_missing:
         return Failover()
     diagnosis = diagnose_request(request, observed)
     view = diagnosis.networks

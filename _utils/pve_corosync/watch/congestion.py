@@ -24,12 +24,13 @@ def report_load(decision: Decision, seen: WatchedCluster) -> Decision:
     that changes the cluster is returned as it is.
     """
     loaded = load.list_loaded(seen.view)
-    is_held = bool(loaded) and decision.do == "home"
-    if not (loaded or load.is_congested(seen.view)) or (decision.acts and not is_held):
+    is_busy = bool(loaded) or load.is_congested(seen.view)
+    postpones_failback = bool(loaded) and decision.do == "home"
+    if not is_busy or (decision.acts and not postpones_failback):
         return decision
     cause = seen.describe({name: seen.view.unstable[name] for name in loaded or seen.view.disturbing})
     why = found("watch-backup-dead", "loaded" if loaded else "congested", words={"cause": cause})
-    if is_held:
+    if postpones_failback:
         return Decision("wait", why, again_in=CHECK_S)
     if decision.has(traits.CALM) and decision.why["code"] != "watch-home-ready":
         decision = replace(decision, why=why)

@@ -50,16 +50,22 @@ def guard_disks(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore,
         store.remove_import_note()
         return {}
     is_armed = policy.failover is not None and time.time() >= store.load().paused_until
-    ended, left = _end_imports(managed, nodes) if is_armed else ([], _add_orphans(managed, nodes))
+    if is_armed:
+        ended, left = _end_imports(managed, nodes)
+    else:
+        ended, left = [], _add_orphans(managed, nodes)
     for item in ended:
         store.fire(item["code"], Decision("nothing", item).to_dict())
     dangers = check_receives(observed.with_nodes(*left).as_seen_by(*(node.name for node in left)))
     if not dangers:
         store.remove_import_note()
-        return _conclude(store, ended[-1], True) | {"findings": ended} if ended else {}
+        if not ended:
+            return {}
+        return _conclude(store, ended[-1], was_fired=True) | {"findings": ended}
     first = dangers[0]
     item = found("watch-import", command=first["command"], words={"what": first["text"]}, **first["data"])
-    return _conclude(store, item, _report_danger(store, item)) | {"findings": [*ended, *dangers]}
+    was_fired = _report_danger(store, item)
+    return _conclude(store, item, was_fired) | {"findings": [*ended, *dangers]}
 
 
 def list_importing_nodes(observed: Cluster) -> list[Node]:
@@ -78,6 +84,7 @@ def _end_imports(managed: ManagedCluster, nodes: list[Node]) -> tuple[list[Findi
     answers, errors = _call_nodes(managed, nodes, "pvesr.end_orphans", {})
     for node in nodes:
         if node.receiving_guests and salt_errors.classify_error(errors.get(node.name, "")) == "unavailable":
+            # The node runs an earlier release, which lacks pvesr.end_orphans.
             call = {"guests": node.receiving_guests}
             answers |= _call_nodes(managed, [node], "pvesr.end_receives", call)[0]
     ended = [

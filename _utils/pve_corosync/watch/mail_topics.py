@@ -132,9 +132,10 @@ def find_mail_time(state: State, config: ClusterConfig) -> float:
         # A repair must last for ``healthy_for``. After a failover of its own (``away``), the watch has
         # already waited that long before it notes the topic.
         delays[REPAIRED] += config.watch.healthy_for
-    times = [
-        max(since + delays.get(topic, HOUR_S), kept.mailed.get(topic, -math.inf) + DAY_S)
-        for topic, since in kept.since.items()
-        if topic not in kept.told
-    ]
-    return min(times, default=math.inf)
+    mail_time = math.inf
+    for topic, since in kept.since.items():
+        if topic not in kept.told:
+            has_lasted_at = since + delays.get(topic, HOUR_S)
+            is_allowed_at = kept.mailed.get(topic, -math.inf) + DAY_S
+            mail_time = min(mail_time, max(has_lasted_at, is_allowed_at))
+    return mail_time

@@ -70,7 +70,8 @@ def note_move(state: State, goal: Goal, findings: list[Finding]) -> State:
     :param goal: The pending move, as it was during the try.
     :param findings: The findings that the try has ended with.
     """
-    earlier = state.move_notes if goal.links is not None else []
+    is_first_try = goal.links is None
+    earlier = [] if is_first_try else state.move_notes
     side_effects = [_format(item) for item in findings if item["code"] in SIDE_EFFECTS]
     notes = [*dict.fromkeys([format_message("mail/report"), *earlier, *side_effects])]
     state = replace(state, move_notes=notes if state.goal else [])
@@ -150,7 +151,9 @@ def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> Stat
         mailed = sorted({*period.mailed, period.blocker.reason})
         state = replace(state, blocked=replace(period, mailed=mailed))
     key = kept.move or " ".join(topics)
-    seconds = SAME_NEWS_S if kept.move or {OUTAGE, READ_ONLY, REPAIRED} & {*topics} else ROUTINE_S
+    # The node drops a mail with the same key as its last one for so many seconds.
+    is_urgent = kept.move or {OUTAGE, READ_ONLY, REPAIRED} & {*topics}
+    seconds = SAME_NEWS_S if is_urgent else ROUTINE_S
     store.queue_mail(Mail(subject=subject, body="\n\n".join(paragraphs), key=key, seconds=seconds))
     return replace(state, mail=replace(kept, move="", notes=[]))
 
@@ -164,9 +167,9 @@ def exclude_members_without_mail(managed: ManagedCluster, observed: Cluster) -> 
         return
     able = [name for name, node in observed.answered.items() if node.can_send_alarm]
     unable = sorted(row["nodeid"] for name, row in observed.nodelist.items() if able and name not in able)
-    if outdated := [
-        name for name, node in observed.answered.items() if node.members_without_mail not in (None, unable)
-    ]:
+    nodes = observed.answered.items()
+    outdated = [name for name, node in nodes if node.members_without_mail not in (None, unable)]
+    if outdated:
         managed.call_nodes(outdated, "corosync.note_members_without_mail", {"nodeids": unable}, SEND_S)
 
 

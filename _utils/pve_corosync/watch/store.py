@@ -222,12 +222,10 @@ class WatchStore:
         now = time.time()
         event = {key: decision[key] for key in ("code", "text", "remedy")} | {"time": now}
         state = replace(state, checked=event)
-        if (
-            state.said
-            and (state.said["code"], state.said.get("remedy")) == (decision["code"], decision["remedy"])
-            and now - state.said["time"] < REPEAT_AFTER_S
-        ):
-            return state
+        last = state.said
+        if last and (last["code"], last.get("remedy")) == (decision["code"], decision["remedy"]):
+            if now - last["time"] < REPEAT_AFTER_S:
+                return state
         self.fire(decision["code"], decision)
         return replace(state, said=event)
 

@@ -76,6 +76,7 @@ def _renew_blocker(
     skip = [*dict.fromkeys([*skip, *config.skip])]
     diagnosis = Diagnosis(cluster, config.layouts, config.default_layout, skip=skip, fast=config.fast_ping)
     is_unnoticed = not state.checked or traits.has_trait(state.checked["code"], traits.AT_REST)
+    # If status names a failover, assume that the watch will run it, unless a check has found it blocked.
     is_idle = bool(state.blocked) or (is_unnoticed and "failover" not in verdict)
     blocker = readiness.find_blocker(
         config, diagnosis, is_idle, lambda: verdict.get("next") or next_outage.build_report(diagnosis)
@@ -193,10 +194,10 @@ def _check_beacons(last_beacon: dict[str, float], minions: dict[str, str], now: 
         return None
     all_overdue = len(overdue) == len(last_beacon)
     last = max(last_beacon[node] for node in overdue)
-    since = (
-        format_message("since", time=time.strftime("%Y-%m-%d %H:%M", time.localtime(last))) if last else ""
-    )
-    variant = "all" if last else "never"
+    since, variant = "", "never"
+    if last:
+        since = format_message("since", time=time.strftime("%Y-%m-%d %H:%M", time.localtime(last)))
+        variant = "all"
     return found(
         "watch-unheard",
         variant if all_overdue else "",

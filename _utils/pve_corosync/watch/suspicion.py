@@ -45,25 +45,20 @@ def judge_fault(
     """
     view = seen.view
     unstable = fault.networks.keys() & view.unstable.keys()
-    links = seen.list_links({name: pairs for name, pairs in fault.networks.items() if name not in unstable})
-    if fault.kind == "quorum":
-        # An outage begins when the last link between two nodes fails. Include that link even if it answers
-        # pings again, and is only not connected yet.
-        apart = [link for link in seen.list_links() if link[0] in seen.diagnosis.separated_pairs]
-        links = sorted({*links, *(link for link in apart if not links or _is_counting(seen, link))})
+    links = _list_down_links(seen, fault, unstable)
     # Only the master's own tests show that a network is unstable, or is down without having a link. No beacon
     # reports when that changes.
     is_measured = bool(unstable) or not all(view.linked.get(name, True) for name in fault.networks)
     marks = [_mark_link(seen, link) for link in links]
     gap_s = PING_GAP_S if is_measured else SUSPECT_GAP_S
-    if before and not (
-        before.first <= now <= before.seen + gap_s and _is_same(before, fault, marks, unstable)
-    ):
+    is_recent = before and before.first <= now <= before.seen + gap_s
+    if not (before and is_recent and _is_same(before, fault, marks, unstable)):
         before = None
     asked = now - min(look.get("ago") or 0 for look in seen.daemons.values())
-    intervals = ((look.get("interval") or {}).values() for look in seen.daemons.values())
-    second = max([SECOND_LOOK_S, *(SECOND_LOOK_PINGS * seconds for row in intervals for seconds in row)])
+    least_gap_s = _compute_least_gap(seen)
     downtimes = [seen.measure_downtime(link) for link in links]
+
+    # Find when the fault began (since), and for how long the beacons have recorded it (recorded_s).
     if unstable:
         # Count from when the nodes were asked, so that the time of the measurement is part of the hold.
         disturbed_s = _measure_disturbance(seen) if fault.kind == "quorum" else 0
@@ -75,22 +70,33 @@ def judge_fault(
             # Slight loss needs a second check too: during a backup, one test may show twice the true loss.
             recorded_s = 0
     else:
+        known: list[list[float]] = [[0]]  # for each link, the seconds of downtime that its two ends report
+        if downtimes and not is_measured:
+            known = [[seconds or 0 for seconds in ends] for ends in downtimes]
         # An answered ping needs both directions and both ends of a link. So the link has been down for the
         # longer of the two times that its ends report.
-        known = [[seconds or 0 for seconds in ends] for ends in downtimes if not is_measured] or [[0]]
         since = asked if is_measured else now - min(hold, *map(max, known))
         recorded_s = min(map(min, known)) - (now - asked)
-    since, first = (min(before.since, since), before.first) if before else (since, asked)
-    due = max(since + hold, first + second)
-    marks = before.links if before else marks
+
+    first = asked
+    if before:
+        since = min(before.since, since)
+        first = before.first
+        marks = before.links
+    due = max(since + hold, first + least_gap_s)
     suspicion = Suspicion(str(fault.kind), first, marks, now, since, due, [*fault.networks], bool(unstable))
-    # A check shows the cluster as it was when the nodes were asked, so compare with that time. The beacon's
-    # record needs a margin, because the beacon notes an answered ping up to a second late.
-    if (before and due <= asked) or recorded_s >= hold + second + SECOND_LOOK_S:
+    # A check shows the cluster as it was when the nodes were asked, so compare with that time.
+    is_confirmed_by_check = before is not None and due <= asked
+    # The beacon's record needs a margin, because the beacon notes an answered ping up to a second late.
+    is_confirmed_by_beacons = recorded_s >= hold + least_gap_s + SECOND_LOOK_S
+    if is_confirmed_by_check or is_confirmed_by_beacons:
         return suspicion, 0
-    is_unknown = not unstable and (is_measured or not links or any(None in ends for ends in downtimes))
-    longest = SECOND_LOOK_S if is_unknown and not before else min(hold, PING_S) if is_measured else hold
-    return suspicion, max(0.1, min(longest, due - now))
+
+    is_start_unknown = not unstable and (is_measured or not links or any(None in ends for ends in downtimes))
+    longest_wait_s = min(hold, PING_S) if is_measured else hold
+    if is_start_unknown and not before:
+        longest_wait_s = SECOND_LOOK_S
+    return suspicion, max(0.1, min(longest_wait_s, due - now))
 
 
 def is_unrefuted(before: Suspicion, seen: WatchedCluster) -> bool:
@@ -109,6 +115,27 @@ def is_unrefuted(before: Suspicion, seen: WatchedCluster) -> bool:
 def adopt_outage(hold: float, now: float) -> Suspicion:
     """Return a suspicion for the outage that has stopped a run, dated so that one check can confirm it."""
     return Suspicion("quorum", now - HANGING_S, [], now, now - hold, now)
+
+
+def _list_down_links(seen: WatchedCluster, fault: Fault, unstable: set[str]) -> list[Link]:
+    """Return the links whose downtime shows when a fault began. Those of unstable networks do not."""
+    links = seen.list_links({name: pairs for name, pairs in fault.networks.items() if name not in unstable})
+    if fault.kind != "quorum":
+        return links
+    apart = [link for link in seen.list_links() if link[0] in seen.diagnosis.separated_pairs]
+    if links:
+        # An outage begins when the last link between two nodes fails. Include that link even if it answers
+        # pings again, and is only not connected yet.
+        apart = [link for link in apart if _is_counting(seen, link)]
+    return sorted({*links, *apart})
+
+
+def _compute_least_gap(seen: WatchedCluster) -> float:
+    """Return the seconds that must lie between two checks, so that a working link can answer a ping."""
+    intervals: list[float] = []
+    for look in seen.daemons.values():
+        intervals += (look.get("interval") or {}).values()
+    return max(SECOND_LOOK_S, SECOND_LOOK_PINGS * max(intervals, default=0))
 
 
 def _is_same(before: Suspicion, fault: Fault, marks: list[list], unstable: set[str]) -> bool:

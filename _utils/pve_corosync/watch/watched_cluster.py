@@ -118,8 +118,10 @@ class WatchedCluster:
         for name in load.list_full(view):
             down.pop(name, None)
         usages = self.list_usages(down.keys() - view.tolerated)
-        primary = [usage for usage in usages if usage.network == layout.primary and usage.links]
-        if urgent := primary or [usage for usage in usages if may_choose and usage.has_movable_users]:
+        urgent = [usage for usage in usages if usage.network == layout.primary and usage.links]
+        if not urgent and may_choose:
+            urgent = [usage for usage in usages if usage.has_movable_users]
+        if urgent:
             return Fault("primary", {usage.network: down[usage.network] for usage in urgent})
         return Fault("backup" if down else None, down)
 
@@ -159,8 +161,11 @@ class WatchedCluster:
         The value is None for a node that does not report it.
         """
         pair, number = link
-        tables = ((self.looks.get(name, {}).get(key), peer) for name, peer in itertools.permutations(pair))
-        return [(table or {}).get(peer, {}).get(str(number)) for table, peer in tables]
+        values = []
+        for name, peer in itertools.permutations(pair):
+            by_peer = self.looks.get(name, {}).get(key) or {}
+            values.append(by_peer.get(peer, {}).get(str(number)))
+        return values
 
     def measure_downtime(self, link: Link) -> list[float | None]:
         """Return for how long each end of a link has had no answer; None if its beacon does not know."""
@@ -178,8 +183,10 @@ class WatchedCluster:
         """
         links = self.list_links({name: self.view.linked.get(name, ()) for name in networks})
         marks = [[*link[0], str(link[1]), self.read_ends(link, "downs")] for link in links]
-        ends = (zip(self.read_ends(link, "pings"), self.read_ends(link, "pongs")) for link in links)
-        pings = [[0, 0] if None in end else [end[0], end[0] - end[1]] for pair in ends for end in pair]
+        pings = []  # [sent, lost] at each end of each link
+        for link in links:
+            for sent, answered in zip(self.read_ends(link, "pings"), self.read_ends(link, "pongs")):
+                pings.append([0, 0] if None in (sent, answered) else [sent, sent - answered])
         booted = stability.date_boots(self.diagnosis.nodes.values(), now)
         fresh = stability.StablePeriod(since=now, marks=marks, pings=pings, booted=booted)
         return stability.extend_period(kept, fresh)
@@ -235,7 +242,10 @@ def choose_nodes_to_skip(
     busy = any(look["state"] == "busy" for look in looks)
     # If Corosync sends on a lossy network, it can stay busy for as long as the loss lasts.
     is_disturbed = bool(quality.list_disturbing_paths(cluster))
-    if (busy and not is_disturbed) or {*cluster.with_quorum} - {*ha.list_stalled_nodes(cluster)}:
+    if busy and not is_disturbed:
+        return []
+    writing = {*cluster.with_quorum} - {*ha.list_stalled_nodes(cluster)}
+    if writing:
         return []
     failover = search_failover({layout.name: layout}, cluster, layout.name, skip=skip)
     if failover.strategy != "live":
