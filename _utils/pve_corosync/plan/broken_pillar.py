@@ -68,15 +68,15 @@ def check_copies(request: Request, copies: Mapping[str, object]) -> list[Finding
 
     :param copies: ``{node: its value of the pillar key corosync}``.
     """
-    rows = [
-        (name, (key, kind))
-        for name, copy in copies.items()
-        for key, kind in list_differences(request.config.raw_pillar, copy)
-        if isinstance(copy, dict) and _can_undo(request, copy, key)
-    ]
-    if not rows:
+    conflicts = set()
+    for name, copy in copies.items():
+        for key, kind in list_differences(request.config.raw_pillar, copy):
+            if isinstance(copy, dict) and _can_undo(request, copy, key):
+                conflicts.add((name, key, kind))
+    if not conflicts:
         return []
-    nodes, differences = (sorted(set(column)) for column in zip(*rows))
+    nodes = sorted({name for name, _key, _kind in conflicts})
+    differences = sorted({(key, kind) for _name, key, kind in conflicts})
     how = [format_message(f"pillar-key/{kind}", key=key) for key, kind in differences]
     if len(how) > NAMED_KEYS:
         how[NAMED_KEYS:] = [format_message("pillar-key/more", count=len(how) - NAMED_KEYS)]
@@ -124,9 +124,8 @@ def _lifts_timers(cluster: Cluster) -> bool:
     The result is False if the run would also move node names.
     """
     links = set(list_links_without_fallback(cluster))
-    return any(links.intersection(node.slow_links) for node in cluster.members.values()) and not movers(
-        cluster
-    )
+    has_strict_settings = any(links.intersection(node.slow_links) for node in cluster.members.values())
+    return has_strict_settings and not movers(cluster)
 
 
 def _has_failover_begun(request: Request, observed: Cluster) -> bool:
@@ -138,9 +137,10 @@ def _has_failover_begun(request: Request, observed: Cluster) -> bool:
     if position.active:
         return request.layout.name in position.active
     record = position.record
-    return not record or any(
-        node.version != record.version for node in observed.answered.values() if node.runs
-    )
+    if not record:
+        return True
+    # No layout is active. If the nodes run another version than the recorded one, a run has stopped halfway.
+    return any(node.version != record.version for node in observed.answered.values() if node.runs)
 
 
 def _is_blocking(item: Finding) -> bool:

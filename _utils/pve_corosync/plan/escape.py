@@ -89,10 +89,13 @@ def find_escape(topology: Topology) -> Escape:
             counting = [pair for pair in counting if topology.connected[pair] or pair in leaving]
             leaving = []
         busy = [pair for pair in unstable if any(map(is_presumed, map(topology.cluster.node, pair)))]
-        if pairs := [pair for pair in leaving if pair in (*networks.disturbing.get(network, ()), *busy)]:
-            disturbed[network] = pairs
+        in_use = [*networks.disturbing.get(network, ()), *busy]
+        stalled = [pair for pair in leaving if pair in in_use]
+        if stalled:
+            disturbed[network] = stalled
         for pair in (*leaving, *counting):
-            if pairs or pair in unstable or not _is_last_path(topology, pair, sets):
+            is_still_needed = not stalled and pair not in unstable and _is_last_path(topology, pair, sets)
+            if not is_still_needed:
                 paths.setdefault(pair, set()).update(sets)
     if topology.whole and not disturbed:
         # Also avoid a network that is unstable towards a skipped member. Once writes stall on that member,
@@ -108,7 +111,8 @@ def find_escape(topology: Topology) -> Escape:
         for network, pairs in disturbed.items()
         for pair in pairs
     )
-    return Escape(paths, disturbed, suspects, any(row and row.loss >= HOPELESS_LOSS for row in measured))
+    is_hopeless = any(row and row.loss >= HOPELESS_LOSS for row in measured)
+    return Escape(paths, disturbed, suspects, is_hopeless)
 
 
 def _list_suspects(networks: reach.NetworkView, disturbed: dict[str, list[Pair]]) -> list[str]:

@@ -45,7 +45,8 @@ def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: C
     while all nodes have quorum, because such a pillar is used only in an outage.
     """
     if purpose is Purpose.OUTCOME:
-        return not (quality.has_losses(observed) or any(n.lost_quorum for n in observed.answered.values()))
+        has_lost_quorum = any(node.lost_quorum for node in observed.answered.values())
+        return not (quality.has_losses(observed) or has_lost_quorum)
     if purpose is not Purpose.CHANGE or may_hide_loss(request, observed):
         return False
     if _is_lone_console(request, observed):
@@ -99,12 +100,14 @@ def list_late(
         linked = {link.network for link in request.layout.links.values()}
         options = linked if purpose is Purpose.CHANGE else {*view.pairs}
         dead = {name for name, pairs in view.pairs.items() if view.cut.get(name, []) == [*pairs]}
-        if options <= dead.union(view.disturbing):
+        has_no_other_network = options <= dead.union(view.disturbing)
+        if has_no_other_network:
             late = silent & options
     elif is_patient:
         late = {name for name in silent if view.usage[name].has_movable_users}
         if purpose is not Purpose.CHOICE:
-            # Not when choosing a failover: the watch would wait in every check, for as long as the cut lasts.
+            # Also wait for the networks that a failover has left. The watch (CHOICE) does not, because it
+            # would wait in every check for as long as the cut lasts.
             late |= silent.intersection(view.left)
         late.update(name for name in view.pairs if _has_only_heard(view, name))
     elif purpose is Purpose.CHANGE:
@@ -121,6 +124,7 @@ def _has_only_heard(view: reach.NetworkView, network: str) -> bool:
     for pair in itertools.combinations(addresses, 2):
         ways = itertools.permutations(pair)
         trips = [view.cluster.node(name).round_trips.get(addresses[peer], 0) for name, peer in ways]
+        # A round trip is None if only the peer's own packets have arrived.
         if trips == [None, None] or (None in trips and network in view.left):
             return True
     return False
@@ -200,12 +204,13 @@ def _may_readmit_link(request: Request, observed: Cluster) -> bool:
     link that is down.
     """
     quick = {n for n, (_, options) in goal_links(request.layout).items() if not is_slow_to_return(options)}
-    return prefers_other_link(observed, request.layout) or any(
-        not node.seen(peer, number)
-        for node in observed.answered.values()
-        for number in quick.intersection(node.slow_links)
-        for peer in node.links
-    )
+    if prefers_other_link(observed, request.layout):
+        return True
+    for node in observed.answered.values():
+        for number in quick.intersection(node.slow_links):
+            if not all(node.seen(peer, number) for peer in node.links):
+                return True
+    return False
 
 
 def list_untested(request: Request, observed: Cluster, with_used: bool = False) -> list[str]:
@@ -245,6 +250,7 @@ def list_doubtful(view: reach.NetworkView) -> list[str]:
         return not is_final and (measured is None or measured.is_unstable or may_spare_echoes(ends))
 
     def may_spare_echoes(ends: dict[str, str]) -> bool:
+        """Return whether a path may lose Corosync's packets although it has returned all ICMP echoes."""
         is_stalled = any(writes.is_membership_stalled(cluster, cluster.node(name)) for name in ends)
         is_unexplained = is_stalled and not quality.list_disturbing_paths(cluster)
         return is_unexplained or any(row["lost"] for row in quality.list_ping_counts(cluster, ends))

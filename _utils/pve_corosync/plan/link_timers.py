@@ -73,30 +73,35 @@ def limit_pong_counts(
     limited = dict(options)
     slow = [number for number in links if is_slow_to_return(options[number])]
     sound = list_sound(view, links) if slow else []
-    is_known = bool(view.pairs or view.watched)
+    is_known = bool(view.pairs or view.watched)  # whether any two nodes show which links work
     quick = links.keys() - slow
     # Handle the links last that have a high count already. A link whose count is put off to a later step can
     # then serve as their fallback.
     for number in sorted(slow, key=lambda n: is_slow_to_return(running.get(n, {}))):
         own = lossy_links.get_own_options(view.layout, links[number].addresses.of)
+        # The count comes either from leave_lossy_links, or from the link's own options in the pillar.
         is_ours = lossy_links.has_count(options[number], own)
         is_slow_already = is_slow_to_return(running.get(number, {}))
+        has_other_link = any(n in quick and (n in running or restores_quorum) for n in sound)
         if number not in running or (restores_quorum and not is_slow_already):
-            must_wait = True
+            must_wait = True  # the link has to connect first
         elif not is_slow_already:
             fallbacks = lossy_links.list_fallbacks(view.layout, number)
-            must_wait = is_ours and not any(
-                n in running and n in sound and links[n] == view.goal[n] for n in fallbacks
-            )
+            working = [n for n in fallbacks if n in running and n in sound]
+            # The count of leave_lossy_links waits until a fallback link runs as the layout has it.
+            must_wait = is_ours and not any(links[n] == view.goal[n] for n in working)
         elif not is_known and is_ours and restores_quorum and number in list_held_back(view):
+            # Only the count keeps this link from reconnecting the node.
             limited[number] = lossy_links.remove_timers(options[number], own)
             continue
-        elif not is_known or any(n in quick and (n in running or restores_quorum) for n in sound):
-            must_wait = False
+        elif not is_known or has_other_link:
+            must_wait = False  # the link keeps the count that it has
         elif is_ours:
+            # No other link works, so this link loses the strict ping settings.
             limited[number] = lossy_links.remove_timers(options[number], own)
             continue
         else:
+            # The pillar's own count is removed only if it would delay the return of quorum.
             must_wait = restores_quorum and not _is_connected(view, number)
         if must_wait and not restores_quorum:
             quick.add(number)
@@ -133,10 +138,10 @@ def skip_counting(waits: dict[int, list[list[str]]], slow: Collection[int]) -> d
     :param slow: The links that have a high pong count.
     """
     served = [pair for number, pairs in waits.items() if number not in slow for pair in pairs]
-    return {
-        number: [pair for pair in pairs if number not in slow or pair not in served]
-        for number, pairs in waits.items()
-    }
+    needed = {}
+    for number, pairs in waits.items():
+        needed[number] = [pair for pair in pairs if pair not in served] if number in slow else [*pairs]
+    return needed
 
 
 def allow_for_delay(view: Topology, fast: dict[str, str]) -> dict[str, str]:

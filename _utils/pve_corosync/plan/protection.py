@@ -42,8 +42,9 @@ def plan_protection(config: ClusterConfig, cluster: Cluster) -> ProtectionPlan:
     layout = cluster.layout
     links = {number: layout.links[number] for number in _rank_links(layout.links)}
     first = next(iter(links.values())).network
-    candidates = list_second_links(cluster), list_second_links(cluster, may_share_cards=True)
-    independent, sharing = ([name for name in row if not _is_exposed(cluster, name)] for row in candidates)
+    independent = [name for name in list_second_links(cluster) if not _is_exposed(cluster, name)]
+    candidates = list_second_links(cluster, may_share_cards=True)
+    sharing = [name for name in candidates if not _is_exposed(cluster, name)]
     if spares := independent or sharing:
         number = find_free_number(cluster)
         links[number] = Link(spares[0], layout.networks[spares[0]])
@@ -51,7 +52,7 @@ def plan_protection(config: ClusterConfig, cluster: Cluster) -> ProtectionPlan:
         plan.findings += _explain_choice(cluster, first, spares, bool(independent))
     others = [link.network for link in links.values()][1:]
     if not others:
-        case = "unencrypted" if candidates[1] else ""
+        case = "unencrypted" if candidates else ""
         plan.findings.append(found("protect-no-network", case, network=first))
     elif all(substitutes.find_shared_cards(cluster, other, first) for other in others):
         plan.findings.append(found("protect-no-network", "cards", network=first))
@@ -109,16 +110,17 @@ def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> di
         order.sort(key=lambda name: name == first)
     links = {}
     for rank, name in enumerate(order):
-        number = numbers.setdefault(name, min({*range(len(order) + len(normal))} - {*numbers.values()}))
+        lowest_free = min({*range(len(order) + len(normal))} - {*numbers.values()})
+        number = numbers.setdefault(name, lowest_free)
         link = preferred.get(name) or normal[number]
-        options = link_options.from_conf(link.options) | {"optional": link.optional or None}
-        options["port"] = (
-            link_options.from_conf(normal[number].options).get("port") if number in normal else None
-        )
+        normal_options = link_options.from_conf(normal[number].options) if number in normal else {}
+        # A key with the value None is left out of the pillar.
+        options = link_options.from_conf(link.options)
+        options["optional"] = True if link.optional else None
+        options["port"] = normal_options.get("port")
         options["priority"] = None if name == order[-1] else len(order) - rank
-        links[number] = {"network": name} | {
-            key: value for key, value in options.items() if value is not None
-        }
+        given = {key: value for key, value in options.items() if value is not None}
+        links[number] = {"network": name} | given
     return dict(sorted(links.items()))
 
 
@@ -135,7 +137,7 @@ def list_second_links(cluster: Cluster, may_share_cards: bool = False) -> list[s
     :param may_share_cards: Whether to include networks on the same network cards as that link. They survive a
         failure of its VLAN, but not of the cards.
     """
-    accepted = ["same-card"] * may_share_cards
+    accepted = ["same-card"] if may_share_cards else []
     layout = cluster.layout
     if len(cluster.links) != 1:
         return []
@@ -174,10 +176,15 @@ def _explain_choice(
 ) -> Iterator[Finding]:
     chosen, *others = spares
     usage = find_usage(cluster)[chosen]
-    reason = ("used" if usage.connects_nodes else "ranked") if others else "only"
     routed = {name: nodes for name in (first, chosen) if (nodes := substitutes.find_cardless(cluster, name))}
-    if routed or not is_independent:
-        reason = "routed" if routed else "cards"
+    if routed:
+        reason = "routed"
+    elif not is_independent:
+        reason = "cards"
+    elif not others:
+        reason = "only"
+    else:
+        reason = "used" if usage.connects_nodes else "ranked"
     why = format_message(f"protect-why/{reason}", first=first, others=others)
     yield found("protect-link", network=chosen, others=others, words={"why": why})
     if routed:

@@ -67,11 +67,14 @@ def find_rollback_target(
     position = locate(cluster, config.layouts)
     others = [name for name in position.active if name != cluster.layout.name]
     for name in others:
-        if _has_running_settings(config.layouts[name], cluster):
-            # A derived layout is not in the pillar. The nodes rebuild it from their layout record, which this
-            # run replaces. So write its links into the pillar that the nodes get for the rollback.
-            spelled_out = name not in config.layouts and _restore_running_links(config, cluster, name)
-            return RollbackTarget(replace(config, raw_pillar=(spelled_out or config).raw_pillar), name)
+        if not _has_running_settings(config.layouts[name], cluster):
+            continue
+        # A derived layout is not in the pillar. The nodes rebuild it from their layout record, which this run
+        # replaces. So write its links into the pillar that the nodes get for the rollback.
+        is_derived = name not in config.layouts
+        if is_derived and (spelled_out := _restore_running_links(config, cluster, name)):
+            config = replace(config, raw_pillar=spelled_out.raw_pillar)
+        return RollbackTarget(config, name)
     if restored := _restore_running_links(config, cluster, position.current):
         return RollbackTarget(restored, position.current, is_in_pillar=False)
     down = Topology(cluster).dead()
@@ -112,9 +115,10 @@ def _has_running_settings(layout: Layout, cluster: Cluster) -> bool:
         return False
     view = cluster.view
     yielding = lossy_links.list_yielding(layout)
-    return all(view.totem.get(key) == value for key, value in layout.totem.items()) and all(
-        has_options(read_link_options(view, n), link, n in yielding) for n, link in layout.links.items()
-    )
+    if any(view.totem.get(key) != value for key, value in layout.totem.items()):
+        return False
+    links = layout.links.items()
+    return all(has_options(read_link_options(view, n), link, n in yielding) for n, link in links)
 
 
 def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -> ClusterConfig | None:
@@ -133,7 +137,9 @@ def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -
         network = _add_network(pillar, config, addresses)
         own = read_own_options(cluster.view, number, addresses, defined)
         options = link_options.from_conf(dict(own.items() - PRECISION.items()))
-        links[number] = {"network": network, **options} | ({"optional": True} if network in down else {})
+        links[number] = {"network": network, **options}
+        if network in down:
+            links[number]["optional"] = True
     # Include ``knet_mtu`` only if the layout sets it, because a node of an earlier release refuses that key.
     keys = [key for key in TOTEM_KEYS if key != KNET_MTU or key in defined.totem]
     totem = {key: cluster.view.totem[key] for key in keys if key in cluster.view.totem}

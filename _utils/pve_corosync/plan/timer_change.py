@@ -46,13 +46,15 @@ def find_own_timers(view: Topology, link: Link, remembered: Timers | None) -> Ti
     """
     timers = lossy_links.select_timers(link.options)
     own = lossy_links.get_own_options(view.layout, link.addresses)
-    if lossy_links.PONG_COUNT in dict(own.items() & timers.items()):
+    from_pillar = dict(own.items() & timers.items())
+    if lossy_links.PONG_COUNT in from_pillar:
         return None
     if remembered is not None:
         token = view.cluster.token()
-        slow = lossy_links.add_timers(remembered)
-        bridge = link_timers.bridge_timers([compute_ping_timers(slow, token)], remembered, token)
-        if timers in (remembered, remembered | bridge, slow | bridge, slow):
+        strict = lossy_links.add_timers(remembered)
+        bridge = link_timers.bridge_timers([compute_ping_timers(strict, token)], remembered, token)
+        # These are all the settings that a link passes through when the strict ones are removed or restored.
+        if timers in (remembered, remembered | bridge, strict | bridge, strict):
             return remembered
     return lossy_links.remove_timers(timers, own) if lossy_links.has_count(timers, own) else None
 

@@ -27,6 +27,8 @@ def choose_writer(
 
     def rank(name: str) -> int:
         state = last.get(name, {})
-        return 2 if state.get("writable") else 1 if state.get("quorate") else 0
+        if state.get("writable"):
+            return 2
+        return 1 if state.get("quorate") else 0
 
     return max(candidates, key=rank)
