@@ -281,15 +281,18 @@ class WatchAction:
         failover = search_failover({layout: self.layouts[layout]}, self.seen.observed, layout, skip=skip)
         skipped = failover.skip if failover.skip_reasons else skip
         request = build_request(self.request.config, layout, skip=skipped, **given)
-        # Unless there is an outage, try to leave the links as they are. The corosync.conf of a skipped node
-        # then stays valid.
+        # A failover that skips a node while the others can write tries to leave the links as they are. The
+        # corosync.conf of the skipped node then stays valid.
         may_wait = self.seen.facts.skipped and layout != self.home and not self.seen.facts.view.is_outage
         if may_wait and auto_layout.can_keep_links(request, self.seen.observed):
             return dataclasses.replace(request, keeps_links=True)
         return request
 
     def _ha_refuses(self, request: Request, observed: Cluster, state: State) -> list[Finding]:
-        """Return a finding if the run would cost quorum for longer than HA's watchdog allows; else ``[]``."""
+        """Return a finding if HA forbids the loss of quorum that the run would cause; else ``[]``.
+
+        ``followup.ha_refuses`` has the rule.
+        """
         plan = plan_request(request, observed)
         # Blocking a lossy link can cost quorum, but writes stall already, so waiting would be worse. A block
         # therefore counts only if it may last longer than HA allows.

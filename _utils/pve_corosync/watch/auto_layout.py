@@ -32,7 +32,7 @@ def can_choose_layout(policy: WatchPolicy, layouts: Collection[str]) -> bool:
 def choose_failover(request: Request, observed: Cluster) -> Failover:
     """Return the failover that status would recommend.
 
-    The result has no layout if a network is merely busy, or if the failover would have to restart Corosync.
+    The result has no layout if the only fault is a busy network, or if Corosync would have to be restarted.
     """
     diagnosis = diagnose_request(request, observed)
     if load.is_only_full(diagnosis.networks):

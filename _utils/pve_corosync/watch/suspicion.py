@@ -157,6 +157,7 @@ def _mark_link(seen: WatchedCluster, link: Link) -> list:
     """Return a link's identity and counters, which differ at the next check if the link was up in between.
 
     knet is slow to mark a link as up, so the count of answered pings is included: one answer is a change.
+    That count is left out for a link that answers pings, and is kept down only by its pong count.
     """
     pongs = None if _is_counting(seen, link) else seen.read_ends(link, "pongs")
     return [*link[0], str(link[1]), seen.read_ends(link, "downs"), pongs]
