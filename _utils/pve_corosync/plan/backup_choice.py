@@ -40,8 +40,8 @@ def choose_backup_link(view: Topology, carrier: Addresses | None) -> dict[int, L
         # An earlier run has left a backup link. Keep it, unless the layout has a link on that network itself.
         return {n: link for n, link in marked.items() if running[n].addresses not in wanted}
     if carrier in wanted or view.layout.name == FAILOVER:
-        # No backup is needed if the network in use keeps a link. A failover gets none, because it must not
-        # wait for a link on the network that it leaves.
+        # No backup is needed if the network in use keeps a link. A run to the layout ``degraded`` gets none,
+        # because a failover must not wait for a link on the network that it leaves.
         return {}
     network = view.network_of(carrier)
     for number in working:

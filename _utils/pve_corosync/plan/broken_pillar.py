@@ -33,7 +33,10 @@ def has_pillar_error(findings: Iterable[Finding]) -> bool:
 
 
 def is_pillar_broken(findings: Iterable[Finding]) -> bool:
-    """Return whether the pillar key ``corosync`` is invalid, or may lack a file that does not compile."""
+    """Return whether the pillar key ``corosync`` is invalid, or may be incomplete.
+
+    The key may be incomplete if a file that could hold a part of it does not compile.
+    """
     return bool(list_pillar_errors(findings))
 
 

@@ -158,6 +158,6 @@ def _is_last_path(topology: Topology, pair: Pair, sets: set[Addresses]) -> bool:
 
 
 def _prefers_other_network(topology: Topology, pair: Pair, unstable: set[Addresses]) -> bool:
-    """Return whether the layout's best working link between two nodes avoids the unstable addresses."""
+    """Return whether the layout's best link that can connect two nodes avoids the unstable addresses."""
     number = topology.find_preferred_link(pair)
     return number is not None and topology.goal[number].addresses not in unstable

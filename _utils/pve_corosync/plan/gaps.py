@@ -40,9 +40,10 @@ class Purpose(enum.Enum):
 def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: Collection[Finding]) -> bool:
     """Return whether a command may skip the usual pings and the measurement of packet loss.
 
-    The networks of :func:`list_required` are pinged in any case. A failback may not skip the tests, because
-    it needs the state of the networks that the failover has left. Nor may a run with a broken or wrong pillar
-    while all nodes have quorum, because such a pillar is used only in an outage.
+    Only a change of links and the report of a run's outcome ever may. The networks of :func:`list_required`
+    are pinged in any case. A failback needs the tests if ``list_regained_networks`` names a network that the
+    failover has left. So does a run with a broken or wrong pillar while all nodes have quorum, because such a
+    pillar is used only in an outage.
     """
     if purpose is Purpose.OUTCOME:
         has_lost_quorum = any(node.lost_quorum for node in observed.answered.values())

@@ -133,7 +133,8 @@ def _is_connected(view: Topology, number: int) -> bool:
 def skip_counting(waits: dict[int, list[list[str]]], slow: Collection[int]) -> dict[int, list[list[str]]]:
     """Return ``{link: pairs of nodes}`` that a step waits for, without needless waits for a high pong count.
 
-    A pair is dropped from such a link if the step waits for another link between the same two nodes.
+    A pair is dropped from such a link if the step also waits for a link without a high count between the same
+    two nodes.
 
     :param slow: The links that have a high pong count.
     """

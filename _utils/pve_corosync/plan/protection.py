@@ -106,7 +106,8 @@ def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> di
         # leaves. The numbers must therefore stay.
         return {}
     if first not in [*preferred][:-1]:
-        # Rank the network that the failover leaves last, below any added link.
+        # The failover layout lacks the normal layout's preferred network, or gives it the lowest rank. That
+        # is the network to leave, so no added link may rank below it.
         order.sort(key=lambda name: name == first)
     links = {}
     for rank, name in enumerate(order):
@@ -203,10 +204,7 @@ def _explain_choice(
 
 
 def _check_addresses(cluster: Cluster, network: str) -> Iterator[Finding]:
-    """Yield findings for nodes whose address on a network is on a tunnel, or is not set statically.
-
-    A static address is one that is written in ``/etc/network/interfaces``.
-    """
+    """Yield findings for nodes whose address is on a tunnel, or not fixed in ``/etc/network/interfaces``."""
     tunnelled, foreign = [], []
     for name, node in cluster.members.items():
         address = ip.canonical(cluster.layout.networks[network][name])
