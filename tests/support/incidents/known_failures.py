@@ -62,6 +62,13 @@ KNOWN_FAILURES = {
         "The name has a new meaning, and the checklist expects other links than the run leaves.",
         seeds=(243,),
     ),
+    "both links flap, a node is off, and the only sound network is in an edit of the pillar": KnownFailure(
+        """guide/3/generated: the pillar is protected; operator; public flaps; private flaps;
+        renumber private; private fails; pve3 goes off""",
+        "stability: Corosync sends on public, which flaps, though private2 is sound",
+        "If all links to a node keep failing, that node is blamed, and no network is left for it.",
+        seeds=(4_000_027,),
+    ),
     "migration's network is down, and the last link flaps": KnownFailure(
         """home lab, cable as link 0/2/generated: the pillar is protected; operator; lan flaps;
         cable fails""",
