@@ -1,6 +1,6 @@
 """Parsers for bonds, and for the cards below the bridges of Open vSwitch, which ``ip`` does not show.
 
-``tests/contract/test_bonds.py`` holds them to Debian 13's kernel, iproute2 and Open vSwitch.
+``tests/contract/test_bonds.py`` tests the parsers against Debian 13's kernel, iproute2 and Open vSwitch.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Any, TypedDict
 
 from pve_corosync.tools.corosync import GUESTS, OutputError, ip_rows
 
-#: Prints three tables, one line of JSON each.
+#: Prints Open vSwitch's tables of bridges, ports and interfaces, each as one line of JSON.
 OVS_COMMAND = (
     *("ovs-vsctl", "--timeout=1", "--format=json"),
     *("--", "--columns=ports", "list", "Bridge"),
@@ -30,15 +30,15 @@ class Bond(TypedDict):
 class Switches:
     """The bridges of Open vSwitch."""
 
-    #: ``{internal port: the interfaces by which its bridge leaves the node}``
+    #: ``{internal port: the interfaces that connect the port's bridge to the outside network}``
     uplinks: dict[str, list[str]] = field(default_factory=dict)
     bonds: dict[str, Bond] = field(default_factory=dict)
 
 
 def parse_bonds(text: str) -> dict[str, Bond]:
-    """Return the kernel's bonds, from ``ip -d -j addr``.
+    """Return the kernel's bonds, from the output of ``ip -d -j addr``.
 
-    :raises OutputError: it is not that output.
+    :raises OutputError: the text has an unexpected format.
     """
     bonds: dict[str, Bond] = {}
     try:
@@ -61,7 +61,7 @@ def parse_bonds(text: str) -> dict[str, Bond]:
 def parse_switches(text: str) -> Switches:
     """Return the bridges and bonds in the output of ``OVS_COMMAND``.
 
-    :raises OutputError: it is not that output.
+    :raises OutputError: the text has an unexpected format.
     """
     switches = Switches()
     try:

@@ -5,32 +5,35 @@ from __future__ import annotations
 import re
 from typing import Any
 
-#: read one after the other, they give the text for :func:`parse_uptime`.
+#: the files whose contents, joined in this order, are the input of :func:`parse_uptime`.
 UPTIME_FILES = ("/proc/uptime", "/proc/1/stat")
 #: the unit of the times in ``/proc/PID/stat`` (USER_HZ).
 TICKS_PER_S = 100
-#: two readings of the time of a boot may differ by so much although nobody has set the clock.
+#: two readings of the boot time may differ by this many seconds although nobody has set the clock.
 MIN_STEP_S = 2
 
-#: Corosync's ``exec/main.c`` and ``exec/cmap.c``.
+#: Corosync's log messages at its start, and at its exit for an old file (``exec/main.c``, ``exec/cmap.c``).
 _STARTED = "Corosync Cluster Engine .*starting up"
 _OUTDATED = "Received config version .* is different than my config version"
 LOG_COMMAND = ("journalctl", "-b", "-t", "corosync", "-o", "cat", f"--grep={_STARTED}|{_OUTDATED}")
 
 
 def parse_uptime(text: str) -> float | None:
-    """Return the seconds since process 1 started, None if the text lacks them. No setting of the clock
-    changes them, and a container has its own."""
+    """Return the seconds since process 1 started, or None if the text cannot be parsed.
+
+    Setting the clock does not change this uptime. In a container, it is the uptime of the container.
+    """
     match = re.match(r"(\d+\.\d+) \S+\n1 \(.*\)(?: \S+){19} (\d+) ", text)
     return round(float(match[1]) - int(match[2]) / TICKS_PER_S, 2) if match else None
 
 
 def follow_clock(lock: dict[str, Any] | None, booted: float | None) -> dict[str, Any] | None:
-    """Return a run's lock with its ``until`` moved by as much as the clock was set since it was written.
+    """Return a run's lock with its expiry ``until`` corrected for any jump of the clock since it was written.
 
     After a boot, the first answer of a time server may set the clock by hours.
 
-    :param booted: when this boot began, by the clock as it is set now. The lock has the same of its own time.
+    :param booted: The boot time according to the clock now. The lock's ``booted`` is the boot time according
+        to the clock when the lock was written, so the difference is the jump.
     """
     if not lock or booted is None or lock.get("booted") is None:
         return lock
@@ -39,9 +42,11 @@ def follow_clock(lock: dict[str, Any] | None, booted: float | None) -> dict[str,
 
 
 def has_quit_on_old_file(log: str) -> bool:
-    """Return whether Corosync's last start ended on its outdated file, by the output of :data:`LOG_COMMAND`.
+    """Return whether Corosync exited after its last start because its corosync.conf was outdated.
 
-    Its unit does not show that. It is inactive as after ``systemctl stop``, or failed: ``ExecStop`` runs
-    after the daemon has gone (seen with Corosync 3.1.9).
+    The systemd unit does not show this cause. The unit is either inactive, as after ``systemctl stop``, or
+    failed, because ``ExecStop`` runs after the daemon has gone (seen with Corosync 3.1.9).
+
+    :param log: The output of :data:`LOG_COMMAND`.
     """
     return bool(re.search(_OUTDATED, re.split(_STARTED, log)[-1]))

@@ -1,8 +1,8 @@
 """The state of one node's Ceph daemons, and whether they may stop (measured on Ceph 18.2.7).
 
-Its answers lag. ``osd ok-to-stop`` uses the manager's statistics, which follow the OSD map by seconds, and
-hangs without a manager. ``mon ok-to-stop`` counts a stopped monitor until the next election, so each monitor
-of the quorum is asked itself. The answers about metadata servers are those of Ceph's MDSMonitor.cc.
+Ceph's answers can be outdated. ``osd ok-to-stop`` uses the manager's statistics, which lag seconds behind the
+OSD map, and it hangs without a manager. ``mon ok-to-stop`` counts a stopped monitor until the next election,
+so each monitor of the quorum is also asked directly. For metadata servers, see Ceph's MDSMonitor.cc.
 """
 
 from __future__ import annotations
@@ -14,9 +14,10 @@ from typing import Any
 
 from pve_corosync.tools.corosync import OutputError
 
-#: runs ``ceph`` once for each value, all at once; the results have ``rc``, ``out`` and ``complaint``.
+#: a function that takes ``{name: arguments}``, runs these ``ceph`` commands in parallel, and returns
+#: ``{name: result}``. Each result has ``rc``, ``out`` and ``complaint``.
 RunAll = Callable[[dict[str, list[str]]], dict[str, Any]]
-#: the exit code of ``ok-to-stop`` for no: EBUSY, or EAGAIN while a new manager has no statistics.
+#: the exit codes by which ``ok-to-stop`` says no: EBUSY, or EAGAIN while a new manager has no statistics.
 REFUSALS = (16, 11)
 
 
@@ -70,7 +71,7 @@ def survey_daemons(node: str, run_all: RunAll, now: float) -> dict[str, Any]:
 def list_noout(dump: str) -> list[str]:
     """Return the OSDs that have the flag ``noout`` in the output of ``ceph osd dump``.
 
-    :raises OutputError: it is not understood.
+    :raises OutputError: the output has an unexpected format.
     """
     try:
         return [f"osd.{row['osd']}" for row in json.loads(dump)["osds"] if "noout" in row["state"]]
@@ -83,7 +84,10 @@ def _has_failed(result: Any) -> bool:
 
 
 def _list_daemons(hosts: dict[str, Any], kind: str, node: str) -> list:
-    """Return a node's daemons by their host name, which does not depend on the CRUSH map."""
+    """Return a node's daemons of one kind, from the output of ``ceph node ls``.
+
+    The daemons are matched by their host name, which does not depend on the CRUSH map.
+    """
     daemons = []
     for host, names in hosts.get(kind, {}).items():
         if host.partition(".")[0] == node:

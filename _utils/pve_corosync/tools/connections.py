@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from pve_corosync.addresses import canonical
 
-#: all TCP sockets that have a peer, one a line, with timer, inode and the times of the last packets.
+#: lists all TCP sockets that have a peer, one per line, with timer, inode and the times of the last packets.
 COMMAND = ["ss", "-HOtnoei"]
 
 _ROW = re.compile(
@@ -26,7 +26,7 @@ class Connection:
     peer: str  #: the address of the other end
     peer_port: int
     inode: int
-    silent_s: float  #: since the last data or acknowledgement from the peer; infinite if there was none
+    silent_s: float  #: seconds since the peer's last data or acknowledgement; infinite if there was none
     retries: int  #: how often a packet or a probe was repeated without an answer
 
 
@@ -49,6 +49,6 @@ def parse_connections(text: str) -> list[Connection]:
 
 
 def _read_number(label: str, details: str) -> int:
-    """Return the number behind a label; ``ss`` leaves out those that are 0."""
+    """Return the number after a label, or 0 if the label is missing: ``ss`` omits values that are 0."""
     match = re.search(rf"\s{label}(\d+)", details)
     return int(match[1]) if match else 0

@@ -31,9 +31,12 @@ class Counters:
 
     @property
     def token_round_ms(self) -> int | None:
-        """The mean time between the last tokens. An idle cluster holds the token back, which counts."""
+        """The mean time between the latest tokens, including the time that an idle cluster holds a token."""
         return self.stats.get("stats.srp.mtt_rx_token")
 
     def get_max_latency_us(self, nodeid: int, number: int) -> int | None:
-        """Return the peak of a link's moving average, not its slowest ping (``threads_heartbeat.c``)."""
+        """Return the highest value that a link's average latency has reached.
+
+        This is not the latency of the slowest single ping (knet's ``threads_heartbeat.c``).
+        """
         return self.stats.get(f"stats.knet.node{nodeid}.link{number}.latency_max")

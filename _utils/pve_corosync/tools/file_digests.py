@@ -1,7 +1,8 @@
 """Digests of the files in ``/etc/pve``, by which the two sides of a split brain are compared. Pure.
 
 A digest goes to Salt's job cache, and the plain SHA-256 of a password lets a reader test guesses. So a file
-that may hold one gets an HMAC, with a key that only the nodes have. Up to 0.10.0, all digests are plain.
+that may hold a password gets an HMAC, with a key that only the nodes have. Releases up to 0.10.0 report only
+plain digests.
 """
 
 from __future__ import annotations
@@ -12,16 +13,17 @@ import re
 from collections.abc import Mapping
 
 KEYED_PREFIX = "hmac-"
-#: Proxmox VE creates it with the cluster, and never rotates it.
+#: the file from which the HMAC key is made. Proxmox VE creates it with the cluster, and never rotates it.
 CA_KEY = "priv/pve-root-ca.key"
-#: HMAC replaces a long key by its SHA-256, and nodes report that of Corosync's key. This makes it another.
+#: a prefix for the HMAC key. HMAC replaces a long key by its SHA-256, and the nodes report the SHA-256 of
+#: Corosync's authkey. Without the prefix, that reported digest could be the HMAC key.
 _KEY_LABEL = b"pve-corosync file digest\0"
-#: private files that are public keys, random keys or this project's notes. Their plain digests give nothing
-#: away, and compare with those of every release.
+#: private files that are public keys, random keys or this project's notes. Their plain digests reveal no
+#: secret, and can be compared with the digests of every release.
 _UNGUESSABLE = re.compile(
     r"priv/(?:authorized_keys|known_hosts|authkey\.key|pve-root-ca\.key|ceph[^/]*\.keyring|pve-corosync[^/]*)"
 )
-#: a password outside of ``priv``: in a URL, such as ``http_proxy``, or as an option of a section.
+#: matches a password in a file outside of ``priv``: in a URL, as of ``http_proxy``, or in a section's option.
 _PASSWORD = re.compile(
     rb"://[^/\s]*:[^/\s]*@|^[ \t]+(?:[\w-]*(?:password|secret|token|key))[ \t]", re.MULTILINE
 )
@@ -30,8 +32,8 @@ _PASSWORD = re.compile(
 def compute_digests(contents: Mapping[str, bytes], spare_key: bytes) -> dict[str, str]:
     """Return ``{path: digest}`` of all files.
 
-    :param contents: by the path below ``/etc/pve``.
-    :param spare_key: a secret of the cluster, in case the files lack the CA's key.
+    :param contents: ``{path below /etc/pve: content}`` of the files.
+    :param spare_key: A secret of the cluster, which serves as the HMAC key if the files lack the CA's key.
     """
     key = _KEY_LABEL + (contents.get(CA_KEY) or spare_key)
     return {
@@ -43,7 +45,10 @@ def compute_digests(contents: Mapping[str, bytes], spare_key: bytes) -> dict[str
 
 
 def can_compare(*digests: str | None) -> bool:
-    """Return whether digests of one path show if the files are equal; None is a missing file."""
+    """Return whether the digests of one file are comparable: either all are HMACs, or all are plain.
+
+    None stands for a missing file, and is comparable with any digest.
+    """
     return len({digest.startswith(KEYED_PREFIX) for digest in digests if digest}) < 2
 
 

@@ -1,9 +1,10 @@
-"""The entries of ``cluster.fw`` by which a failover changes nobody's access, except that of the nodes.
+"""The entries that a failover adds to ``cluster.fw``, so that only the nodes' own access changes.
 
 Proxmox VE accepts SSH and the web interface from the set ``management``, and from the alias
 ``local_network``. Without that alias it takes the subnet of the node's name (PVE/Firewall.pm compile), so the
 access would move with the name. A failover pins the alias, and puts the nodes' new addresses into the set.
-The comment of such an entry has the nodes that need it, each with the address at which its failover ends::
+The comment of such an entry lists the nodes that need it. Each node has its original address there: once the
+node's name is back at that address, the node's failover has ended::
 
     local_network 10.66.0.0/24 # pve-corosync-failover: until pve1=10.66.0.1 pve2=10.66.0.2
 """
@@ -19,11 +20,11 @@ from pve_corosync import addresses as ip
 from pve_corosync.tools import firewall
 from pve_corosync.tools.firewall import MANAGEMENT_PORTS, MANAGEMENT_SET
 
-#: ``{line without its comment: {node: the address at which the node stops needing it}}``
+#: ``{line without its comment: {node: address}}``. A node needs the line until its name is at that address.
 Entries = dict[str, dict[str, str]]
 
 ALIAS = "local_network"
-#: the value of the alias that accepts nobody; Proxmox VE takes it if it finds no subnet.
+#: the value of ``local_network`` that accepts nobody. Proxmox VE uses this value if it finds no subnet.
 NOBODY = "127.0.0.0/8"
 
 _ENTRY = re.compile(rf"^\s*([^#\s][^#]*?)\s*{firewall.FAILOVER_MARK}: until((?: +\S+=\S+)+)\s*$")
@@ -37,7 +38,7 @@ class NameMove:
     node: str
     current: dict[str, str]  #: ``{node: address}`` that pmxcfs publishes
     wanted: dict[str, str]
-    subnet: str | None  #: that of this node's present address, if it has neighbours
+    subnet: str | None  #: the subnet of this node's current address; None if unknown, or a single address
 
 
 def parse_local_network(output: str) -> str | None:
@@ -57,7 +58,10 @@ def read_entries(data: bytes) -> Entries:
 
 
 def find_end(data: bytes, node: str) -> str | None:
-    """Return the address at which a node's failover ends; None if the node needs no entry."""
+    """Return the address that a node's name had before the failover, as the entries in cluster.fw record it.
+
+    Return None if no entry lists the node.
+    """
     return next((nodes[node] for nodes in read_entries(data).values() if node in nodes), None)
 
 
@@ -68,19 +72,22 @@ def list_sources(entries: Iterable[str]) -> list[str]:
 
 
 def is_admitted(data: bytes, address: str) -> bool:
-    """Return whether the set accepts an address, by an entry of a failover or by a lasting one."""
+    """Return whether the set ``management`` accepts an address, by a failover's entry or a permanent one.
+
+    The result is also True if a permanent entry explicitly excludes the address.
+    """
     added = [network for entry in read_entries(data) if (network := firewall.parse_entry(entry))]
     return firewall.is_covered(address, added) or not find_uncovered(data, [address])
 
 
 def is_filtering(data: bytes) -> bool:
-    """Return whether the file has the firewall drop what no rule accepts."""
+    """Return whether cluster.fw enables the firewall, with an input policy other than ACCEPT."""
     options = firewall.options(data)
     return bool(options["enabled"]) and options["policy_in"] != "ACCEPT"
 
 
 def find_open_subnet(data: bytes, subnet: str | None) -> str | None:
-    """Return the subnet of a node's name if it has access only because the name is there."""
+    """Return ``subnet`` if the firewall admits it only because the node's name resolves into it, or None."""
     network = firewall.parse_entry(subnet or "")
     if not subnet or not network or network.num_addresses == 1:
         return None
@@ -90,7 +97,7 @@ def find_open_subnet(data: bytes, subnet: str | None) -> str | None:
 
 
 def find_uncovered(data: bytes, sources: Iterable[str]) -> list[str]:
-    """Return the sources on which the set has no lasting entry, be it one that excludes them."""
+    """Return the sources that no permanent entry of the set ``management`` accepts or explicitly excludes."""
     lines = _list_lasting_lines(data)
     accepted = [entry for line in lines if (entry := firewall.parse_entry(line))]
     # an entry with the same address as another one is an error to Proxmox VE
@@ -103,17 +110,18 @@ def find_uncovered(data: bytes, sources: Iterable[str]) -> list[str]:
 
 
 def has_set_of_earlier_release(data: bytes) -> bool:
-    """Return whether the set has entries of the firewall state, and none of the administrator."""
+    """Return whether the set ``management`` has permanent entries, and our firewall state wrote them all."""
     lines = [line for line in _list_lasting_lines(data) if line.partition("#")[0].strip()]
     return bool(lines) and all(firewall.MARK in line for line in lines)
 
 
 def find_lasting_subnet(data: bytes, addresses: Collection[str], own: str | None) -> str | None:
-    """Return the subnet that the firewall state must list in a set that an earlier release made.
+    """Return the subnet that the firewall state must list in a set ``management`` made by an earlier release.
 
-    All nodes come to the same answer. During a failover it is never the subnet of the substitute.
+    All nodes come to the same answer. During a failover, the answer is never the spare network's subnet.
 
-    :param addresses: those of the nodes' names. :param own: the subnet of this node's.
+    :param addresses: The addresses that the node names resolve to.
+    :param own: The subnet of the address that this node's name resolves to.
     """
     if not has_set_of_earlier_release(data):
         return None
@@ -128,7 +136,10 @@ def find_lasting_subnet(data: bytes, addresses: Collection[str], own: str | None
 
 
 def keep(data: bytes, move: NameMove) -> bytes:
-    """Return the file with the entries for a failover. They stay until the last node has returned."""
+    """Return cluster.fw with the entries that keep access unchanged during a failover.
+
+    The entries stay until the name of the last node has moved back.
+    """
     entries = read_entries(data)
     until = find_end(data, move.node) or move.current[move.node]
     others = next((nodes for entry, nodes in entries.items() if entry.startswith(ALIAS)), {})
@@ -138,7 +149,10 @@ def keep(data: bytes, move: NameMove) -> bytes:
 
 
 def release(data: bytes, nodes: Collection[str]) -> bytes:
-    """Return the file in which these nodes need nothing; an entry goes with its last node."""
+    """Return cluster.fw with these nodes removed from the failover's entries.
+
+    An entry that then lists no node is deleted.
+    """
     entries = {}
     for entry, ends in read_entries(data).items():
         if remaining := {node: address for node, address in ends.items() if node not in nodes}:
@@ -147,9 +161,10 @@ def release(data: bytes, nodes: Collection[str]) -> bytes:
 
 
 def _list_needed(data: bytes, move: NameMove, is_first: bool) -> list[str]:
-    """Return the entries that a move needs.
+    """Return the entries that cluster.fw needs for a move of the node names.
 
-    :param is_first: the name leaves its usual network. The subnet of a substitute keeps nothing.
+    :param is_first: Whether the name leaves its usual network. If the name leaves a spare network instead,
+        the subnet of that network gets no entry.
     """
     options = firewall.options(data)
     present = read_entries(data)
@@ -163,13 +178,13 @@ def _list_needed(data: bytes, move: NameMove, is_first: bool) -> list[str]:
         entries.append(f"{ALIAS} {alias}")
     local = [network] if alias != NOBODY and (network := firewall.parse_entry(alias)) else []
     if left and find_uncovered(data, [left]) and not firewall.is_covered(left, local):
-        # each node has a subnet of its own, which the set would open on all of them
+        # Each node has its own subnet. Use a rule, because the set would admit this subnet on all nodes.
         entries.append(
             f"IN ACCEPT -source {left} -dest {firewall.network(move.current[move.node])} {MANAGEMENT_PORTS}"
         )
     ends = [*move.wanted.values(), *(() if is_first else move.current.values())]
     addresses = [firewall.network(address) for address in ends]
-    if options["policy_out"] != "ACCEPT":  # Proxmox VE's own outbound rules go by the alias
+    if options["policy_out"] != "ACCEPT":  # Proxmox VE's own outbound rules cover only ``local_network``
         entries += [
             f"OUT ACCEPT -dest {at} {MANAGEMENT_PORTS}"
             for at in addresses
@@ -202,7 +217,7 @@ def _write_entries(data: bytes, entries: Entries) -> bytes:
         lines = [_format_entry(*row) for row in sorted(entries.items()) if _find_header(row[0]) == header]
         section = next((section for section in sections if section.has_header(header)), None)
         if lines and section and header == "RULES":
-            # as Proxmox VE's own rules, they come after the administrator's
+            # Like Proxmox VE's built-in rules, the failover's rules come after the administrator's rules.
             end = max(place for place, line in enumerate(section.lines, 1) if line.strip())
             section.lines[end:end] = [f"{line}\n" for line in lines]
         elif lines:

@@ -1,6 +1,6 @@
-"""This project's firewall rules as they are now, and the same rules with further peers and ports.
+"""Reading this project's current firewall rules, and extending them with further peers and ports.
 
-Rules are the keyword arguments of :func:`.firewall.cluster_fw`.
+The type ``Rules`` is a dict of the keyword arguments of :func:`.firewall.cluster_fw`.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ def read_cluster_fw(data: bytes) -> Rules | None:
 
 
 def read_table(table: dict[str, Any] | None) -> Rules | None:
-    """Return the rules of the nftables table, as :func:`.firewall_table.listed` describes it, if any."""
+    """Convert a result of :func:`.firewall_table.listed` to rules; None if there is no nftables table."""
     if not table:
         return None
     return {
@@ -58,13 +58,16 @@ def read_table(table: dict[str, Any] | None) -> Rules | None:
 
 
 def _split(peers: str) -> list[str]:
-    """Return the addresses that nft has merged into a CIDR; one that is larger than any cluster stays."""
+    """Expand a CIDR, into which nft has merged adjacent peers, back into single addresses.
+
+    A CIDR with more addresses than any cluster has nodes is returned unexpanded.
+    """
     network = ipaddress.ip_network(peers)
     return [str(address) for address in network] if network.num_addresses <= _MAX_MERGED else [peers]
 
 
 def extend_rules(rules: Rules, networks: dict[str, dict[str, str]], ports: Iterable[int]) -> Rules:
-    """Return rules that also accept these peers and UDP ports; equal rules if they do already.
+    """Return the rules, extended by those of the given peers and UDP ports that they do not accept yet.
 
     :raises firewall.FirewallError: an address is not valid.
     """

@@ -22,12 +22,13 @@ class Restriction(TypedDict):
 
 
 def list_restrictions(listing: str, cluster_fw: bytes) -> list[Restriction]:
-    """Return the restrictions that can shut a member out.
+    """Return this project's firewall rules that can block a cluster member's Corosync or SSH traffic.
 
-    Corosync passes a table with the dynamic sets. It also passes Proxmox VE's firewall: both ends send from
-    one port, so connection tracking takes each packet for a reply.
+    An nftables table with the dynamic sets never blocks a member's Corosync. Neither does Proxmox VE's
+    firewall: both ends send from the same port, so connection tracking takes each packet for a reply.
 
-    :param listing: the loaded table as nft's JSON. :param cluster_fw: the file, if it is in effect.
+    :param listing: The loaded nftables table, as nft's JSON.
+    :param cluster_fw: The content of cluster.fw if that file is in effect, and otherwise empty.
     """
     table = firewall_additions.read_table(firewall_table.listed(listing))
     restrictions = []
@@ -63,7 +64,7 @@ def _parse_sources(row: Restriction) -> list[ipaddress.IPv4Network | ipaddress.I
 def has_own_nft_rules(ruleset: str) -> bool:
     """Return whether the administrator filters Corosync's ports with nftables, from ``nft -j list ruleset``.
 
-    That is assumed if an input chain drops or rejects by default, or if a rule names the first port.
+    That is assumed if an input chain drops or rejects by default, or if a rule names Corosync's first port.
     """
     rows = json.loads(ruleset or "{}").get("nftables", [])
     chains = [row["chain"] for row in rows if "chain" in row and row["chain"].get("hook") == "input"]
@@ -81,6 +82,6 @@ def has_own_nft_rules(ruleset: str) -> bool:
 
 
 def has_own_iptables_rules(rules: str) -> bool:
-    """Return the same for iptables, from ``iptables -S``."""
+    """Return whether the administrator filters Corosync's ports with iptables, from ``iptables -S``."""
     drops_all = re.search(r"^-(P INPUT|A INPUT -j) (DROP|REJECT)", rules, re.MULTILINE)
     return bool(drops_all or _COROSYNC_PORT.search(rules))

@@ -1,8 +1,8 @@
 """The addresses that a cluster's members use, added to the networks of the firewall's rules. Pure.
 
-All nodes write one cluster.fw. What they read in ``/etc/pve`` is the same everywhere. An address that only
-some nodes know, such as one in a running Corosync, has these nodes in its comment, and stays until the last
-of them has stopped using it::
+All nodes write the same cluster.fw, and they all see the same addresses in ``/etc/pve``. But some addresses,
+such as those in a running Corosync, are known only to some nodes. The entry of such an address lists these
+nodes in its comment, and stays until the last of them has stopped using the address::
 
     10.66.0.2 # pve-corosync: pve2 on in-use
     10.77.0.2 # pve-corosync: pve2 on in-use-by:pve1,pve3
@@ -31,10 +31,12 @@ class UsedAddresses:
 
     node: str
     members: Collection[str] = ()
-    shared: dict[str, str] = field(default_factory=dict)  #: those on which all nodes agree
-    local: dict[str, str] = field(default_factory=dict)  #: those of its daemon and of its own files
+    shared: dict[str, str] = field(default_factory=dict)  #: the addresses on which all nodes agree
+    local: dict[str, str] = field(default_factory=dict)  #: the addresses in this node's Corosync and files
     ports: Collection[int] = ()  #: the UDP ports of the links
-    may_close: bool = True  #: False while further addresses may be in use, as when a file cannot be read
+    #: whether addresses that seem unused may be removed from the rules. False while further addresses may be
+    #: in use, as when a file cannot be read.
+    may_close: bool = True
 
 
 def map_addresses(networks: Networks) -> dict[str, str]:
@@ -45,8 +47,8 @@ def map_addresses(networks: Networks) -> dict[str, str]:
 def replace_addresses(networks: Networks, wrong: Collection[WrongAddress]) -> Networks:
     """Return the networks with the nodes' own addresses in place of wrong ones.
 
-    If a node has the address that the pillar gives to another, the two may be swapped. So its entry stays
-    until the other node has reported its own.
+    If a node has the address that the pillar gives to another node, the pillar may have swapped the two. So
+    the first node keeps its pillar address until the other node has reported its actual address too.
     """
     corrected = {name: dict(addresses) for name, addresses in networks.items()}
     known = {(row.network, row.node) for row in wrong}
@@ -62,7 +64,8 @@ def are_names_split(names: dict[str, list[str]], networks: Networks) -> bool:
 
     A node whose name has moved then reaches the others from its old address, which no file shows.
 
-    :param names: ``{member: addresses}``. Only the first counts, because pmxcfs publishes only one.
+    :param names: ``{member: addresses of its name}``. Only the first address counts, because pmxcfs publishes
+        only one.
     """
     published = {names[node][0] for row in networks.values() for node in row if names.get(node)}
     return len(published) > 1 and not any(
@@ -71,9 +74,9 @@ def are_names_split(names: dict[str, list[str]], networks: Networks) -> bool:
 
 
 def add_members(rules: Rules, present: Rules | None, used: UsedAddresses) -> Rules:
-    """Return rules that also admit the addresses and ports in use; equal rules if they do already.
+    """Return the rules, extended by the addresses and ports that are in use and not admitted yet.
 
-    :param present: the rules that are to be replaced.
+    :param present: The firewall's current rules, which the result will replace.
     """
     networks = _extend_networks(rules["networks"], present["networks"] if present else {}, used)
     more_ports = [port for port in firewall.more_ports(used.ports) if port not in rules["ports"]]
@@ -81,7 +84,7 @@ def add_members(rules: Rules, present: Rules | None, used: UsedAddresses) -> Rul
 
 
 def _extend_networks(networks: Networks, present: Networks, used: UsedAddresses) -> Networks:
-    """Return the networks, and further ones with the addresses in use that they lack."""
+    """Return the networks, plus extra ones such as ``in-use`` for the used addresses that no network has."""
     kept: dict[str, tuple[str, str]] = {}
     witnesses: dict[str, set[str]] = {address: {used.node} for address in used.local}
     for label, row in present.items():

@@ -22,17 +22,18 @@ from pve_corosync.tools.ssh import DEFAULT_PORT
 
 FAMILY = "inet"
 TABLE = "pve_corosync"
-#: before the filter chains of others (0), so that counters of ours see what arrives.
+#: our chains run before other filter chains (priority 0), so that our counters see every arriving packet.
 PRIORITY = -10
 NFT_FILE = "/etc/pve-corosync/firewall.nft"
-#: the table that waits for its confirmation: a reboot meanwhile loads the one before it.
+#: the file of a new table that is not confirmed yet. Until then, a reboot loads the old table, ``NFT_FILE``.
 PENDING_NFT_FILE = f"{NFT_FILE}.new"
 UNIT = "pve-corosync-firewall.service"
 #: the name of the sets with the addresses that Corosync sends to, without the IP version.
 CONTACTED = "contacted"
-#: how long an address stays in them. knet pings several times in each token timeout.
+#: the seconds for which an address stays in the ``contacted`` sets. knet pings several times in each token
+#: timeout, which renews the entry.
 CONTACTED_S = 120
-#: far above the addresses of any cluster: 8 links for each node.
+#: the size of each ``contacted`` set. It is far more than any cluster needs, even with 8 links for each node.
 MAX_CONTACTED = 4096
 
 
@@ -57,8 +58,8 @@ def nft_text(wanted: dict[str, Any]) -> str:
     tcp = ", ".join(map(str, wanted["ssh_ports"]))
     if len(wanted["ssh_ports"]) > 1:
         tcp = f"{{ {tcp} }}"
-    # only what opens a connection is dropped: if nothing used connection tracking before, it does not know a
-    # session that runs, and "ct state established" would cut that (measured)
+    # Drop only the packets that open a connection. If connection tracking was not in use before, it does not
+    # know the running SSH sessions, so relying on "ct state established" would cut them off (measured).
     others = f"""\
         tcp dport {tcp} ip saddr @management4 counter accept
         tcp dport {tcp} ip6 saddr @management6 counter accept
@@ -90,7 +91,7 @@ table {FAMILY} {TABLE} {{
 
 
 def outline(data: bytes) -> str:
-    """Return the lines of a table's file that say whom it admits and what it drops, for a short diff."""
+    """Summarize a table's file for a short diff: the addresses that it admits, and the ports it closes."""
     text = data.decode("latin-1")
     lines = re.findall(r"^table .* \{$", text, re.MULTILINE)
     for name, elements in re.findall(r"set (\w+) \{[^}]*elements = \{ (.*) \}", text):
@@ -119,13 +120,13 @@ def nft_wanted(
     ports: Iterable[int] = (),
     ssh_ports: Iterable[int] = (DEFAULT_PORT,),
 ) -> dict[str, Any]:
-    """Return what the table is to hold, in the shape of :func:`listed`.
+    """Return the wanted content of the nftables table, in the form that :func:`listed` returns.
 
     :param peers: addresses of all nodes on every network in use.
     :param management: addresses and CIDRs whose ssh stays possible.
-    :param ssh: ``peers``: new ssh sessions from peers and the management networks only; ``open``: ssh is left
-        alone.
-    :raises FirewallError: a bad address; no peer.
+    :param ssh: ``peers`` allows new SSH sessions only from the peers and the management networks. ``open``
+        does not restrict SSH.
+    :raises FirewallError: an address is invalid, or there is no peer.
     """
     if ssh != "peers":
         management = ()
@@ -145,8 +146,9 @@ def listed(output: str) -> dict | None:
     """Return what the loaded table holds: ``{"peers": [ip], "management": [cidr], "ssh", "ssh_ports": [port],
     "ports": [[low, high]]}``.
 
-    :param output: of ``nft -j list table inet pve_corosync``; None is returned if it holds no table with our
-    chain.
+    Return None if the output has no table with our input chain.
+
+    :param output: The output of ``nft -j list table inet pve_corosync``.
     """
     rows = json.loads(output or "{}").get("nftables", [])
     sets = {row["set"]["name"]: row["set"].get("elem", []) for row in rows if "set" in row}
@@ -224,7 +226,7 @@ def _elements(elements: Iterable[Any]) -> list[str]:
 
 
 def _ranges(port: Any) -> list[list[int]]:
-    """Return the port ranges that a rule is about, lowest first."""
+    """Return the port ranges in the port expression of a rule in nft's JSON, lowest first."""
     parts = port.get("set", [port]) if isinstance(port, dict) else [port]
     return _merged(
         list(part["range"]) if isinstance(part, dict) and "range" in part else [part, part] for part in parts
@@ -232,7 +234,7 @@ def _ranges(port: Any) -> list[list[int]]:
 
 
 def _merged(ranges: Iterable[list[int]]) -> list[list[int]]:
-    """Return ranges in order, those that touch as one, as nft lists them."""
+    """Return the ranges sorted, with adjacent and overlapping ranges merged, as nft lists them."""
     merged: list[list[int]] = []
     for low, high in sorted(ranges):
         if merged and low <= merged[-1][1] + 1:

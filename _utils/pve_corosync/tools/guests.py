@@ -32,7 +32,8 @@ _HOST_PATHS = [
         r"^lxc\.mount\.entry\s*[:=]\s*(?!.*[ ,]optional\b)(/(?!/)\S*)",
         r"^hookscript:\s*(\S+)",
         rf"^{_HOOK}\s*[:=]\s*({_PROGRAM})",
-        # Any other command, and the address of a share, may contain a password: they go by their key.
+        # Any other hook command, and the address of a network share, may contain a password. So these two
+        # patterns capture only the setting's key, and not its value.
         rf"^({_HOOK})\s*[:=][ \t]*(?!{_PROGRAM})\S",
         r"^(lxc\.mount\.entry)\s*[:=]\s*//",
     )
@@ -70,7 +71,8 @@ def _list_rows(text: str) -> list[str]:
 def starts_at_boot(text: str) -> bool:
     """Return whether a guest starts when its node boots.
 
-    :param text: its config file; sections from the first ``[`` on are snapshots (PVE/AbstractConfig.pm).
+    :param text: The guest's config file. Its sections from the first ``[`` on are snapshots, and are ignored
+        (PVE/AbstractConfig.pm).
     """
     return re.search(r"^onboot:\s*1\s*$", _drop_snapshots(text), re.MULTILINE) is not None
 
@@ -91,7 +93,7 @@ def has_leftover_lock(text: str) -> bool:
 
 
 def list_ids(text: str) -> list[str]:
-    """Return what a guest sees of its identity: the SMBIOS UUID and the MAC addresses in its config file."""
+    """Return the SMBIOS UUID and the MAC addresses in a guest's config file, which identify the guest."""
     current = _drop_snapshots(text)
     uuids = re.findall(r"^smbios1:.*?\buuid=([0-9a-fA-F-]{36})", current, re.MULTILINE)
     addresses = re.findall(r"^net\d+:.*?=((?:[0-9a-fA-F]{2}:){5}[0-9a-fA-F]{2})\b", current, re.MULTILINE)
@@ -110,7 +112,7 @@ def list_bridges(text: str) -> list[str]:
 
 
 def list_host_paths(text: str) -> list[str]:
-    """Return what a guest takes from its node besides storages: folders, devices and its hook script."""
+    """Return the folders, devices and hook scripts that a guest needs on its node, besides storages."""
     current = _drop_snapshots(text)
     return [path for pattern in _HOST_PATHS for path in pattern.findall(current)]
 

@@ -1,7 +1,7 @@
-"""For how long nothing has kept HA's manager from its work, by a node's journal.
+"""Reading from a node's journal for how long HA's manager has been able to work undisturbed.
 
-Without quorum there is no manager. After a change of members or a restart of pve-cluster on any node, it may
-wait 120 s for a lock. pmxcfs logs all of these (pve-cluster, ``status.c`` and ``dfsm.c``).
+Without quorum there is no manager. After a change of members or a restart of pve-cluster on any node, the
+manager may wait 120 s for a lock. pmxcfs logs all these events (pve-cluster, ``status.c`` and ``dfsm.c``).
 """
 
 from __future__ import annotations
@@ -25,9 +25,10 @@ _EVENT = re.compile(r"(?m)^(\d+\.\d+) .*?: (Started|node has quorum|node lost qu
 
 
 def list_calm_spans(log: str, since: float, now: float) -> list[float]:
-    """Return the seconds of each span with quorum and without an event, the present one first.
+    """Return the length in seconds of each period with quorum and no change of members, the current first.
 
-    :param log: the output of :data:`COMMAND` on a node with quorum. It counts from the last start of a unit.
+    :param log: The output of :data:`COMMAND` on a node that has quorum now. The part before the last start of
+        pve-cluster or pve-ha-crm is ignored.
     """
     since = max(since, now - WINDOW_S)
     spans = []

@@ -1,8 +1,11 @@
-"""The lines of ``datacenter.cfg`` by which guests travel unencrypted to the addresses of the node names.
+"""Encrypting migration and replication while a failover has moved the node names to another network.
 
-The administrator chose ``insecure`` for the network that the names were on. So a failover makes such a line
-secure before the names leave, and the line is restored once they are all back. Its row in the record of
-:mod:`.datacenter` has no subnet, and ``addresses`` are those that the names had.
+A line of ``datacenter.cfg`` that has ``insecure`` and no network sends guests' data unencrypted to the
+addresses of the node names. The administrator chose that for the network that the names were on. So a
+failover makes such a line secure before it moves the names, and the line is restored once all names are back.
+
+The original line is kept as a row in the record of :mod:`.datacenter`. Such a row has no subnet, and its
+``addresses`` are the addresses that the names had before the failover.
 """
 
 from __future__ import annotations
@@ -14,15 +17,15 @@ from dataclasses import dataclass
 from pve_corosync.commands import FAILOVER
 from pve_corosync.tools import datacenter
 
-#: ``{key: the value that encrypts}``
+#: ``{key of datacenter.cfg: the value that turns encryption on}``
 SECURE = {"migration": datacenter.REPLACED, "replication": datacenter.REPLACED, datacenter.OLD_KEY: " 0"}
-#: the parsed values that do not, and have no network; the second is that of the old key.
+#: the parsed values that turn encryption off and name no network. The second is for ``datacenter.OLD_KEY``.
 INSECURE = ({"type": "insecure"}, {"type": "1"})
 
 
 @dataclass(frozen=True)
 class NamePlaces:
-    """Where the node names are, and where a layout has them."""
+    """The addresses that the node names have now, and the addresses that a layout gives them."""
 
     published: Mapping[str, str]  #: ``{node: address}`` in ``/etc/pve/.members``
     wanted: Mapping[str, str]
@@ -33,20 +36,23 @@ class NamePlaces:
 
     @property
     def moving(self) -> dict[str, str]:
-        """The part of :attr:`published` that the layout replaces."""
+        """``{node: current address}`` of the nodes whose name the layout moves to another address."""
         return {node: at for node, at in self.published.items() if self.wanted.get(node, at) != at}
 
     @property
     def is_failover(self) -> bool:
-        """Whether a failover has yet to move a name. The layout ``degraded`` is one even as the pillar's."""
+        """Whether the change is a failover that still has to move at least one node name.
+
+        A move to the layout ``degraded`` counts as a failover even if that is the pillar's layout.
+        """
         return any(address in self.left or self.layout == FAILOVER for address in self.moving.values())
 
     def have_returned(self, row: dict) -> bool:
-        """Return whether every name is back on the network that a row of the record has."""
+        """Return whether all node names are back on their original network, as a row of the record has it."""
         return _has_address(row, self.wanted.values()) and not self.moving
 
     def stay_away(self, row: dict) -> bool:
-        """Return whether the pillar keeps the names off a row's network for good."""
+        """Return whether the pillar has permanently moved the names off the network that a row records."""
         if self.layout != self.home or _has_address(row, self.wanted.values()):
             return False
         is_edited = row["layout"] == self.layout != FAILOVER
@@ -60,11 +66,13 @@ def _has_address(row: dict, addresses: Collection[str]) -> bool:
 def follow_names(
     text: str, secured: dict[str, dict], names: NamePlaces
 ) -> tuple[str, dict[str, dict], list[str]]:
-    """Return the new file, the rows that its record keeps, and the keys that stay secure for good.
+    """Make the insecure lines of datacenter.cfg secure for a failover, or restore them after the failback.
 
-    A value that somebody has changed since the failover stays.
+    A value that somebody has changed since the failover is left as it is.
 
-    :param secured: the rows of the record that have no subnet.
+    :param secured: The record's rows for the lines that were made secure. These are its rows without subnet.
+    :returns: The new text of the file, the rows to keep in the record, and the keys whose lines stay secure
+        because the names will not move back.
     """
     is_exposed = bool(datacenter.insecure(datacenter.settings(text)))
     rows = {}

@@ -15,7 +15,8 @@ from typing import Any
 from pve_corosync.addresses import canonical
 from pve_corosync.texts import parse_integer, split_lines
 
-#: A boot resolves a relative ``source`` from ``/``. The memory limit ends ``source /dev/zero``.
+#: ``ifquery`` runs in ``/``, because a boot resolves a relative ``source`` from there. The memory limit stops
+#: it if a file has a line such as ``source /dev/zero``.
 _IFQUERY = ("prlimit", "--data=268435456", "env", "--chdir=/", "ifquery")
 #: Address methods that get the address from a server or a router.
 DYNAMIC_METHODS = ("dhcp", "dhcp6", "auto", "ppp")
@@ -47,7 +48,7 @@ class Interface:
     bare: list[str] = field(default_factory=list)
     #: The IP versions that have a dynamic method.
     dynamic: list[int] = field(default_factory=list)
-    #: Its Open vSwitch ports, which ifupdown2's dependency graph lacks.
+    #: The interface's Open vSwitch ports, which ifupdown2's dependency graph lacks.
     ovs_ports: list[str] = field(default_factory=list)
     #: The words of ``bond-slaves``, in the file's order, which ifupdown2's dependency graph lacks too.
     slaves: list[str] = field(default_factory=list)
@@ -60,9 +61,9 @@ class Interface:
     is_vlan_aware: bool = False
     #: The ranges of tags that a VLAN-aware bridge, or one of its ports, lets pass.
     vids: list[list[int]] = field(default_factory=list)
-    #: The tag that such a bridge or port sends untagged; 0 if it is not set.
+    #: The VLAN that a VLAN-aware bridge, or one of its ports, sends untagged; 0 if it is not set.
     pvid: int = 0
-    #: A command in the stanza lets further tags pass.
+    #: Whether an ``up`` or ``post-up`` command runs ``bridge vlan add``, which lets further tags pass.
     has_vlan_script: bool = False
     is_kept_down: bool = False
 
@@ -114,7 +115,7 @@ def scan_sources(text: str) -> list[str]:
 def parse_refusal(log: str) -> str | None:
     """Return the error with which ifupdown2 rejected a file that it had opened.
 
-    The text is empty if the file starts nothing. None means that ifupdown2 did not reject the file.
+    Return "" if the file only has no interface to bring up, and None if ifupdown2 did not reject the file.
     """
     match = re.search(r"processing interfaces file .*error: main exception: ([^\n]*)", log, re.DOTALL)
     if not match:
@@ -131,7 +132,7 @@ def parse_graph(text: str) -> dict[str, list[str]]:
 def parse_stanzas(text: str) -> dict[str, Interface]:
     """Return the interfaces in the output of ``ifquery -o json``.
 
-    :raises ValueError: it is not that output.
+    :raises ValueError: the text has an unexpected format.
     """
     interfaces: dict[str, Interface] = {}
     try:

@@ -1,4 +1,7 @@
-"""Links that fail again and again, from Corosync's log. No burst shows that while they are up."""
+"""Finding the links that fail again and again, in Corosync's log.
+
+Test packets do not reveal such a link while it is up.
+"""
 
 from __future__ import annotations
 
@@ -6,9 +9,10 @@ import re
 
 #: the seconds of the log that are read.
 WINDOW_S = 120
-#: libknet's ``threads_heartbeat.c``.
+#: the log message for a link that goes down (libknet's ``threads_heartbeat.c``).
 _DOWN = r"link: host: (\d+) link: (\d) is down"
-#: what happened before a reload or a start concerns other links (``exec/cfg.c``, ``exec/main.c``).
+#: the log messages for a reload and a start (``exec/cfg.c``, ``exec/main.c``). Failures before them are
+#: ignored, because a link number may then have meant another link.
 _RESET = "Config reload requested|Corosync Cluster Engine .*starting up"
 COMMAND = (
     *("journalctl", "-t", "corosync", f"--since=-{WINDOW_S}s"),

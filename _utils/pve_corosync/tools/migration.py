@@ -13,7 +13,7 @@ from typing import Any
 
 from pve_corosync.tools.storage import is_shared
 
-#: by the kind of guest: its name in the API's paths, and the type of its migration task.
+#: for each kind of guest, ``PATHS`` has its name in the API's paths, and ``TASKS`` its migration's task type.
 PATHS = {"vm": "qemu", "ct": "lxc"}
 TASKS = {"vm": "qmigrate", "ct": "vzmigrate"}
 
@@ -21,7 +21,8 @@ TASKS = {"vm": "qmigrate", "ct": "vzmigrate"}
 SNAPSHOT_TYPES = ("zfspool", "btrfs")
 
 _CLOUD_INIT = re.compile(r"vm-\d+-cloudinit")
-#: a volume whose name has that of its base, and the guest that owns a volume (``parse_volname``).
+#: ``_LINKED_CLONE`` matches a volume whose name includes its base volume. ``_OWNER`` captures the VMID of the
+#: guest that owns a volume. Both follow ``parse_volname``.
 _LINKED_CLONE = re.compile(r"[^:]+:(?:\d+/)?base(?:vol)?-\d+-[^/]+/")
 _OWNER = re.compile(r"[^:]+:(?:(\d+)/[^/]+|(?:vm|subvol)-(\d+)-[^/]+)")
 _ERROR = re.compile(r"(?:ERROR: |(?=can't ))(.+)")
@@ -30,22 +31,25 @@ _MOUNT = re.compile(r"^(rootfs|mp\d+|unused\d+):\s*(\S.*)", re.MULTILINE)
 
 
 def parse_refusal(error: str) -> dict[str, Any] | None:
-    """Return the answer that an error of the call for preconditions amounts to; None if it is no answer."""
+    """Return ``{"lock": name}`` if the API call for a migration's preconditions failed on a guest's lock.
+
+    Return None for any other error.
+    """
     match = _LOCKED.search(error)
     return {"lock": match[1]} if match else None
 
 
 def is_unknown_call(error: str) -> bool:
-    """Return whether an error of ``pvesh`` says that this Proxmox VE does not have the call."""
+    """Return whether an error of ``pvesh`` says that this Proxmox VE does not have the API call."""
     return "handler defined for" in error
 
 
 def list_obstacles(
     vmid: str, answer: dict[str, Any], targets: Collection[str], replicas: Collection[str]
 ) -> list[str]:
-    """Return the locks, devices, disks and storages that keep a running guest from all of the target nodes.
+    """Return the locks, devices, disks and storages that leave a running guest no target node to migrate to.
 
-    :param answer: of ``GET /nodes/NODE/qemu/VMID/migrate``, or of :func:`parse_refusal`.
+    :param answer: The result of ``GET /nodes/NODE/qemu/VMID/migrate``, or of :func:`parse_refusal`.
     :param replicas: the nodes to which the guest is replicated.
     """
     obstacles = list(answer.get("local_resources") or ())
@@ -68,11 +72,13 @@ def list_obstacles(
 def list_container_obstacles(
     vmid: str, config: str, storages: Mapping[str, Mapping[str, str]], targets: Collection[str]
 ) -> list[str]:
-    """Return the locks, mount points and storages that keep a container from any one of the target nodes.
+    """Return the locks, mount points and storages that block a container's migration to at least one target.
 
-    HA stops a container before it tries, and may choose the same node again and again.
+    One such target is enough, because HA stops a container before it tries the migration, and may choose the
+    same node again and again.
 
-    :param config: its file. :param storages: the sections of storage.cfg, ``{"zfspool:tank": options}``.
+    :param config: The text of the container's config file.
+    :param storages: The sections of storage.cfg, such as ``{"zfspool:tank": options}``.
     """
     current, *rest = re.split(r"^\[(.+)\]\s*$", config, flags=re.MULTILINE)
     by_name = {}
@@ -102,9 +108,10 @@ def list_container_obstacles(
 def list_allowed_nodes(
     answer: dict[str, Any], service: str, targets: Collection[str], idle: Collection[str]
 ) -> list[str]:
-    """Return the target nodes that HA's rules allow a guest.
+    """Return the target nodes to which HA's rules allow a guest to move.
 
-    :param idle: services that do not run. The answer names them too, but they bar no node (Usage.pm).
+    :param idle: The HA services that do not run. The API's answer lists them as blocking too, but they do not
+        block any node (Usage.pm).
     """
 
     def is_blocked(node: str) -> bool:
@@ -115,15 +122,15 @@ def list_allowed_nodes(
 
 
 def may_stay(answer: dict[str, Any], allowed: Collection[str], replicas: Collection[str]) -> bool:
-    """Return whether HA has no node for a guest, or may choose one that cannot take it.
+    """Return whether HA may fail to move a guest: no node is allowed, or an allowed node cannot take it.
 
-    :param allowed: from :func:`list_allowed_nodes`. HA chooses among them by their load alone.
+    :param allowed: The result of :func:`list_allowed_nodes`. HA chooses among these nodes by load alone.
     """
     return not allowed or any(_list_missing(answer, node, replicas) for node in allowed)
 
 
 def find_cause(log: Iterable[dict[str, Any]]) -> str:
-    """Return the first error in a task's log; its status is only "migration aborted"."""
+    """Return the first error in a migration's log. The task's status says only "migration aborted"."""
     errors = (_ERROR.search(line["t"]) for line in log)
     return next((match[1] for match in errors if match), "")
 
@@ -153,7 +160,10 @@ def _list_snapshots(answer: dict[str, Any], has_replica: bool) -> list[str]:
 
 
 def _list_foreign_volume(vmid: str, volume: str) -> list[str]:
-    """Return a local volume if it is a linked clone, or belongs to another guest. The API flags neither."""
+    """Return a list with one obstacle if a local volume is a linked clone, or belongs to another guest.
+
+    The API's preconditions report neither case.
+    """
     if _LINKED_CLONE.match(volume):
         return [f"the linked clone {volume}"]
     owner = _OWNER.fullmatch(volume)

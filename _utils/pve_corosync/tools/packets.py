@@ -4,8 +4,9 @@ All nodes run it at the same time, with the link's port as source and destinatio
 reachability in both directions, latency, loss and MTU. ``_modules/pve_probe.py`` has the sockets and the
 clock. A packet consists of the magic, :class:`Packet` and padding.
 
-The burst is paced. TCP, as of a backup, keeps a switch's queue nearly full: single packets pass it, while
-twenty in a row overflow it, and would measure a loss of their own making.
+The *burst* is the series of packets that measures the loss. Its packets are sent with pauses, because TCP
+traffic such as a backup keeps a switch's queue nearly full. Single packets pass that queue, but twenty in a
+row would overflow it, and the test would cause the loss that it measures.
 """
 
 from __future__ import annotations
@@ -23,27 +24,30 @@ ECHO = 2
 DONE = 1
 _HEADER = struct.Struct("!4sBBHI8sQ")
 
-#: the ports above Corosync's, which a link may need at any moment. Commands that run together use different
-#: ones.
+#: the UDP ports for tests. They lie above Corosync's ports, because a link may need those at any moment.
+#: Commands that run at the same time use different ports.
 PORTS = range(5413, 5445)
 PING_EVERY = 0.1
 MTU_EVERY = 0.3
 MTU_ROUNDS = 3
-#: the packets that measure the loss, and how many of them may be under way without a pause between them.
+#: ``BURST`` is the number of packets that measure the loss. Up to ``BATCH`` of them may be in flight without
+#: a pause between them.
 BURST = 100
 BATCH = 2
-#: the pause before each further one: seconds, plus a share of the round trip, which a slow queue prolongs.
+#: the pause before each further packet of the burst is ``PAUSE`` seconds plus ``PAUSE_SHARE`` of the round
+#: trip time. A slow queue prolongs the round trip, and thus the pause.
 PAUSE = 0.0035
 PAUSE_SHARE = 0.04
-#: the burst waits while so many echoes are overdue: a busy peer would send them all in a row.
+#: the burst waits while this many echoes are overdue, because a busy peer would send them all in a row.
 OVERDUE = 4
 #: the maximum seconds that a node listens and probes. The nodes share no clock and start when the master's
 #: call arrives, so this is much longer than the exchange, which ends once all nodes have their results.
 WINDOW = 4.0
-#: the longest round trip that is told from silence; the window has room for several such answers.
+#: the seconds to wait for a peer's first answer; a longer round trip counts as no answer. ``WINDOW`` leaves
+#: time for several answers that are this slow.
 FIRST_ANSWER_S = 3.0
-#: seconds to keep replying and probing after completion, in case the last flag was lost; and on a path that
-#: has lost nothing.
+#: seconds to keep replying and probing after completion, in case the last ``DONE`` flag was lost.
+#: ``BRIEF_LINGER`` applies instead if no packet of the bursts was lost.
 LINGER = 0.15
 BRIEF_LINGER = 0.01
 #: IP packet sizes that are common on real links; the interface's own MTU is tried as well.
@@ -83,16 +87,16 @@ def unpack(data: bytes, mark: bytes) -> Packet | None:
 class Peer:
     """The test results for one peer."""
 
-    arrived: bool = False  #: its packets arrive here
-    answered: bool = False  #: our packets arrive there, and the echoes return
-    mtu: int = 0  #: the largest size that arrived there
+    arrived: bool = False  #: the peer's packets arrive at this node
+    answered: bool = False  #: this node's packets arrive at the peer, and the echoes return
+    mtu: int = 0  #: the largest packet size that has arrived at the peer
     rounds: int = 0  #: the number of MTU probe rounds
-    done: bool = False  #: it has sent ``DONE``
+    done: bool = False  #: the peer has sent the flag ``DONE``
     round_trips: list[float] = field(default_factory=list)  #: round-trip times in microseconds
-    sent: int = 0  #: the packets of the burst
-    returned: int = 0  #: their echoes
-    #: the clocks of those that may still be answered. Packets are answered in order, so one without an echo
-    #: is lost once a later one has its echo, however busy the peer is.
+    sent: int = 0  #: the number of burst packets sent to the peer
+    returned: int = 0  #: the number of burst packets whose echo has returned
+    #: the send times of the burst packets that may still be answered. Packets are answered in order, so a
+    #: packet without an echo is lost once a later packet has its echo, however busy the peer is.
     under_way: list[int] = field(default_factory=list)
     pause_ends: int = 0
 
@@ -101,7 +105,7 @@ class Peer:
         return max(self.returned, self.sent - len(self.under_way))
 
     def settle(self, echo: Packet) -> None:
-        """Note an echo, and that the packets before it are lost."""
+        """Record an echo. Any unanswered packet that was sent before the echoed one now counts as lost."""
         self.under_way = [clock for clock in self.under_way if clock >= echo.clock]
         if echo.counted:
             self.returned += 1
@@ -109,13 +113,16 @@ class Peer:
                 self.under_way.remove(echo.clock)
 
     def get_next_due(self) -> int | None:
-        """Return when the burst goes on; None before the first echo, and after its end."""
+        """Return when the next burst packet is due; None before the first echo, and after the burst."""
         if not self.answered or self.count_settled() >= BURST:
             return None
         return 0 if self.sent < BURST and len(self.under_way) < BATCH else self.pause_ends
 
     def advance_burst(self, now: int) -> bool:
-        """Note that a packet is sent; return whether it counts, or is only a ping that settles others."""
+        """Record that the next packet is being sent, and return whether it is a packet of the burst.
+
+        False means that only a ping may be sent now. Its echo shows which earlier packets are lost.
+        """
         round_trip = int(min(self.round_trips, default=0) * 1000)
         pause = int(PAUSE * 1e9 + PAUSE_SHARE * round_trip)
         if self.sent < BURST and len(self.under_way) < round_trip // pause + OVERDUE:
@@ -124,7 +131,7 @@ class Peer:
             self.pause_ends = now + pause
             return True
         overdue = now - self.under_way[0] - round_trip
-        self.pause_ends = now + max(pause, overdue // 8)  # few pings pile up at a busy peer
+        self.pause_ends = now + max(pause, overdue // 8)  # back off, so that few pings pile up at a busy peer
         return False
 
 
@@ -154,7 +161,7 @@ class Session:
         if now >= self.next_ping:
             self.next_ping = now + int(PING_EVERY * 1e9)
             for name, peer in self.peers.items():
-                if not peer.answered:  # if the largest size passes, no row of smaller ones is needed
+                if not peer.answered:  # if the largest size passes, the smaller sizes need no probes
                     packets.append((name, self._build_probe(now, name, self.mtu_sizes[0])))
                 packets.append((name, self._build_probe(now, name)))
         if now >= self.next_mtu:
@@ -218,7 +225,7 @@ class Session:
         ``in``: its packets arrived here; ``out``: ours arrived there and the answers came back;
         ``latency_us``: median of the round trips, as knet counts latency; ``mtu``: the largest IP packet, not
         fragmented, that arrived there; ``sent`` and ``lost``: the packets of the burst, and those without an
-        echo; ``limit``: the largest size that arrived, if the interface's never did.
+        echo; ``limit``: the largest size that arrived, if no packet of the interface's MTU did.
         """
         return {
             name: {

@@ -1,7 +1,7 @@
-"""Corosync's record of the times for which it stood still (``exec/main.c``, ``exec/stats.c``).
+"""Corosync's record of its pauses, in which its process did not run (``exec/main.c``, ``exec/stats.c``).
 
-It notes a pause when that ends, and only one of more than 0.8 token timeouts. The stats map has the latest
-ones. The log has them too, and can be read while the daemon stands still again.
+Corosync records a pause when the pause ends, and only if it lasted more than 0.8 token timeouts. The stats
+map has the latest pauses. The log has them too, and can be read even while Corosync is paused again.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from pve_corosync.tools.link_log import WINDOW_S
 
 #: the number of pauses in the stats map.
 KEPT = 10
-#: the seconds by which a pause may end after the clock was read. Beyond that, the clock has been set back.
+#: a pause may end up to this many seconds after the caller has read the clock. A pause that ends later is
+#: ignored, because the clock must have been set back since.
 LEAD_S = 5
 LOG_TEXT = "not scheduled"
 LOG_COMMAND = (
@@ -46,7 +47,10 @@ def parse_log(text: str, now: float) -> list[Pause]:
 
 
 def _select_recent(rows: Iterable[tuple[float, float]], now: float) -> list[Pause]:
-    """:param rows: the time at which each pause ended, and its milliseconds."""
+    """Return the pauses that ended within the last ``WINDOW_S`` seconds, the newest first.
+
+    :param rows: For each pause, the time at which it ended and its length in milliseconds.
+    """
     return [
         Pause(ago=round(max(0.0, now - end), 1), seconds=round(ms / 1000, 1))
         for end, ms in sorted(rows, reverse=True)

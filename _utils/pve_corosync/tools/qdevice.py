@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 
 FOLDER = "/etc/corosync/qdevice/net"
-#: a node's certificates. It exists once the package is installed and the device was set up there.
+#: the store of a node's QDevice certificates. It exists once the package is installed and the device was set
+#: up on that node.
 STORE = f"{FOLDER}/nssdb"
 STATUS_COMMAND = ["corosync-qdevice-tool", "-s"]
 

@@ -27,7 +27,8 @@ CEPH_KEYS = ("public_network", "cluster_network", "mon_host")
 MOUNTS = "/mnt/pve/"
 #: the types of storage that are shared without ``shared 1`` (pve-storage, ``@SHARED_STORAGE``).
 SHARED_TYPES = ("iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "zfs", "drbd", "glusterfs", "nvmeof")
-#: the shared types for which a node needs only its network; for others, it needs a mount or a device.
+#: the shared storage types that a node can use with only a network connection. For other types, the node also
+#: needs a mount or a device.
 SELF_CONNECTING_TYPES = ("nfs", "cifs", "rbd", "cephfs", "glusterfs")
 LVM_TYPES = ("lvm", "lvmthin")
 FOLDER_TYPES = ("dir", "btrfs")
@@ -39,7 +40,8 @@ DISK_CONTENT = frozenset(("images", "rootdir", "vm-vol", "ct-vol"))
 DISKLESS_TYPES = ("pbs", "cephfs", "esxi")
 #: seconds that ``pvesm status`` spends on one storage whose server is silent (NFSPlugin.pm).
 SILENT_SERVER_S = 12.0
-#: the longest that it is given for such storages; the master waits 45 s for the exit checklist.
+#: the most seconds to which the timeout of ``pvesm status`` is extended for servers that do not answer. The
+#: master waits 45 s for the exit checklist.
 MAX_STATUS_S = 39.0
 
 #: one entry of a list of servers: ``nas:3260``, ``[fd00::5]:3260``, or ``[v2:10.0.0.1:3300/0`` of Ceph
@@ -51,10 +53,10 @@ class Storage:
     """One section of ``storage.cfg``."""
 
     type: str
-    servers: list[str]  #: addresses or host names; its own, or those of the storage that it lies on
+    servers: list[str]  #: the addresses or host names of its servers, or of its base storage's servers
     path: str
     is_shared: bool
-    is_for_disks: bool  #: of VMs or containers
+    is_for_disks: bool  #: whether it may hold disks of VMs or containers
 
     @property
     def is_on_own_ceph(self) -> bool:
@@ -64,7 +66,7 @@ class Storage:
 class _PoolOptions(TypedDict, total=False):
     mountpoint: str  #: the storage is usable only while this is mounted
     images: str  #: the subfolder of guests' disks, if it is not ``images``
-    has_base: bool  #: of shared LVM: it lies on another storage, which Proxmox VE connects
+    has_base: bool  #: for shared LVM: whether it lies on a base storage, which Proxmox VE connects
 
 
 class Pool(_PoolOptions):
@@ -72,18 +74,18 @@ class Pool(_PoolOptions):
 
     type: str
     place: str  #: a ZFS dataset, ``GROUP`` or ``GROUP/THINPOOL`` of LVM, or a path
-    nodes: list[str] | None  #: those that may use it; None for all, and none if it is disabled
+    nodes: list[str] | None  #: the nodes that may use the storage; None for all, empty if it is disabled
 
 
 class _Receive(TypedDict, total=False):
-    is_receiving: bool  #: ZFS has part of an increment for it
+    is_receiving: bool  #: ZFS holds a partly received incremental stream for the volume
 
 
 class Volume(_Receive):
     """A volume on one node."""
 
     synced: int | None  #: the time of its last replication
-    is_written: bool  #: since then
+    is_written: bool  #: whether the volume was written to since its last replication
 
 
 def parse_storages(text: str, node: str) -> dict[str, Storage]:
@@ -127,7 +129,9 @@ def parse_pools(text: str, shared: bool = False) -> dict[str, Pool]:
 
 
 def locate_snippet(text: str, volume: str) -> str | None:
-    """Return the path of a volume such as ``local:snippets/hook.pl``, if each node has its own.
+    """Return the path of a volume such as ``local:snippets/hook.pl`` on a local storage.
+
+    Return None for a snippet on a shared storage, or if the path is not known.
 
     :param text: the content of ``storage.cfg``.
     """
@@ -158,7 +162,7 @@ def is_shared(properties: Mapping[str, str]) -> bool:
 def extend_status_timeout(timeout: float, storages: Iterable[Storage]) -> float:
     """Return the seconds for ``pvesm status``, which waits for each silent server in turn.
 
-    :param timeout: the seconds that suffice for one such server.
+    :param timeout: The seconds that suffice if only one server does not answer.
     """
     further = max(0, sum(bool(row.servers) for row in storages) - 1)
     return max(timeout, min(timeout + further * SILENT_SERVER_S, MAX_STATUS_S))
@@ -167,7 +171,7 @@ def extend_status_timeout(timeout: float, storages: Iterable[Storage]) -> float:
 def parse_states(text: str) -> dict[str, bool]:
     """Return ``{storage: whether it is active}`` of the enabled storages in the output of ``pvesm status``.
 
-    :raises OutputError: it is not that table.
+    :raises OutputError: the text lacks the header of that command's table.
     """
     if not re.search(r"(?m)^Name +Type +Status ", text):
         raise OutputError("pvesm status", text[:80], "not its table")
@@ -183,7 +187,7 @@ def drop_base(volume: str) -> str:
 def parse_volumes(text: str) -> set[str]:
     """Return the volumes in the output of ``pvesm list``.
 
-    :raises OutputError: it is not that table.
+    :raises OutputError: the text lacks the header of that command's table.
     """
     if not re.search(r"(?m)^Volid +Format ", text):
         raise OutputError("pvesm list", text[:80], "not its table")
@@ -239,7 +243,7 @@ def _read_storages(text: str) -> dict[str, dict[str, str]]:
 
 
 def _parse_servers(text: str) -> list[str]:
-    """Return the hosts in a list of servers, without their ports. Whatever is no host is dropped."""
+    """Return the hosts in a list of servers, without their ports. Other entries are dropped."""
     hosts = []
     for entry in split_list(text):
         if ip.parse(entry):

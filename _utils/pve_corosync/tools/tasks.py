@@ -10,21 +10,23 @@ from dataclasses import dataclass
 
 FOLDER = "/var/log/pve/tasks"
 INDEX = f"{FOLDER}/index"
-#: starts the guests that have ``onboot``, as soon as a node that has booted gets quorum.
+#: the task that starts the guests with ``onboot``, as soon as a node that has booted gets quorum.
 START_ALL = "startall"
-#: copies a volume to another node with the import of a migration (``copy`` in PVE/API2/Storage/Content.pm).
+#: the task that copies a volume to another node. It uses the same ``pvesm import`` as a migration (``copy``
+#: in PVE/API2/Storage/Content.pm).
 COPY_VOLUME = "imgcopy"
-#: moves the disk of a VM to another storage (``move_vm_disk`` in PVE/API2/Qemu.pm).
+#: the task that moves the disk of a VM to another storage (``move_vm_disk`` in PVE/API2/Qemu.pm).
 MOVE_DISK = "qmmove"
-#: these last as long as a console is open, and write nothing. Any other task is work.
+#: the tasks that last as long as a console is open, and write nothing. Any other task counts as "work".
 CONSOLES = ("vncproxy", "vncshell", "spiceproxy", "spiceshell", "termproxy")
 
 _UPID = r"UPID:[^:\s/]+:([0-9A-F]{8}):\w+:([0-9A-F]+):([^:\s/]+):([^:\s/]*):[^:\s/]+:"
 _TITLE = re.compile(f"task ({_UPID})")
 _INDEX_ROW = re.compile(rf"^({_UPID}) ([0-9A-F]{{8}}) ", re.MULTILINE)
-#: from here on the target has the guest (``phase2`` in PVE/QemuMigrate.pm; PVE/LXC/Migrate.pm).
+#: the lines of a migration's log after which the target node has the guest (``phase2`` in PVE/QemuMigrate.pm;
+#: PVE/LXC/Migrate.pm).
 _HANDOVER = re.compile(r"migration (?:status: )?completed|average migration speed|start final cleanup")
-#: how Proxmox VE's programs fail while pve-cluster restarts (PVE/Cluster.pm, PVE/AbstractConfig.pm).
+#: the errors of Proxmox VE's programs while pve-cluster restarts (PVE/Cluster.pm, PVE/AbstractConfig.pm).
 _NO_ETC_PVE = re.compile(r"no quorum|ipcc_send_rec|Configuration file '\S+' does not exist")
 
 
@@ -40,7 +42,10 @@ class Task:
 
 
 def identify_worker(pid: int, title: str) -> Task | None:
-    """Return the task whose worker a process is. The worker's forks keep its title."""
+    """Return the task of a worker process, from its title; None for any other process.
+
+    The worker's forks keep its title, so the PID in the title must be the process's own.
+    """
     match = _TITLE.match(title)
     if not match or int(match[2], 16) != pid:
         return None
@@ -48,7 +53,7 @@ def identify_worker(pid: int, title: str) -> Task | None:
 
 
 def read_node_and_type(upid: str) -> tuple[str, str]:
-    """Return these fields of a task's id; both are "" for any other text."""
+    """Return the node and the task type in a UPID; both are "" if the text is not a UPID."""
     fields = upid.split(":")
     return (fields[1], fields[5]) if len(fields) > 5 else ("", "")
 

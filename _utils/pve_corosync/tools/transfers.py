@@ -11,28 +11,29 @@ from typing import Literal, TypedDict
 
 from pve_corosync.tools import tasks
 
-#: ``receive`` is a ``pvesm import``: of a replication job, or of a migration if it has no job.
+#: the kinds of transfer. ``receive`` is a ``pvesm import``: for a replication job, or else for a migration.
 Kind = Literal["send", "receive", "migration", "backup"]
 
 _TASK_KINDS: dict[str, Kind] = {"qmigrate": "migration", "vzmigrate": "migration", "vzdump": "backup"}
-#: a remote migration reads from ``unix://``, and a restore from a file.
+#: matches a ``pvesm import`` from standard input or TCP. That excludes a remote migration, which reads from
+#: ``unix://``, and a restore, which reads from a file.
 _IMPORT = r"(?:\S+ (?:-\S+ )*)?(?:\S*/)?pvesm import (?P<volume>\S+) \S+ (?:-|tcp://\S+) -with-snapshots [01]"
 _OF_JOB = re.compile(_IMPORT + r" -snapshot __replicate_(?P<job>(?P<guest>[0-9]+)-[0-9]+)_[0-9]+__")
 _OF_MIGRATION = re.compile(
     _IMPORT + r"(?: -snapshot __migration__(?: -delete-snapshot \S+)?)? -allow-rename [01]"
 )
-#: as in ``tank:vm-100-disk-0``, ``local:100/vm-100-disk-0.raw`` and ``local:100/data.raw``.
+#: captures the VMID in ``tank:vm-100-disk-0``, ``local:100/vm-100-disk-0.raw`` or ``local:100/data.raw``.
 _OWNER = re.compile(r"[:/](?:vm|subvol|base|basevol)-([0-9]+)-[^/]+$|[:/]([0-9]+)/[^/]+$")
 
 
 class Transfer(TypedDict):
-    """A process that moves a guest's data. What does not apply to its kind is empty."""
+    """A process that moves a guest's data. Fields that do not apply to its kind are empty."""
 
     kind: Kind
     pid: int
     guest: str  #: the VMID; a backup of several guests has none
     job: str  #: the replication job, such as ``100-0``
-    volume: str  #: the one that is received
+    volume: str  #: the volume that is being received
     task: str  #: the UPID of a migration or a backup
 
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pve_corosync.texts import split_lines
 from pve_corosync.tools.storage import Pool
 
-#: names alone are quick to list; any other property makes ZFS open each snapshot.
+#: lists only the snapshots' names, which is quick. Any other property makes ZFS open each snapshot.
 LIST_SNAPSHOTS = ["zfs", "list", "-H", "-t", "snapshot", "-o", "name"]
 LIST_PROPERTIES = ["zfs", "list", "-H", "-p", "-o", "name,written,inconsistent,clones"]
 
@@ -22,9 +22,9 @@ LIST_PROPERTIES = ["zfs", "list", "-H", "-p", "-o", "name,written,inconsistent,c
 class Dataset:
     """The state of a volume or a file system."""
 
-    is_written: bool = False  #: since its last replication
+    is_written: bool = False  #: whether the dataset was written to since its last replication
     is_inconsistent: bool = False
-    is_receiving: bool = False  #: an increment
+    is_receiving: bool = False  #: whether ZFS holds a partly received incremental stream for the dataset
 
 
 def parse_sync_times(snapshots: str, pools: Mapping[str, Pool]) -> dict[str, int]:
@@ -55,7 +55,7 @@ def list_later_snapshots(snapshots: str) -> list[str]:
 
 
 def list_base_snapshots(snapshots: str) -> list[str]:
-    """Return the snapshots on which a replication may build: its own, and the newest of each dataset."""
+    """Return the possible bases of a replication: all replication snapshots, and each dataset's newest."""
     names = split_lines(snapshots)
     newest = {name.partition("@")[0]: name for name in names}
     return [*(name for name in names if "@__replicate_" in name), *newest.values()]
@@ -64,7 +64,8 @@ def list_base_snapshots(snapshots: str) -> list[str]:
 def parse_datasets(properties: str, snapshots: str, parent: str) -> dict[str, Dataset] | None:
     """Return the children of a dataset by name; None if it does not exist.
 
-    ``written`` counts from the previous snapshot, so a child's later snapshots count for the child.
+    The property ``written`` counts only from the previous snapshot. So a child also counts as written to if
+    any of its snapshots since the last replication has written data.
 
     :param properties: the output of :data:`LIST_PROPERTIES`, for datasets and some of their snapshots.
     :param snapshots: the output of :data:`LIST_SNAPSHOTS`.
