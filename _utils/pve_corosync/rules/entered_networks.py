@@ -1,4 +1,7 @@
-"""The networks that gain a role in a change, and the rule that none of them is down."""
+"""The rule that a change must not start to rely on a network that is down.
+
+A change *enters* a network if it gives the network a new role, such as the node names or the preferred link.
+"""
 
 from __future__ import annotations
 
@@ -20,22 +23,23 @@ from pve_corosync.tools import datacenter
 
 
 class Role(enum.Enum):
-    """What a network gains; the values are the variants of the message."""
+    """The role that a change gives to a network. Each value is a variant of the message ``primary-dead``."""
 
-    REGAINED = "avoided"  #: whatever a failover has taken from it
+    REGAINED = "avoided"  #: the network gets back a role that a failover has taken from it
     NAMES = ""
     PREFERRED = "preferred"
 
 
 def find_entered(view: NetworkView) -> dict[str, Role]:
-    """Return the networks on which the layout relies for something that does not use them now."""
+    """Return ``{network: role}`` of the networks that the target layout gives a role which they lack now."""
     layout = view.cluster.layout
     entered = {}
     preferred = layout.links[rank_links({number: link.options for number, link in layout.links.items()})[0]]
     is_linked = bool(view.linked.get(preferred.network))  # a run tests a new link before it adds it
     if is_linked and not preferred.optional and not _is_preferred(view, preferred.network):
         entered[preferred.network] = Role.PREFERRED
-    # a ring may leave a dead network at once; the guard on the nodes keeps the names from following
+    # A layout may remove the link from its primary network even while that network is down. The nodes' own
+    # check (``move_guard``) then keeps the names from moving there.
     has_link = any(link.network == layout.primary for link in layout.links.values())
     is_losing_link = bool(view.linked.get(layout.primary)) and not has_link
     if not view.usage[layout.primary].names and not is_losing_link:
@@ -44,7 +48,10 @@ def find_entered(view: NetworkView) -> dict[str, Role]:
 
 
 def check_entered_networks(cluster: Cluster) -> Iterator[Finding]:
-    """A planned move gives no role to a network that is down. ``rules.networks`` judges an unstable one."""
+    """Check that a planned change gives no new role to a network that is down.
+
+    ``rules.networks`` has the check for a network that is unstable.
+    """
     if cluster.is_rolling_back or not all(node.quorate for node in cluster.members.values()):
         return
     view = view_networks(cluster)
@@ -65,7 +72,11 @@ def check_entered_networks(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _find_restored_line(cluster: Cluster, network: str) -> dict[str, Any]:
-    """Return a replaced line's ``subnet`` and possible ``keys``, if only datacenter.cfg needs a network."""
+    """Describe the line of datacenter.cfg that a failback would point at a network again.
+
+    ``subnet`` is the value that the failover has replaced, and ``keys`` are the settings that may have had
+    it. The result is empty if there is no such line, or if the layout has links or names on the network.
+    """
     layout = cluster.layout
     if network in layout.used_networks:
         return {}
@@ -81,13 +92,19 @@ def _find_restored_line(cluster: Cluster, network: str) -> dict[str, Any]:
 
 
 def has_begun(goal: Links, maps: Iterable[Links]) -> bool:
-    """Return whether link maps are on the way to a goal: its networks on numbers that it does not use."""
+    """Return whether a change to the links ``goal`` is partly done in any of the link maps ``maps``.
+
+    The sign is a link that is on one of the goal's networks, but has a number that the goal does not use.
+    """
     networks = address_sets(goal)
     return any(number not in goal and sig.addresses in networks for number, sig in links_in(maps))
 
 
 def list_sources(view: NetworkView) -> list[str]:
-    """Return the networks whose names, migration or replication the layout has on its primary network."""
+    """Return the current networks of the traffic that the target layout puts on its primary network.
+
+    These are the networks of the node names, and the abandoned networks that have migration or replication.
+    """
     abandoned = set(view.cluster.layout.abandoned_addresses)
     return [
         name
@@ -97,7 +114,7 @@ def list_sources(view: NetworkView) -> list[str]:
 
 
 def _is_preferred(view: NetworkView, network: str) -> bool:
-    """Return whether some daemon sends on a network whenever that is up."""
+    """Return whether Corosync on any node would send on a network if all its links were up."""
     for name, node in view.cluster.members.items():
         for number in traffic.choose_links(node, [*node.running]):
             if node.running[number].get(name) == view.usage[network].addresses.get(name):
@@ -106,23 +123,27 @@ def _is_preferred(view: NetworkView, network: str) -> bool:
 
 
 def _is_planned_move(view: NetworkView, role: Role) -> bool:
-    """Return whether the layout is neither reached nor begun, and ends no outage."""
+    """Return whether the move to the target layout is a planned change that has not started yet.
+
+    It is not if the layout is already active or partly applied, or if the move ends an outage.
+    """
     cluster, topology = view.cluster, view.topology
     layout = cluster.layout
     if view.is_outage or any(name in view.down for name in list_sources(view) if name != layout.primary):
         return False
     if topology.apart(topology.goal) or has_begun(topology.goal, topology.current.values()):
-        return False  # the planner refuses the first, and resumes the second
+        return False  # the planner refuses links that would separate nodes, and resumes a half-done change
     if role is Role.PREFERRED and layout.name == layout.home:
-        return True  # a record of that layout is older than the edit of its priorities
+        return True  # even if this layout is recorded as reached: its priorities were edited since then
     record = cluster.find_newest_note(layout.cluster_name)
     return bool(record and record.layout != layout.name) or not is_active(cluster, layout)
 
 
 def _list_cut_skipped(view: NetworkView, network: str) -> list[Pair]:
-    """Return the pairs with a skipped member between which a failback would put the names on a dead network.
+    """Return the pairs of a running node and a skipped member between which a network is down.
 
-    In other runs, a link may be down only because that member has not received it.
+    The list is empty unless a failback would move the node names to that network. In other runs, a link may
+    be down only because the skipped member does not have the link in its configuration yet.
     """
     cluster = view.cluster
     record = cluster.find_newest_note(cluster.layout.cluster_name)

@@ -22,14 +22,14 @@ from pve_corosync.rules.conf_copies import in_file
 from pve_corosync.texts import parse_integer
 
 ENDS_QUORUM = "ends-quorum"
-#: the edits of a local file that a rebuild handles itself.
+#: the settings whose manual edit in a local corosync.conf a rebuild handles itself.
 DROPPED_BY_JOIN = ("expected_votes", "nodelist")
 
 
 def check_plan(view: Topology, text: str) -> Finding | None:
-    """Return the error on a plan that leaves no partition with quorum, where there is one now.
+    """Return an error if some partition has quorum now, and none would have it after a plan.
 
-    :param text: the last file that the plan loads.
+    :param text: The text of the last corosync.conf that the plan loads.
     """
     cluster = view.cluster
     if cluster.is_rolling_back:
@@ -43,7 +43,7 @@ def check_plan(view: Topology, text: str) -> Finding | None:
 
 
 def check_pmxcfs_restart(cluster: Cluster, nodes: Collection[str], force: Collection[str]) -> list[Finding]:
-    """Return the error on restarting pve-cluster on some nodes, if that ends the quorum.
+    """Return an error if restarting pve-cluster on the given nodes would end the quorum.
 
     At its start, pmxcfs replaces a local file that differs and is not newer, and has Corosync reload it
     (pve-cluster, dcdb.c: dcdb_sync_corosync_conf).
@@ -60,12 +60,15 @@ def check_pmxcfs_restart(cluster: Cluster, nodes: Collection[str], force: Collec
 
 
 def is_loss_accepted(force: Collection[str]) -> bool:
-    """Return whether the operator has accepted an end without quorum."""
+    """Return whether the operator has accepted with ``force=`` that the run leaves no quorum."""
     return ENDS_QUORUM in force or "skip-no-quorum" in force
 
 
 def check_join(cluster: Cluster, joining: str) -> Finding | None:
-    """Return the error on a join whose reload ends the quorum, and whose vote may not bring it back."""
+    """Return an error if a node's join would end a quorum that was restored by hand.
+
+    The join makes Corosync reload. There is no error if the joining node's vote can restore the quorum.
+    """
     if not (forced := find_forced_quorum(cluster)):
         return None
     file = cluster.view
@@ -73,7 +76,7 @@ def check_join(cluster: Cluster, joining: str) -> Finding | None:
         file = replace(file, nodes=[*file.nodes, {"name": joining, "votes": 1}])
     nodes = forced["data"]["nodes"]
     away = [name for name in forced["data"]["away"] if name != joining]
-    # a network that parts the running nodes is unlikely to connect the new one
+    # A network that separates the running nodes is unlikely to connect the joining node.
     is_split = any(cluster.node(name).runs for name in away)
     if not away or (not is_split and _has_quorum(cluster, file, [*nodes, joining])):
         return None
@@ -82,10 +85,10 @@ def check_join(cluster: Cluster, joining: str) -> Finding | None:
 
 
 def find_forced_quorum(cluster: Cluster, file: View | None = None, starts: bool = False) -> Finding | None:
-    """Return the error on loading a file, if no present membership keeps its quorum with that file.
+    """Return an error if no partition that has quorum now would keep it after loading a corosync.conf.
 
-    :param file: by default the one that a run starts from.
-    :param starts: Corosync loads it by a restart.
+    :param file: The corosync.conf to load. The default is the file that a run starts from.
+    :param starts: Whether Corosync loads the file by a restart, instead of a reload.
     """
     file = file or cluster.view
     quorate = [node for node in cluster.members.values() if node.quorate and node.members]
@@ -113,7 +116,7 @@ def find_forced_quorum(cluster: Cluster, file: View | None = None, starts: bool 
 
 
 def _has_quorum(cluster: Cluster, file: View, group: Collection[str], starts: bool = False) -> bool:
-    """Return whether nodes that all see each other have quorum by a file."""
+    """Return whether a group of nodes that all see each other would have quorum with a corosync.conf."""
     votes = sum(row["votes"] for row in file.nodes if row["name"] in group)
     if file.qdevice:
         votes += device_votes.predict(cluster, group)
@@ -132,7 +135,10 @@ def _count_expected(file: View) -> int:
 
 
 def _name_setting(node: Node, file: View) -> str:
-    """Return the setting by which a node's daemon needs fewer votes than with a file; "" if none does."""
+    """Return the setting that lets a node's running Corosync have quorum more easily than ``file`` would.
+
+    Return "" if there is no such setting.
+    """
     votes = {int(nodeid): count for nodeid, count in (node.quorum.get("votes") or {}).items()}
     expected = node.quorum.get("expected")
     if "2Node" in (node.quorum.get("flags") or ()):

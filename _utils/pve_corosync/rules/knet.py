@@ -1,4 +1,4 @@
-"""The rule about links that are slow to return."""
+"""The rule about links that reconnect slowly after a failure, because they have a high pong count."""
 
 from __future__ import annotations
 
@@ -16,7 +16,11 @@ from pve_corosync.pillar import lossy_links
 
 
 def check_slow_links(cluster: Cluster) -> Iterator[Finding]:
-    """No link is still counting pongs, has been left for its loss, or is the last one and slow to return."""
+    """Report the links that Corosync cannot use now, or would get back only slowly.
+
+    These are a link that Corosync avoids because it loses packets, a link that is still counting pongs before
+    it reconnects, and a link with a high pong count that is the last usable link between two nodes.
+    """
     if not (quality.has_losses(cluster) or any(node.slow_links for node in cluster.members.values())):
         return
     view = reach.view_networks(cluster)

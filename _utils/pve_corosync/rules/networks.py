@@ -23,9 +23,11 @@ CODE = "network-unstable"
 
 
 def check_stability(cluster: Cluster) -> Iterator[Finding]:
-    """A cluster that works does not move onto an unstable network, and no majority gives up its writes.
+    """Report each unstable network: as an error if the change would do harm, and otherwise as a warning.
 
-    No two nodes lose their last sound link, even if writes stall already. Any other instability is a warning.
+    A change does harm if it moves a working cluster onto the unstable network, or would stall the writes of a
+    majority that can write now. It also does harm if it removes the last stable link between two nodes, even
+    if writes stall already. High latency alone is an error only in a planned change.
     """
     if not quality.has_losses(cluster):
         return
@@ -57,13 +59,19 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _is_planned(view: reach.NetworkView, network: str) -> bool:
-    """Return whether a move onto a network is neither a rescue, nor the rest of one, nor a rollback."""
+    """Return whether a move onto a network is a planned change.
+
+    A failover in an outage is not planned. Neither are the remaining phases of that failover, or a rollback.
+    """
     has_fled = _carries_traffic(view, network) and any(name in view.slow for name in list_sources(view))
     return not (view.is_outage or has_fled or view.cluster.is_rolling_back)
 
 
 def put_load_first(view: reach.NetworkView, item: Finding) -> Finding:
-    """Return a finding on a bad network, whose remedy begins with load if that may be the cause."""
+    """Return a finding about a faulty network, with the advice to reduce the load put first in its remedy.
+
+    The finding is returned unchanged if bulk traffic cannot explain the fault.
+    """
     network = item["data"]["network"]
     if cures := list_cures(view.list_bulk_users(network)):
         return item | {"remedy": format_message("load/first", network=network, cures=cures, **item)}
@@ -75,13 +83,13 @@ def list_cures(bulk_users: Collection[str]) -> list[str]:
 
 
 def describe_repair(view: reach.NetworkView, networks: Collection[str]) -> str:
-    """Return what ends the faults of some networks, as part of a sentence."""
+    """Return the remedy for faulty networks as a phrase, such as "reduce the load on lan, or repair lan"."""
     loaded = [name for name in networks if name in view.unstable and view.list_bulk_users(name)]
     return format_message("load/or-repair" if loaded else "load/repair", loaded=loaded, networks=networks)
 
 
 def check_measurements(cluster: Cluster) -> Iterator[Finding]:
-    """The loss of each network that is up could be measured."""
+    """Report the networks that are not down, but whose packet loss a filter has kept from being measured."""
     if not any(node.filtered for node in cluster.answered.values()):
         return
     view = reach.view_networks(cluster)
@@ -98,7 +106,11 @@ def check_measurements(cluster: Cluster) -> Iterator[Finding]:
 
 
 def list_unproven_links(cluster: Cluster) -> list[tuple[Pair, int]]:
-    """Return the links that a planned move would use before they have counted their pongs, untested."""
+    """Return ``(pair, link number)`` of the links that a planned change would use without proof of stability.
+
+    Such a link is still counting pongs, and no test packets have measured its path. The change would remove
+    the link's strict ping settings, and prefer the link.
+    """
     if cluster.is_rolling_back or not any(node.slow_links for node in cluster.members.values()):
         return []
     view = reach.view_networks(cluster)
@@ -118,7 +130,7 @@ def list_unproven_links(cluster: Cluster) -> list[tuple[Pair, int]]:
 
 
 def check_skipped_members(cluster: Cluster) -> Iterator[Finding]:
-    """No step gets through while a skipped node stays a member over an unstable link."""
+    """Report skipped nodes that remain Corosync members over an unstable link. They would stall each step."""
     if not cluster.skip or not quality.has_losses(cluster):
         return
     view = reach.view_networks(cluster)
@@ -128,9 +140,10 @@ def check_skipped_members(cluster: Cluster) -> Iterator[Finding]:
 
 
 def describe_instability(view: reach.NetworkView, network: str, absent: Collection[Pair] = ()) -> str:
-    """Describe an unstable network, with its figure and the place.
+    """Describe an unstable network: the measured fault, and the node or the pairs of nodes that it affects.
 
-    :param absent: its unstable paths to members that do not answer, or are skipped.
+    :param absent: Further pairs between which the network is unstable. Each has a member that does not
+        answer, or is skipped.
     """
     pairs = [*view.unstable.get(network, ()), *absent]
     common = set(pairs[0]).intersection(*pairs)
@@ -152,25 +165,36 @@ def describe_instability(view: reach.NetworkView, network: str, absent: Collecti
 
 
 def _would_stall_writes(view: reach.NetworkView, network: str, pairs: list[Pair]) -> bool:
-    """Return whether a majority can write now, and Corosync would send on a network between some pairs."""
+    """Return whether the target layout would stall the writes of a majority that can write now.
+
+    That happens if Corosync would send on the unstable network between any of the pairs.
+    """
     topology = view.topology
 
     def keeps_quorum(group: list[str]) -> bool:
-        """Count the votes too: a node that was just cut off reports its quorum for some seconds more."""
+        """Return whether all nodes of a partition report quorum, and have a majority of the votes.
+
+        The votes are counted because a node that was just cut off still reports quorum for some seconds.
+        """
         nodes = [topology.members[name] for name in group]
         device_votes = min(node.quorum.get("qdevice_votes") or 0 for node in nodes)
         return all(node.quorate for node in nodes) and topology.has_majority(group, device_votes)
 
     can_write = not quality.is_quorum_disturbed(view.cluster) and any(map(keeps_quorum, topology.partitions))
     on_network = {number for number, link in view.cluster.links.items() if link.network == network}
-    if _carries_traffic(view, network):  # and does no harm, as it drops only jumbo frames
+    if _carries_traffic(view, network):
+        # Corosync already sends on the network. If writes work anyway, the network drops only jumbo frames,
+        # and its connected links do no harm.
         pairs = [pair for pair in pairs if not view.linked[network].get(pair)]
     is_preferred = any(topology.find_preferred_link(pair) in on_network for pair in pairs)
     return can_write and (is_preferred or _would_readmit(view, network))
 
 
 def _would_readmit(view: reach.NetworkView, network: str) -> bool:
-    """Return whether the layout prefers a lossy link that is down, and has no timers that keep it out."""
+    """Return whether Corosync would switch back to a lossy link on a network, with the target layout.
+
+    That happens if the layout prefers such a link that is down now, and no strict ping settings keep it down.
+    """
     cluster = view.cluster
     if all(map(traffic.sends_on_all_links, cluster.members.values())):
         return False
@@ -187,21 +211,27 @@ def _would_readmit(view: reach.NetworkView, network: str) -> bool:
 
 
 def _is_kept_out(view: reach.NetworkView, number: int) -> bool:
-    """Return whether the layout has timers that keep a link down. One that it adds connects before them."""
+    """Return whether the strict ping settings of the target layout would keep a lossy link down.
+
+    They do so only for a link that already runs. A new link connects before it gets these settings.
+    """
     topology = view.topology
     is_kept = all(topology.current[name].get(number) == topology.goal[number] for name in topology.running)
     return is_kept and is_slow_to_return(goal_links(view.cluster.layout)[number][1])
 
 
 def _loses_timers(view: reach.NetworkView, number: int) -> bool:
-    """Return whether a link is slow to return now, and not so in the layout."""
+    """Return whether the target layout would remove the strict ping settings that a link has now."""
     topology = view.topology
     is_slow = any(number in topology.members[name].slow_links for name in topology.running)
     return is_slow and not is_slow_to_return(goal_links(view.cluster.layout)[number][1])
 
 
 def _would_spoil_traffic(view: reach.NetworkView, network: str) -> bool:
-    """Return whether names or data traffic of two nodes with quorum would leave a sound path for this one."""
+    """Return whether names, migration or replication would move from a stable network to this unstable one.
+
+    Only the traffic between nodes that have quorum counts.
+    """
     layout = view.cluster.layout
     if network in view.tolerated:
         return False
@@ -210,7 +240,8 @@ def _would_spoil_traffic(view: reach.NetworkView, network: str) -> bool:
         is_restored = layout.name == layout.home and network in list_replaced_networks(view.cluster)
         carriers = [name for name, usage in view.usage.items() if usage.migration or usage.replication]
         for pair in pairs if is_restored else ():
-            # the names move first, and the data follows them until its own network is restored
+            # The names move first. Migration and replication use the names' network until their own network
+            # is restored in datacenter.cfg.
             if view.is_up(layout.primary, pair) or all(view.is_up(name, pair) for name in carriers):
                 return True
         return False
@@ -225,7 +256,10 @@ def _carries_traffic(view: reach.NetworkView, network: str) -> bool:
 
 
 def _stays_bypassed(view: reach.NetworkView, network: str) -> bool:
-    """Return whether Corosync does without a lossy network, and the layout keeps the links that let it."""
+    """Return whether Corosync avoids a lossy network now, and would still do so with the target layout.
+
+    For that, the layout must keep the network's links and their strict ping settings.
+    """
     if network not in view.bypassed:
         return False
     topology = view.topology
@@ -237,7 +271,10 @@ def _stays_bypassed(view: reach.NetworkView, network: str) -> bool:
 
 
 def _drops_last_sound_link(view: reach.NetworkView, network: str) -> bool:
-    """Return whether two nodes have a sound link now, and the layout has none better than this network."""
+    """Return whether the target layout would remove the last stable link between two nodes.
+
+    The layout then has a link on this unstable network, and its other links are unstable or down too.
+    """
     wanted = {link.network for link in view.cluster.links.values()}
     bad = (reach.NetworkState.UNSTABLE, reach.NetworkState.DOWN)
     return network in wanted and any(
@@ -248,7 +285,7 @@ def _drops_last_sound_link(view: reach.NetworkView, network: str) -> bool:
 
 
 def _is_entered(view: reach.NetworkView, network: str) -> bool:
-    """Return whether the layout relies on a network for something that does not use it now."""
+    """Return whether the target layout gives a network a new role, such as the names or a required link."""
     layout = view.cluster.layout
     usage = view.usage[network]
     if network in find_entered(view):

@@ -27,9 +27,9 @@ from pve_corosync.rules import nodes, totem
 from pve_corosync.rules.conf_copies import in_file
 from pve_corosync.tools import system
 
-#: the reason for facts that were not reported.
+#: the ``reason`` of a :class:`StartReason` if the node has not reported the facts that the check needs.
 UNREAD = "unread"
-#: the reason for an address that a reboot would lose.
+#: the ``reason`` of a :class:`StartReason` if a reboot would lose an address.
 ADDRESS = "address"
 #: the causes of a lost address that have their own message.
 CAUSES = ("card", "no-port", "no-slave", "down", "vids", "tag", "prefix", "refused")
@@ -37,7 +37,7 @@ CAUSES = ("card", "no-port", "no-slave", "down", "vids", "tag", "prefix", "refus
 AUTHKEY_CODES = ("authkey-missing", "authkey-differs")
 #: finding codes for names that do not resolve to a usable address.
 UNRESOLVED_CODES = ("name-unknown", "name-loopback")
-#: the units whose package has another name.
+#: ``{systemd unit: Debian package}`` of the units that are not named like their package.
 PACKAGES = {"networking": "ifupdown2"}
 
 
@@ -45,8 +45,8 @@ PACKAGES = {"networking": "ifupdown2"}
 class StartReason:
     """A reason why a node would not rejoin after a reboot."""
 
-    reason: str  #: for programs: a keyword or a finding code
-    text: str  #: for people
+    reason: str  #: the reason for programs: a keyword or a finding code
+    text: str  #: the reason as text for the operator
     key: str = ""  #: the corosync.conf key to change
     remedy: str = ""  #: set if applying the layout does not fix it
     known: bool = True  #: False if the facts to decide it were not reported
@@ -77,7 +77,7 @@ def check_next_start(cluster: Cluster) -> Iterator[Finding]:
     severity = "error" if cluster.strategy == "restart" else None
     for reason, names in affected.items():
         data: dict[str, Any] = {"nodes": names, "reason": reason.reason, "why": reason.text}
-        if reason in wanted:  # the run does not change it
+        if reason in wanted:  # the file that the run writes has the same fault
             yield found("next-start", "stays", severity=severity, words=values, **data, key=reason.key)
         elif reason.remedy:
             yield found("next-start", "reboot", remedy=reason.remedy, words=values, **data, key="")
@@ -124,7 +124,7 @@ def _collect_rule_reasons(cluster: Cluster) -> Iterator[tuple[str, StartReason]]
     """Yield ``(node, reason)`` for a missing or different authkey, or a node name that does not resolve."""
     for item in (*totem.keys(cluster), *nodes.names(cluster)):
         reason = StartReason(item["code"], item["text"], remedy=item["remedy"], reported=True)
-        # a warning means that the node resolved its own name
+        # These findings are warnings only if the name that does not resolve is the node's own.
         is_own_name = item["code"] in UNRESOLVED_CODES and item["severity"] == "warning"
         if is_own_name or item["code"] == "authkey-missing":
             yield item["data"]["node"], reason

@@ -1,10 +1,11 @@
-"""``knet_mtu``: the size that a run may give Corosync's packets now, and the findings on it. Pure.
+"""Which ``knet_mtu`` (Corosync's packet size) a run may set now, and the findings about that size. Pure.
 
-With a fixed size, knet discovers none. It then loses every full packet on a narrower path, and never again
-uses a link whose last discovery has failed (kronosnet 1.31, ``libknet/threads_pmtud.c``).
+With a fixed size, knet does no path MTU discovery. It then loses every full packet on a path with a smaller
+MTU, and never again uses a link whose last discovery has failed (kronosnet 1.31,
+``libknet/threads_pmtud.c``).
 
-A planned change to the pillar's layout is refused for a wrong size. A *rescue* is a failover, or any run in
-an outage: it goes on with a size that works.
+A planned change to the pillar's layout is refused if the size is wrong. A *rescue*, which is a failover or
+any run in an outage, is not refused: it continues with a size that works.
 """
 
 from __future__ import annotations
@@ -25,9 +26,9 @@ from pve_corosync.texts import parse_integer
 PATH = f"totem.{KNET_MTU}"
 #: the first Corosync that reads ``totem.knet_mtu``; an older one ignores it (corosync 91348f86).
 MTU_VERSION = (3, 1, 7)
-#: the most bytes that a packet has beyond the ``mtu`` of knet's statistics, with any cipher and IPv6.
+#: the most bytes by which a packet exceeds the ``mtu`` in knet's statistics, with any cipher and IPv6.
 MAX_OVERHEAD = 180
-#: knet reports less than this until its discovery has ended.
+#: knet reports a smaller ``mtu`` than this until its path MTU discovery has ended.
 DISCOVERED_MTU = 576
 
 
@@ -42,7 +43,10 @@ def is_raising(old: str | None, new: str | None) -> bool:
 
 
 class PacketSize:
-    """The sizes on the way to a layout. A size of 0 stands for knet's own discovery."""
+    """The running ``knet_mtu``, the one that a layout wants, and the one that a run may set now.
+
+    A size of 0 means that no size is fixed, so that knet discovers the path MTU itself.
+    """
 
     def __init__(self, cluster: Cluster, layout: Layout) -> None:
         self.cluster = cluster
@@ -52,7 +56,7 @@ class PacketSize:
         self.is_failover = layout.home not in ("", layout.name)
 
     def choose(self) -> int:
-        """Return the size that a run leads to."""
+        """Return the ``knet_mtu`` that a run to the layout sets now. It may differ from the wanted size."""
         size = self.running if self._must_stay() else self.wanted
         if not size or not self.is_rescue():
             return size
@@ -60,12 +64,12 @@ class PacketSize:
         for link in self._list_needed():
             if self.is_added(link):
                 size = min(size, self.measure_limit(link) or untested)
-            elif self.is_failover:  # it may have run as an optional link, which need not pass the size
+            elif self.is_failover:  # the link may have been optional so far, and too narrow for the size
                 size = min(size, self.measure_limit(link) or size)
         return size
 
     def fit_layout(self) -> Layout:
-        """Return the layout with the result of :meth:`choose`."""
+        """Return the layout with its ``knet_mtu`` replaced by the result of :meth:`choose`."""
         size = self.choose()
         if size == self.wanted:
             return self.layout
@@ -73,7 +77,7 @@ class PacketSize:
         return replace(self.layout, totem=self.layout.totem | {KNET_MTU: value})
 
     def is_excused(self) -> bool:
-        """Return whether there is a reason why another size runs than the layout's."""
+        """Return whether the running size may differ from the layout's size without failing a check."""
         if 0 < self.running < self.wanted:
             is_largest = self.running in map(self.measure_limit, self._list_needed())
             if self.is_failover or is_largest:
@@ -84,14 +88,17 @@ class PacketSize:
         return self.is_failover or reach.view_networks(self.cluster).is_outage
 
     def is_spare(self, link: Link) -> bool:
-        """Return whether the layout works without a link."""
+        """Return whether the layout would also work without this link."""
         return link.kept or not self.layout.relies_on(link)
 
     def is_added(self, link: Link) -> bool:
         return not self.cluster.base or link.addresses not in self.cluster.base.links.values()
 
     def list_endangered_links(self) -> list[int]:
-        """Return the links that a first fixed size could keep out of use: they stay, and are down."""
+        """Return the links that knet might never use again if a reload fixed the size for the first time.
+
+        These are the running links that the layout keeps, and that are down now.
+        """
         if self.running or self.cluster.strategy == "restart":
             return []
         return [
@@ -112,7 +119,7 @@ class PacketSize:
         return min(limits, default=None)
 
     def _must_stay(self) -> bool:
-        """Return whether the running size must not give way to the wanted one yet."""
+        """Return whether the running size must be kept for now, although the layout wants a larger size."""
         if self.wanted <= self.running:
             return False
         if any(link.is_backup for link in self.layout.links.values()) or self.list_endangered_links():
@@ -121,7 +128,7 @@ class PacketSize:
             return False
         for link in self._list_needed():
             limit = self.measure_limit(link)
-            if limit is None and not self.is_added(link):  # an earlier run may have lowered it for this link
+            if limit is None and not self.is_added(link):  # the size may have been lowered for this link
                 limit = self.running
             if limit and limit < self.wanted:
                 return True
@@ -139,7 +146,7 @@ class PacketSize:
         return sizes
 
     def _estimate_path(self, ends: dict[str, str]) -> Iterator[int]:
-        """Yield what knet has discovered on a path, if that is clearly below the wanted size."""
+        """Yield the MTUs that knet has discovered on a path, if they are clearly below the wanted size."""
         if self.running:
             return
         for name, peer in itertools.permutations(ends):
@@ -156,7 +163,10 @@ class PacketSize:
 
 
 def check_packet_size(cluster: Cluster) -> Iterator[Finding]:
-    """Every Corosync knows ``knet_mtu``, every link passes packets of that size, and it can be set now."""
+    """Check that each Corosync supports ``knet_mtu``, and that each link passes packets of the wanted size.
+
+    Also report the links that are down, and for whose sake the size is not set yet.
+    """
     size = PacketSize(cluster, cluster.layout)
     if not size.wanted:
         return

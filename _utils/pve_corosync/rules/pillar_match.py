@@ -1,7 +1,8 @@
-"""Rules about values of the pillar that cannot be true of the nodes.
+"""Rules about values in the pillar that contradict what the nodes report.
 
-The layout has the nodes' addresses in place of wrong ones (``cluster.layouts.corrected_layouts``), so a wrong
-address is an error only for a change that depends on it and can wait.
+In the layout, each wrong pillar address is already replaced by the node's actual address
+(``cluster.layouts.corrected_layouts``). So a wrong address is an error only for a change that depends on the
+address and is not urgent. Otherwise it is a warning.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from pve_corosync.rules.links import report_missing_address
 
 
 def check_addresses(cluster: Cluster) -> Iterator[Finding]:
-    """No link and no name is written from a wrong address."""
+    """Report the pillar's wrong addresses, so that no link and no node name is configured with one."""
     layout = cluster.layout
     for wrong in layout.wrong_addresses:
         item = _grade(cluster, wrong, layout.used_networks)
@@ -30,12 +31,15 @@ def check_addresses(cluster: Cluster) -> Iterator[Finding]:
 
 
 def check_name_addresses(cluster: Cluster) -> list[Finding]:
-    """Return the findings on wrong addresses for a change of the names alone."""
+    """Return the findings on wrong addresses for a change that moves only the node names."""
     return [_grade(cluster, wrong, [cluster.layout.primary]) for wrong in cluster.layout.wrong_addresses]
 
 
 def check_cluster(cluster: Cluster) -> list[Finding]:
-    """Return the errors on nodes of another cluster, for commands that do not apply all rules."""
+    """Return an error for each node of the pillar that belongs to another cluster.
+
+    This is for commands that do not apply all rules.
+    """
     return [row.to_finding() for row in find_mismatches(cluster) if row.kind is Kind.CLUSTER]
 
 
@@ -46,14 +50,22 @@ def _grade(cluster: Cluster, wrong: WrongAddress, needed: Collection[str]) -> Fi
 
 
 def _is_rescue(cluster: Cluster) -> bool:
-    """Return whether there is an outage, or the layout is a failover that is active or has a cause."""
+    """Return whether the change is too urgent to be refused for a wrong pillar address.
+
+    It is urgent if the cluster needs a failover. A change to a failover layout also counts if that layout is
+    already active, or if a network has failed.
+    """
     view = reach.view_networks(cluster)
     is_failover = cluster.layout.name != cluster.layout.home
     return view.needs_failover or (is_failover and (bool(view.failed) or is_active(cluster, cluster.layout)))
 
 
 def _would_block_timer_lift(cluster: Cluster, wrong: WrongAddress) -> bool:
-    """Return whether a link of ``leave_lossy_links`` has lost its fallback, and no address would move."""
+    """Return whether an error for a wrong address would block the removal of strict ping settings.
+
+    A link must lose these settings when its fallback link is down. The result is False if the run would also
+    move a node name because of the wrong address.
+    """
     layout = cluster.layout
     if wrong.network == layout.primary and cluster.node(wrong.node).published.get(wrong.node) != wrong.actual:
         return False
@@ -61,7 +73,10 @@ def _would_block_timer_lift(cluster: Cluster, wrong: WrongAddress) -> bool:
 
 
 def list_links_without_fallback(cluster: Cluster) -> list[int]:
-    """Return the links of ``leave_lossy_links`` whose fallback is down, if the layout is active."""
+    """Return the links to which the layout gives strict ping settings, but whose fallback link is down.
+
+    The list is empty unless the layout is active.
+    """
     layout = cluster.layout
     down = reach.view_networks(cluster).down
     failed = [number for number, link in layout.links.items() if link.network in down]

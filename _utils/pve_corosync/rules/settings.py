@@ -21,14 +21,14 @@ KNOWN_SECTIONS = """totem totem.interface totem.interface.member logging logging
 
 
 def check_token(cluster: Cluster) -> Iterator[Finding]:
-    """The token timeout is long enough for the timers of knet."""
+    """Check that the token timeout is long enough for the timers of knet."""
     token = cluster.token()
     if token < SHORT_TOKEN_MS:
         yield found("token-short", token=token)
 
 
 def check_sections(cluster: Cluster) -> Iterator[Finding]:
-    """Some program reads every section. Of nested unknown sections, the outermost is reported."""
+    """Report the sections of corosync.conf that no program reads; of nested ones, only the outermost."""
     if not cluster.base:
         return
     for path in cluster.view.sections:
@@ -41,7 +41,7 @@ def check_sections(cluster: Cluster) -> Iterator[Finding]:
 
 
 def check_conflicting_quorum_options(cluster: Cluster) -> Iterator[Finding]:
-    """No combination of votequorum's options keeps Corosync from starting."""
+    """Report combinations of votequorum's options that keep Corosync from starting."""
     if not cluster.base or not cluster.view:
         return
     severity = "error" if cluster.strategy == "restart" else "warning"
@@ -55,7 +55,7 @@ def check_conflicting_quorum_options(cluster: Cluster) -> Iterator[Finding]:
 
 
 def check_idle_quorum_options(cluster: Cluster) -> Iterator[Finding]:
-    """Every option of votequorum that is set has an effect."""
+    """Report the options of votequorum that are set, but have no effect."""
     if not cluster.view:
         return
     quorum = cluster.view.quorum
