@@ -18,9 +18,9 @@ Commands for the master are fields too, and may contain other fields::
     {go-on:{command}}                     the command that resumes a run: the typed one, if any
     {sync:{minion}}                       how minions get this project's code
 
-In any other command, such as ``pvesm free {volume}``, a text is quoted for the shell: it may come from a
-node's file or from an error. Between the template's own single quotes, only its single quotes are escaped.
-A command begins with one of :data:`PROGRAMS`.
+In any other command, such as ``pvesm free {volume}``, a field's value is quoted for the shell, because it may
+come from a node's file or from an error. If the template already has single quotes around the field, only the
+single quotes in the value are escaped. A command is recognized by its first word, one of :data:`PROGRAMS`.
 """
 
 from __future__ import annotations
@@ -48,7 +48,8 @@ PROGRAMS = (
 ).split()
 #: the fields that hold a whole target of ``salt``, such as ``-L pve1,pve2``, which is quoted already.
 TARGET_FIELDS = ("target", "minions")
-#: the start of a command, up to one of its arguments. Punctuation ends it, and so does "on NODE".
+#: matches text that ends inside a shell command, just before an argument. Punctuation ends a command, and so
+#: does "on NODE".
 _BEFORE_ARGUMENT = re.compile(
     rf"(?<![\w/-])(?:{'|'.join(PROGRAMS)}|(?:ssh|ping|corosync) -\w+)"
     r"(?: (?!on )[^\s;,()`]+)* (?:[^\s;,]*[/=@:'])?$"
@@ -121,7 +122,10 @@ def _format_template(text: str, values: dict[str, Any]) -> str:
 
 
 def _quote_argument(field: str, value: str, command: str) -> str:
-    """Return the value of a field as the shell needs it after the start of a command."""
+    """Return the value of a field, quoted as an argument of a shell command.
+
+    :param command: The text of the command before the field.
+    """
     if command.count("'") % 2:
         return value.replace("'", "'\"'\"'")
     return shlex.quote(value) if value and field not in TARGET_FIELDS else value
@@ -138,7 +142,7 @@ def _format_command(field: str, text: str, values: dict[str, Any]) -> str:
 
 
 def format_sync(minions: Iterable[str]) -> str:
-    """Return how minions get this project's code."""
+    """Return the instruction for syncing this project's code to some minions."""
     command = commands.salt(minions, commands.SYNC)
     return format_message("sync/package", command=command) if commands.IS_PACKAGE else command
 
@@ -155,7 +159,10 @@ def name_nodes(nodes: Collection[str], everyone: Iterable[str]) -> list[str]:
 
 
 def join_pairs(pairs: Collection[Sequence[str]], everyone: Iterable[str]) -> str:
-    """Return what follows "between": ``pve1-pve2, pve1-pve3``, or the nodes if it is each pair of them."""
+    """Format pairs of nodes to follow the word "between", such as ``pve1-pve2, pve1-pve3``.
+
+    If the pairs are all possible pairs of their nodes, only the nodes are named: ``pve1 and pve2``.
+    """
     nodes = set[str]().union(*pairs)
     if len({*map(frozenset, pairs)}) == math.comb(len(nodes), 2):
         return join_names(name_nodes(nodes, everyone))

@@ -1,4 +1,4 @@
-"""Messages about a network that bulk traffic may fill."""
+"""Messages about a network that may be congested by bulk traffic, such as backups or replication."""
 
 TEXT = """
 cure/ceph | pause Ceph's backfill (`ceph osd set nobackfill`; unset it later)

@@ -1,4 +1,4 @@
-"""The parts of the subjects of the watch's mails."""
+"""The phrases from which the subject lines of the watch's mails are built."""
 
 TEXT = """
 mail-subject/failover | failed over to {target} at {time}

@@ -1,4 +1,4 @@
-"""Messages about the users of a network."""
+"""Messages about the services that use a network, such as migration, Ceph and storages."""
 
 TEXT = """
 user/names | the node names

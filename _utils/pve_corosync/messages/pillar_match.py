@@ -1,5 +1,5 @@
 # ruff: noqa: E501
-"""Messages on a pillar that is valid, and does not describe a machine or its cluster."""
+"""Messages about a pillar that is valid, but does not match the machine or its cluster."""
 
 TEXT = """
 pillar-none/machine | {host} belongs to no cluster, and its minion {minion!r} has no pillar `corosync`

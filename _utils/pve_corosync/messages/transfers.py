@@ -1,4 +1,4 @@
-"""Messages on the imports of disks, on migrations, and on the tasks that a move of the names waits for."""
+"""Messages about disk imports, migrations, and the tasks that must end before the node names are moved."""
 
 TEXT = """
 import-orphaned | {node} still waits for the rest of {volume}, from a migration of guest {guest} that has ended. When that connection ends, Proxmox VE can destroy the volume of that name, even a newer one
