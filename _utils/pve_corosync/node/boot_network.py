@@ -20,10 +20,10 @@ from pve_corosync.node import files, subprocesses
 from pve_corosync.tools import corosync, interfaces
 
 INTERFACES = "/etc/network/interfaces"
-#: ``pvenetcommit.service`` puts this file in place of the other one at the next boot.
+#: ``pvenetcommit.service`` replaces ``/etc/network/interfaces`` with this file at the next boot.
 PENDING = "/etc/network/interfaces.new"
 CACHE_FILE = f"{files.RUN_DIR}/ifquery.json"
-#: ifupdown2's settings, and the places of its record of what it has brought up.
+#: ifupdown2's settings, and the possible paths of its state file, which lists the interfaces it brought up.
 IFUPDOWN2_FILES = (
     "/etc/network/ifupdown2/ifupdown2.conf",
     "/run/network/ifstatenew",
@@ -35,7 +35,7 @@ MAX_FILE = 4 * 1024 * 1024
 
 
 class Unreadable(Exception):
-    """The configuration cannot be read; the text says why."""
+    """The network configuration cannot be read; the exception's message says why."""
 
 
 def report_addresses(ip_text: str, may_query: bool, timeout: float) -> dict[str, Any]:
@@ -89,7 +89,7 @@ def scan_configured() -> list[str]:
 
 
 def _load_config(path: str, links: list[NetDevice], may_query: bool, timeout: float) -> Config:
-    """Return the cached answer if it is current, or else a new one."""
+    """Return the network configuration from the cache if that is current, or else from ``ifquery``."""
     if not os.path.isfile(path):
         raise Unreadable(f"{path} is missing, or not a regular file")
     # A damaged record, or one of another release, is replaced.
@@ -151,11 +151,14 @@ def _write_cache(record: dict[str, Any]) -> None:
 
 
 def _take_fingerprint(path: str, sources: list[str], links: list[NetDevice]) -> str:
-    """Return a digest of all that the answer depends on: ``bridge-ports regex`` depends on the cards."""
+    """Return a digest of all inputs of ``ifquery``, which shows whether its cached answer is current.
+
+    The names of the network cards are included, because ``bridge-ports regex`` matches against them.
+    """
     contents = [(name, files.sha256(_read_regular_file(name))) for name in _expand_sources(path, sources)]
     changes = [files.changed(files.path(name)) for name in IFUPDOWN2_FILES]
     cards = sorted(link.name for link in links if not link.kind)
-    form = [field.name for field in dataclasses.fields(interfaces.Interface)]  # another release caches less
+    form = [field.name for field in dataclasses.fields(interfaces.Interface)]  # may differ between releases
     return files.sha256(repr([path, contents, changes, cards, form]).encode())
 
 
@@ -164,13 +167,16 @@ def _list_inputs(path: str, sources: list[str]) -> list[str]:
 
 
 def _expand_sources(path: str, sources: list[str]) -> list[str]:
-    """Return the files that ifupdown2 would read now; its releases differ in the base of a relative path."""
+    """Return the files that ifupdown2 would read now: the file ``path``, and the matches of ``sources``.
+
+    A relative pattern is tried from ``/`` and from the file's folder, because ifupdown2's releases differ.
+    """
     patterns = {os.path.join(base, source) for source in sources for base in ("/", os.path.dirname(path))}
     return sorted({path, *(name for pattern in patterns for name in glob.glob(pattern))})
 
 
 def _read_regular_file(path: str) -> bytes:
-    """Return the content of a file. A folder or a dangling link has none, as for ifupdown2."""
+    """Return the content of a file. A folder or a dangling link counts as empty, as it does for ifupdown2."""
     try:
         mode = os.stat(path).st_mode
         if stat.S_ISDIR(mode):
@@ -198,5 +204,5 @@ def _read_link_files() -> list[str]:
 
 
 def _decode_output(output: str) -> str:
-    """Return a child's output, which has one character per byte, in the encoding of file names."""
+    """Decode a child process's output, which was read as Latin-1, again in the encoding of file names."""
     return os.fsdecode(output.encode("latin-1"))

@@ -38,7 +38,7 @@ def switch_networks(
     *,
     regained: Collection[str] = (),
 ) -> dict:
-    """Update the file for a layout. See ``pve_node.data_network`` for the arguments and the result."""
+    """Update datacenter.cfg for a layout. See ``pve_node.data_network`` for the arguments and the result."""
     texts = etc_pve_client.read([CONFIG, RECORD, DAMAGED_RECORD], cluster_file.READ_TIMEOUT)
     old = texts[CONFIG] or ""
     record = texts[RECORD]
@@ -59,7 +59,8 @@ def switch_networks(
     own = primary_network.list_own_addresses() if subnets else []
     gone = datacenter.list_gone_subnets(subnets, own, networks, OVERRIDE in force, _is_down)
     new, still_replaced = encrypted, subnets
-    if not is_before_names:  # data that leaves a subnet follows the names, so they must move first
+    # Without a subnet of their own, migration and replication use the node names. So the names move first.
+    if not is_before_names:
         new, still_replaced = datacenter.follow(new, subnets, layout, home, left, networks, regained, gone)
     still_replaced = still_replaced | secured
     if new != encrypted:
@@ -102,7 +103,10 @@ def _locate_names(
     names: Addresses | None,
     test: bool,
 ) -> insecure_lines.NamePlaces:
-    """Return where the node names are. The preview of a return takes all names as returned."""
+    """Return the current addresses of the node names, and their addresses in the layout.
+
+    The preview of a failback assumes that all names have already moved back.
+    """
     guard = primary_network.build_guard(names or (), ())
     listed = [address for network in networks for address in network.values()]
     places = insecure_lines.NamePlaces(guard.published, names or guard.names, layout, home, left, listed)

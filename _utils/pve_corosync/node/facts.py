@@ -68,9 +68,11 @@ def gather_facts(
 ) -> dict[str, Any]:
     """Return the facts that rules and plans need. See ``corosync.facts`` for the keys.
 
-    :param minion: this node's minion id. :param timeout: seconds for all tools together.
-    :param quick: do not wait for ifupdown2. A node without quorum never waits.
-    :param periodic: start no further reader of ``/etc/pve`` while many hang.
+    :param minion: This node's minion id.
+    :param timeout: The seconds that all queried programs may take together.
+    :param quick: Do not wait for ifupdown2's ``ifquery``. A node without quorum never waits for it.
+    :param periodic: Whether the caller repeats this call regularly. If so, ``/etc/pve`` is not read while
+        many earlier reader processes still hang on it.
     """
     queries = ["version", "unit", "cmap", "stats", "quorum", "pve", "addresses"]
     if periodic and hung_requests.is_at_limit(only_readers=True):
@@ -110,9 +112,9 @@ def gather_facts(
         ceph.drop_removed_flags()
     report["noout"] = ceph.read_undo_record()
     report["damaged"] = _find_damaged()
-    # the log cannot tell a short pause from a flap, so it only stands in for the beacon
+    # Corosync's log cannot distinguish a short pause from a flap, so use it only without the beacon's data.
     report["flaps"] = node.flaps if "flapping" in note else _count_flaps(node)
-    if node.state == "active" and not node.links:  # the daemon may stand still now
+    if node.state == "active" and not node.links:  # Corosync may be paused right now
         logged = subprocesses.run(pause_record.LOG_COMMAND, timeout=0.5).out
         report["pauses"] = pause_record.parse_log(logged, time.time())
     if node.is_stopped and boot.has_quit_on_old_file():
@@ -162,7 +164,7 @@ def gather_facts(
 
 
 def list_linked_networks() -> list[dict[str, str]]:
-    """Return ``{node: address}`` of each link in the local file."""
+    """Return ``{node: address}`` of each link in the local corosync.conf."""
     return [*Node("", {"local": {"text": read_local_conf()}}).configured.values()]
 
 
@@ -175,12 +177,12 @@ def is_watchdog_open() -> bool:
 
 
 def read_local_conf() -> str:
-    """Return the text of the local file, "" if there is none."""
+    """Return the text of the local corosync.conf, "" if there is none."""
     return _read_file_row(files.LOCAL_CONF).text
 
 
 def _add_open_vswitch(report: dict[str, Any], ip_text: str) -> None:
-    """Add the cards and bonds of Open vSwitch to the facts. If it does not answer, the facts stay."""
+    """Add the cards and bonds of Open vSwitch to the facts. If ``ovs-vsctl`` fails, nothing is added."""
     with contextlib.suppress(files.Failed, corosync.OutputError):
         switches = bonds.parse_switches(subprocesses.output(bonds.OVS_COMMAND, timeout=1.0))
         report["cards"] = corosync.ip_cards(ip_text, switches.uplinks)
@@ -188,7 +190,10 @@ def _add_open_vswitch(report: dict[str, Any], ip_text: str) -> None:
 
 
 def _add_receiving_guests(report: dict[str, Any], vmlist: node_facts.Row) -> None:
-    """Add this node's own guests into whose disks it receives, or a problem if that is not known."""
+    """Add the fact ``receiving_guests``: this node's guests whose disks are still receiving a replication.
+
+    If the list of guests cannot be read, add an entry to ``problems`` instead.
+    """
     receives = [row for row in report.get("transfers", ()) if row["kind"] == "receive" and row["job"]]
     vmids = sorted({row["guest"] for row in receives})
     if not vmids:
@@ -206,7 +211,10 @@ def _add_receiving_guests(report: dict[str, Any], vmlist: node_facts.Row) -> Non
 
 
 def _count_flaps(node: Node) -> dict[str, dict[int, int]]:
-    """Return ``{peer: {link: recent failures}}`` of the links that flap. Without quorum there is no time."""
+    """Return ``{peer: {link: recent failures}}`` of the links that flap, from Corosync's log.
+
+    A node without quorum returns nothing, because an outage leaves no time to read the log.
+    """
     counts = [row.get("down_count") or 0 for rows in node.measured.values() for row in rows.values()]
     if not node.quorate or max(counts, default=0) < flapping.MIN_FAILURES:
         return {}
@@ -224,7 +232,8 @@ def _lacks_manager(node: Node) -> bool:
     log = subprocesses.run(ha_log.COMMAND, timeout=1.0)
     now = time.time()
     spans = ha_log.list_calm_spans(log.out, max(node.ha["written"], now - (node.uptime or now)), now)
-    # by another node's clock, the status may be younger than the earlier spans
+    # A manager on another node dates its status by that node's clock, so the status may have been written
+    # after the earlier spans. Only the current span counts then.
     longest = max(spans) if node.ha["late_manager"] == node.name else spans[0]
     return log.rc == 0 and longest > MANAGER_GRACE
 
@@ -246,7 +255,7 @@ def _find_damaged() -> list[stored_records.DamagedFile]:
 
 
 def _locate_records() -> dict[str, str]:
-    """Return the file of each of ``cluster.facts.RECORDS``."""
+    """Return ``{record: path of its file}`` for the stored records in ``cluster.facts.RECORDS``."""
     return {
         "busy": runs.RUN_FILE,
         "undo": runs.UNDO,
@@ -342,7 +351,10 @@ def _lookup_name(lookup: Callable, number: int) -> str:
 
 
 def _query_routes(running: dict | None, links: dict) -> list[dict]:
-    """Return the kernel's route for each link that is down; another network's rule may be the cause."""
+    """Return the interface through which the kernel routes each link that is down.
+
+    A routing rule that belongs to another network may be why the link is down.
+    """
     if not running:
         return []
     down_links = system.dead_links(running, links)
@@ -367,7 +379,10 @@ def _index_database(quorum: dict | None, running: dict, problems: list[str]) -> 
 
 
 def _find_refusal(node: Node) -> str | None:
-    """Return why corosync would refuse the local file; None if it runs that file or the check times out."""
+    """Return why Corosync would refuse the local corosync.conf.
+
+    Return None if the file is missing, if Corosync already runs with it, or if the check times out.
+    """
     if node.text("local") is None or node.runs and node.runs_its_file():
         return None
     # read the file again, because the text in the facts has the key removed

@@ -1,8 +1,8 @@
 """Access to this node through Proxmox VE's firewall while its name is on another network.
 
-The entries of :mod:`.tools.firewall_access` are added before the name leaves. They are removed after it has
-returned and pve-firewall was reloaded, so that access has no gap. They are also added while the firewall is
-off, because somebody may turn it on before the failback.
+A failover adds entries to cluster.fw (see :mod:`.tools.firewall_access`) before it moves the node's name.
+The entries are removed after the name has moved back and pve-firewall was reloaded, so that access has no
+gap. They are also added while the firewall is off, because somebody may turn it on before the failback.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.node import cluster_file, etc_pve_client, files, firewall_files, last_pillar, subprocesses
 from pve_corosync.tools import firewall, firewall_access, hosts, pve
 
-#: seconds for a write, while all other nodes write too.
+#: the timeout in seconds for a write to cluster.fw, while all other nodes write to that file too.
 WRITE_TIMEOUT = 15.0
-#: the same while the firewall is off.
+#: the timeout in seconds for a write to cluster.fw while the firewall is off.
 OPTIONAL_WRITE_TIMEOUT = 5.0
 
 log = logging.getLogger(__name__)
@@ -34,16 +34,16 @@ class AccessPlan:
     kept: list[str] = field(default_factory=list)  #: sources that get an entry before the move
     released: list[str] = field(default_factory=list)  #: sources whose entries are removed after the move
     closed: list[str] = field(default_factory=list)  #: subnets that lose access with the move
-    opened: list[str] = field(default_factory=list)  #: subnets that gain it
+    opened: list[str] = field(default_factory=list)  #: subnets that gain access with the move
     diff: str = ""
-    is_filtering: bool = True  #: if not, the move neither needs the entries nor waits for them
+    is_filtering: bool = True  #: False if the firewall drops nothing; the move then does not need the entries
 
     def describe(self) -> dict[str, Any]:
         """Return the plan as ``pve_node.names`` reports it."""
         return {key: getattr(self, key) for key in ("kept", "released", "closed", "opened", "diff")}
 
     def apply(self) -> None:
-        """Write the entries that must be there before the move."""
+        """Write the entries that cluster.fw must have before the node names move."""
         if not (move := self.move):
             return
         if self.is_filtering:
@@ -56,7 +56,10 @@ class AccessPlan:
 
 
 def _keep_for_all(data: bytes, move: firewall_access.NameMove) -> bytes:
-    """Return cluster.fw with the entries of all nodes if they share a subnet, so that one write is enough."""
+    """Return cluster.fw with this node's failover entries, and those of all nodes if they share a subnet.
+
+    One write is then enough for the whole cluster.
+    """
     is_shared = all(ip.is_in(address, move.subnet or "") for address in move.current.values())
     for node in sorted(move.current.keys() & move.wanted.keys()) if is_shared else [move.node]:
         data = firewall_access.keep(data, replace(move, node=node))
@@ -66,8 +69,8 @@ def _keep_for_all(data: bytes, move: firewall_access.NameMove) -> bytes:
 def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]], pillar: Any) -> AccessPlan:
     """Return what this node's firewall needs for a move of the names.
 
-    :param wanted: ``{node: address}`` that the names get.
-    :param list_addresses: returns those of this node's interfaces, with their prefix lengths.
+    :param wanted: ``{node: address}`` that the node names resolve to after the move.
+    :param list_addresses: Returns the addresses of this node's interfaces, with their prefix lengths.
     :param pillar: the pillar ``corosync`` of this node, if it has one.
     """
     node = files.host()
@@ -94,9 +97,10 @@ def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]],
 
 
 def _plan_lasting_move(data: bytes, old_subnet: str | None, new_subnet: str | None) -> AccessPlan:
-    """Return the plan of a move after which this node needs no entries.
+    """Return the plan for a failback or a permanent move, after which this node needs no failover entries.
 
-    :param new_subnet: None in a failback, whose subnet has had its access all along.
+    :param new_subnet: The subnet that the node's name moves to. It is None in a failback, because the
+        original subnet has kept its access during the failover.
     """
     entries = firewall_access.read_entries(data)
     afterwards = firewall_access.release(data, [name for nodes in entries.values() for name in nodes])
@@ -111,16 +115,19 @@ def _plan_lasting_move(data: bytes, old_subnet: str | None, new_subnet: str | No
 
 
 def _is_lasting(address: str, data: bytes, pillar: Any) -> bool:
-    """Return whether this node's name needs no entries at an address: it has returned, or moved for good.
+    """Return whether this node needs no failover entries in cluster.fw once its name resolves to an address.
 
-    A move is for good if the pillar's layout has the address. But that layout can itself be a failover:
-    ``degraded`` is one. So is a layout that keeps a link on the old network or has a public address, as long
-    as the pillar has another one to return to.
+    The node needs none if the name is back at its original address, or has moved permanently.
 
-    A failover that has become permanent keeps its entries, because the whole subnet of the substitute would
-    gain access without them. The pillar then has no layout to return to, and the entries admit the address.
+    A move is permanent if the pillar's layout has the address, unless that layout is itself a failover. The
+    layout ``degraded`` always counts as a failover. So does a layout that keeps a link on the old network or
+    has a public address, as long as the pillar has another layout to return to.
 
-    :param data: cluster.fw.
+    A failover that has become permanent keeps its entries, because the whole subnet of the spare network
+    would gain access without them. In that case the pillar has no layout to return to, and the entries admit
+    the address.
+
+    :param data: The content of cluster.fw.
     """
     from pve_corosync.pillar.config import parse_pillar  # few jobs need the parser
 
@@ -140,9 +147,10 @@ def _is_lasting(address: str, data: bytes, pillar: Any) -> bool:
 
 
 def list_expired_nodes(pillar: Any = None) -> list[str]:
-    """Return the nodes whose entries can go: this one if its failover has ended, and removed ones.
+    """Return the nodes that no longer need their failover entries in cluster.fw.
 
-    While the firewall is off, the first node that returns also names the others that have.
+    These are the nodes that were removed from the cluster, and this node if its failover has ended. While the
+    firewall is off, a node whose failover has ended also lists the other nodes whose names have moved back.
     """
     node = files.host()
     data, published = _read_state()
@@ -154,7 +162,8 @@ def list_expired_nodes(pillar: Any = None) -> list[str]:
     if node in needing and _is_lasting(current, data, pillar):
         listed = hosts.names(files.read(files.path("/etc/hosts")) or b"", [node])[node]
         expired += [node] if current in listed else []
-    if node in expired and not firewall_access.is_filtering(data):  # nobody's access waits for a reload
+    # With the firewall off, no other node needs its entries until it has reloaded pve-firewall.
+    if node in expired and not firewall_access.is_filtering(data):
         others = sorted(needing - {*expired})
         expired += [
             name for name in others if published[name] in (None, firewall_access.find_end(data, name))
@@ -169,7 +178,7 @@ def release_expired_entries(pillar: Any = None) -> None:
 
 
 def release_entries(nodes: list[str]) -> None:
-    """Remove nodes from all entries."""
+    """Remove nodes from the failover entries in cluster.fw. An entry that no node needs is deleted."""
     firewall_files.edit_cluster_fw(lambda data: firewall_access.release(data, nodes), WRITE_TIMEOUT)
 
 
@@ -192,14 +201,14 @@ def find_lasting_subnet(data: bytes, list_addresses: Callable[[], list[str]]) ->
 def is_filtering(data: bytes | None = None) -> bool:
     """Return whether Proxmox VE's firewall drops what no rule accepts on this node.
 
-    :param data: cluster.fw, if it was just read.
+    :param data: The content of cluster.fw, if the caller has just read it. By default, the file is read.
     """
     data = _read_state()[0] if data is None else data
     return firewall_access.is_filtering(data) and firewall_files.read_host_options()["enabled"]
 
 
 def _read_state() -> tuple[bytes, dict[str, str | None]]:
-    """Return cluster.fw and the addresses that pmxcfs publishes; nothing without ``/etc/pve``."""
+    """Return cluster.fw, and ``{node: address}`` from ``.members``. Both are empty without ``/etc/pve``."""
     try:
         texts = etc_pve_client.read([CLUSTER_FW, ".members"], cluster_file.READ_TIMEOUT)
     except etc_pve_client.NoAnswer:
@@ -220,7 +229,10 @@ def _detect_local_network() -> str | None:
 
 
 def _find_subnet(address: str, own_addresses: list[str]) -> str | None:
-    """Return the subnet of one of this node's addresses; None if it is gone, or has no neighbours."""
+    """Return the subnet of one of this node's addresses.
+
+    Return None if the node no longer has the address, or if the subnet has only that address, as a /32 does.
+    """
     for interface in filter(None, map(ip.interface, own_addresses)):
         if str(interface.ip) == address and interface.network.num_addresses > 1:
             return str(interface.network)
