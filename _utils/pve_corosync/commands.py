@@ -15,11 +15,13 @@ from pve_corosync import timespec
 
 #: the default layout of ``corosync.failover``.
 FAILOVER = "degraded"
-#: rejoins one node to the nodes with quorum. Without the argument, a node that has rejoined moves them all.
+#: the call that rejoins one node to the nodes with quorum. Without ``rejoin=True``, the same call on a node
+#: that has already rejoined would change the links of the whole cluster.
 REJOIN = "corosync.apply rejoin=True"
-#: gives a minion the code that the master serves.
+#: the Salt function that gives a minion the code that the master serves.
 SYNC = "saltutil.sync_all"
-#: whether this code is an installed package, which works on the master even if it is not served.
+#: whether this code runs from the installed Python package. The master can then run it even if its file
+#: server does not serve the code to the minions.
 IS_PACKAGE = __file__.endswith("/saltext/pve_corosync/sls/_utils/pve_corosync/commands.py")
 #: the arguments of a planned failover.
 PLANNED = ("until", "why")
@@ -57,7 +59,7 @@ def quote_json(value: Any) -> str:
 
 @dataclass(frozen=True)
 class _CommandContext:
-    """The context in which a report is read, as far as it affects the report's commands."""
+    """How the operator has called the current command. The commands in its report are written to match."""
 
     #: the cluster as the operator named it, since the master may have several.
     cluster: str | None = None
@@ -78,10 +80,10 @@ def for_cluster(
 ) -> Iterator[None]:
     """Make all commands that are built in this context refer to a cluster.
 
-    :param name: None if the master has only one.
-    :param orchestration: the typed command line, if it is an orchestration.
-    :param line: the typed command line otherwise.
-    :param saltenv: the environment that serves this code, unless it is ``base``.
+    :param name: The cluster's name, or None if the master has only one cluster.
+    :param orchestration: The command line that the operator typed, if it starts an orchestration.
+    :param line: The command line that the operator typed, if it starts no orchestration.
+    :param saltenv: The Salt environment that serves this code; "" for ``base``.
     """
     token = _CONTEXT.set(_CommandContext(name, orchestration, orchestration or line, saltenv))
     try:
@@ -92,7 +94,7 @@ def for_cluster(
 
 def salt_run(call: str) -> str:
     """Return the command line that calls a function of a runner."""
-    if call == SYNC and (saltenv := _CONTEXT.get().saltenv):  # from ``base``, it would remove this code
+    if call == SYNC and (saltenv := _CONTEXT.get().saltenv):  # a sync from ``base`` would remove this code
         return f"salt-run {call} saltenv={quote_name(saltenv)}"
     cluster = _CONTEXT.get().cluster
     function = call.split()[0].removeprefix("corosync.")
@@ -109,15 +111,18 @@ def argument(name: str, *values: str) -> str:
 
 
 def format_resume(command: str) -> str:
-    """Return the command line that resumes a run: the typed one, which has all its arguments.
+    """Return the command line that resumes a run: the line that the operator typed, with all its arguments.
 
-    :param command: the fallback if none was typed.
+    :param command: The command line to return if no typed line is known.
     """
     return _CONTEXT.get().line or command
 
 
 def format_apply(command: str) -> str:
-    """Return the command line that applies a preview: the typed orchestration, or else ``command``."""
+    """Return the command line that makes the change which a preview has shown.
+
+    That is the typed line if the operator has started an orchestration, and otherwise ``command``.
+    """
     return _CONTEXT.get().orchestration or command
 
 
@@ -132,7 +137,7 @@ def call(
 ) -> str:
     """Return a function of this project with its arguments, in the form that any Salt command accepts.
 
-    :param subject: a layout or a node.
+    :param subject: The function's positional argument: the name of a layout or of a node.
     """
     parts = [f"corosync.{function}"]
     if subject:
@@ -166,7 +171,8 @@ def to_layout(layout: str, wanted: str, start: bool = False, **options: Any) -> 
         return command("restart", layout, **_without(options, "strategy", *PLANNED))
     if layout == wanted != FAILOVER:
         return command("failback", **_without(options, *PLANNED))
-    # without a layout, a failover would stay on the one that works
+    # Omit ``degraded``, the default, unless it is the pillar's layout. In that case it must be named, because
+    # a failover without a layout would stay on the active layout while that works.
     return command("failover", "" if layout == FAILOVER != wanted else layout, **options)
 
 

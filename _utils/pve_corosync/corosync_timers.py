@@ -13,14 +13,15 @@ from pve_corosync.texts import parse_integer
 
 DEFAULT_TOKEN = 3000  # corosync >= 3.1.0
 DEFAULT_COEFFICIENT = 650  # for each node above two
-PVE_COEFFICIENT = 125  # what pve-cluster 9.1 gives a new cluster
+PVE_COEFFICIENT = 125  # the token_coefficient that pve-cluster 9.1 gives a new cluster
 DEFAULT_PONG_COUNT = 2
 #: knet refuses a shorter ping timeout, since 1.27 (``libknet/links.c``, knet_link_set_ping_timers).
 MIN_PING_TIMEOUT = 200
-#: knet sends pings and checks timeouts only at these ticks (``libknet/threads_common.h``).
+#: knet sends pings and checks timeouts only once in this many ms (``libknet/threads_common.h``).
 KNET_TICK = 200
-#: a link that needs more seconds to return is slow. knet's lenience after a failure has ended by then, so a
-#: lossy link stays out (``libknet/threads_heartbeat.c``, _adjust_pong_timeouts).
+#: a link that needs more than this many seconds to reconnect is "slow to return". After a failure, knet
+#: extends the link's ping timeout for a while. That extension has ended by this time, so a lossy link stays
+#: down (``libknet/threads_heartbeat.c``, _adjust_pong_timeouts).
 SLOW_RETURN_S = 10
 
 
@@ -38,7 +39,7 @@ def consensus_timeout(totem: dict[str, Any], token: int) -> int:
 
 
 def find_slowest_setting(totem: dict[str, Any], nodes: int) -> str:
-    """Return the key of totem whose usual value would speed up a new membership most."""
+    """Return the totem setting that delays a new membership most, compared with its usual value."""
 
     def compute_membership(settings: dict[str, Any]) -> int:
         token = token_timeout(settings, nodes)
@@ -64,11 +65,12 @@ class PingTimers(NamedTuple):
     timeout: int
 
     def can_change_to(self, other: PingTimers) -> bool:
-        """Return whether the link stays up if a reload gives it other timers; else it may go down briefly.
+        """Return whether a reload can give a link the timers ``other`` without taking it down briefly.
 
         knet uses a new interval at once, but a new timeout only up to a second later (kronosnet 1.25 and
         1.31, ``libknet/threads_heartbeat.c``, _adjust_pong_timeouts; tests/contract/test_ping_timers.py).
-        A new timeout may also come at once, and then meets a pong that is as old as the earlier interval.
+        The new timeout may also take effect at once, when the last pong can be as old as the old interval.
+        So each interval must be shorter than the other timeout.
         """
         return other.interval + KNET_TICK <= self.timeout and self.interval + KNET_TICK <= other.timeout
 
@@ -81,19 +83,28 @@ def compute_ping_timers(options: dict[str, Any], token: int) -> PingTimers:
 
 
 def compute_return_s(options: dict[str, Any], token: int = DEFAULT_TOKEN) -> float:
-    """Return the seconds until a sound link is connected again: knet wants one pong more than its count."""
+    """Return the seconds that a link needs to reconnect once its network works again.
+
+    knet waits for one pong more than ``knet_pong_count``.
+    """
     pongs = parse_integer(options.get("knet_pong_count")) or DEFAULT_PONG_COUNT
     ticks = max(1, math.ceil(compute_ping_timers(options, token).interval / KNET_TICK))
     return (pongs + 1) * ticks * KNET_TICK / 1000
 
 
 def is_slow_to_return(options: dict[str, Any]) -> bool:
-    """Return whether a link's pong count keeps it out for long. Without timers, the count shortens these."""
+    """Return whether a link's high pong count keeps it down for more than ``SLOW_RETURN_S`` after a failure.
+
+    That needs an explicit ``knet_ping_interval``. Without it, a higher count shortens the default interval.
+    """
     has_count = (parse_integer(options.get("knet_pong_count")) or 0) > DEFAULT_PONG_COUNT
     return has_count and "knet_ping_interval" in options and compute_return_s(options) > SLOW_RETURN_S
 
 
 def is_answering(earlier: Mapping[str, Any], later: Mapping[str, Any]) -> bool:
-    """Return whether a link's pings between two readings were answered; one may be under way."""
+    """Return whether the pings that knet sent on a link between two readings of its counters were answered.
+
+    One ping may lack its pong, because the pong may still be in flight.
+    """
     sent, answered = ((later.get(key) or 0) - (earlier.get(key) or 0) for key in ("pings", "pongs"))
     return answered >= max(1, sent - 1)

@@ -33,7 +33,7 @@ class Verdict(BaseVerdict, total=False):
 
     next: dict[str, Any]  #: the forecast of the next outage, while there is quorum
     failover: dict[str, Any]  #: the pillar of ``orch.failover``, if the command is a failover
-    after_repair: list[str]  #: the networks to repair first, if the command is not for now
+    after_repair: list[str]  #: the networks that must be repaired before the command is run
 
 
 class DoneRow(TypedDict, total=False):
@@ -45,7 +45,7 @@ class DoneRow(TypedDict, total=False):
     seconds: float
     nodes: dict[str, str]  #: ``{node: "ok" or the error}``
     changed: bool  #: False if the action only checked something
-    late: dict[str, str]  #: the former ``nodes`` of a step that completed after its timeout
+    late: dict[str, str]  #: for a step that completed after its timeout: ``nodes`` as it was at the timeout
 
 
 class PhaseRow(TypedDict):
@@ -86,16 +86,17 @@ class Confirmation(TypedDict):
 
     seconds: float
     layout: str
-    target: str  #: the layout, or words for the links that it had before an edit of the pillar
+    #: the rollback's target as text: the layout, or a phrase for its links before an edit of the pillar
+    target: str
     command: str
 
 
 class Tested(TypedDict):
     """What a rehearsal that passed has tested."""
 
-    ports: list[str]  #: each as ``5407 on lan``
-    files: int  #: the configuration files that Corosync checked
-    ssh: list[str]  #: networks
+    ports: list[str]  #: the links' UDP ports, each as a text such as ``5407 on lan``
+    files: int  #: the number of configuration files that Corosync checked
+    ssh: list[str]  #: the networks on which SSH between the nodes was tested
 
 
 class Changes(TypedDict, total=False):
@@ -128,8 +129,10 @@ class Protection(TypedDict):
     """How well a cluster is protected against the failure of Corosync's network."""
 
     level: str  #: ``manual``, ``watch``, ``second-link`` or ``lossy-links``
-    cut_s: int | None  #: the usual seconds without a write after a cut; None if somebody must act
-    missing: list[str]  #: with HA, of ``link``, ``leave_lossy_links`` and ``watch``
+    #: for how many seconds writes usually stop if that network goes down; None if the operator must act
+    cut_s: int | None
+    #: which of ``link`` (a second link), ``leave_lossy_links`` and ``watch`` a cluster with HA lacks
+    missing: list[str]
     text: str
 
 
@@ -162,8 +165,8 @@ class PastRun(TypedDict, total=False):
     cluster: str
     layout: str
     by: str  #: "" if the journal lacks it, as in earlier releases
-    command: str  #: "" likewise
-    until: float | None  #: the end of the work that it was planned for
+    command: str  #: "" if the journal lacks it
+    until: float | None  #: for a planned failover: when the maintenance is expected to end
     result: Result
     seconds: float | None
     begun: str  #: the local time as text
@@ -173,7 +176,7 @@ class PastRun(TypedDict, total=False):
     summary: str
     phases: Rows
     notes: Rows  #: the whole journal, if requested
-    yields_to_outage: bool  #: only while it holds the lock, and a failover would displace it
+    yields_to_outage: bool  #: set while the run holds the lock, if a failover may take the lock from it
 
 
 class Report(TypedDict, total=False):
@@ -201,7 +204,7 @@ class Report(TypedDict, total=False):
 
     # a plan
     path: str
-    backup_links: list[int]  #: of a run on a node: the backup link that it has left
+    backup_links: list[int]  #: the numbers of the backup links that a run on a node has left in place
     complete: bool
     expected_loss_s: float
     from_version: int | None
@@ -240,13 +243,14 @@ class Report(TypedDict, total=False):
 
     # the end of a run
     verdict: Verdict
-    verdicts: dict[str, Verdict]  #: of setup: those of the clusters that are not healthy, by name
-    choice: str  #: why a failover without a layout took this one, if it is not the usual one
+    verdicts: dict[str, Verdict]  #: in the report of setup: ``{cluster: verdict}`` of the unhealthy clusters
+    choice: str  #: why a failover that was given no layout chose this layout instead of the usual one
     phases: list[PhaseRow]
     failed: str  #: the phase that failed
     open: list[str]  #: the remaining phases
     again: str  #: the command that resumes the run
-    command: str  #: finishes an orchestration; for a fleet, fails over all clusters that need it
+    #: the command that finishes an orchestration; for a fleet, the one that fails over all clusters in need
+    command: str
     full: bool  #: show the passed checks, too
     outputter: str
 
@@ -281,7 +285,9 @@ class Report(TypedDict, total=False):
 
     # past runs
     runs: list[PastRun]
-    node_runs: list[PastRun]  #: apart from the master's, of which a program takes the first for its own
+    #: the runs of highstate and of consoles. They are not in ``runs``, because a program may assume that the
+    #: first entry of ``runs`` is the run that it has just started on the master.
+    node_runs: list[PastRun]
     silent: list[str]  #: the minions whose journals could not be read
     run: str
     file: str
@@ -322,7 +328,10 @@ def normalize_report(report: Report) -> Report:
 
 
 def add_failure_finding(report: Report) -> Report:
-    """Return a report that has a finding if it failed, for programs that read only the findings."""
+    """Return the report of a failed command with a finding for the failure; any other report unchanged.
+
+    Some programs read only the findings, and would otherwise miss the failure.
+    """
     if not report.get("retcode"):
         return report
     verdict = report.get("verdict") or {}
@@ -335,6 +344,6 @@ def add_failure_finding(report: Report) -> Report:
 
 
 def has_failed_midway(report: Report) -> bool:
-    """Return whether a change has begun and failed: in its steps, or before its backup link could go."""
+    """Return whether a change has begun and then failed, or was refused with a backup link still in place."""
     result = report.get("result")
     return result == "failed" or (result == "refused" and bool(report.get("backup_links")))

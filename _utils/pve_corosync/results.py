@@ -17,18 +17,18 @@ Result = Literal[
     "done",
     "already",  # there was nothing to do
     "withdrawn",  # in older journals: the watch staged links and did not need them
-    "ok",  # of status, and of other commands that only read
+    "ok",  # from corosync.status, and from other commands that only read
     "true",  # the exit checklist passed
     "ready",
     "written",  # the report of a run was saved
     "off",  # the pillar has no watch
     "planned",
     "test",
-    "waiting",  # this node is ready, others must act
+    "waiting",  # this node has done its part, and other nodes must still do theirs
     "under way",  # the journal has no end yet
     "refused",
-    "errors",  # of status
-    "not yet",  # of ready
+    "errors",  # corosync.status has found errors
+    "not yet",  # corosync.ready has found a node that must not be rebooted now
     "failed",
     "not true",  # the exit checklist failed
     "interrupted",  # by the operator
@@ -83,7 +83,7 @@ def is_success(result: Result) -> bool:
 
 
 def is_failure(result: Result) -> bool:
-    """Return whether a result is bad news; a pending one is neither a success nor a failure."""
+    """Return whether a result is a refusal or a failure. A pending result is neither that nor a success."""
     return MEANINGS.get(result) in (Meaning.REJECTED, Meaning.UNFINISHED)
 
 
@@ -102,7 +102,7 @@ def may_have_changed(result: Result, phase: str = "") -> bool:
 
 
 def combine_attempts(first: Result, second: Result) -> Result:
-    """Return the result of a link change that went on to a second layout, which replaces the first."""
+    """Return the overall result of a link change that tried one layout, and then switched to a second."""
     if is_failure(second):
         return second if is_unfinished(second) else "failed"
     return second if first == "already" else "reached"

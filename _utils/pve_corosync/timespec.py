@@ -8,7 +8,7 @@ from datetime import datetime, timedelta, timezone
 from typing import Any
 
 ALLOWED = "a time to come, within a year: 01:30, 2026-12-23T01:30 or 90m (s, m, h, d)"
-#: the addition to the allowed values of anything in seconds.
+#: the text that an error message appends to the allowed values of a setting or argument in seconds.
 OR_DURATION = "or a duration such as 30s, 10m, 2h or 1d"
 #: seconds per unit.
 UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
@@ -16,7 +16,7 @@ UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 NO_DATE_S = 20 * 3600
 _CLOCK = re.compile(r"(?:([0-9]{4}-[0-9]{2}-[0-9]{2})[T ])?([0-9]{1,2}:[0-9]{2})")
 _DURATION = re.compile(r"([0-9]{1,6}) ?([smhd])")
-#: YAML reads 10:00 to 23:59 without quotes as a number, in minutes.
+#: the numbers that YAML makes of the unquoted times 10:00 to 23:59, which it reads as minutes.
 _MINUTES = range(10 * 60, 24 * 60)
 
 
@@ -27,7 +27,10 @@ def convert_duration(value: Any) -> Any:
 
 
 def format_duration(seconds: float) -> str:
-    """Format a duration with all its units, such as ``1 h 30 min``, so that a misread one is noticed."""
+    """Format a duration with all its units, such as ``1 h 30 min``.
+
+    The units let the operator notice a duration that was not read as intended.
+    """
     rest = round(seconds)
     parts = []
     for unit, size in reversed(UNITS.items()):
@@ -83,7 +86,7 @@ def format_with_zone(timestamp: float, utc_offset: float | None, now: float | No
     """Format a time with its time zone, so that it reads the same on every machine.
 
     :param utc_offset: from :func:`get_utc_offset`; None is UTC.
-    :param now: omit the date within :data:`NO_DATE_S` of this.
+    :param now: The current time. If given, the date is omitted for a time within :data:`NO_DATE_S` of it.
     """
     moment = datetime.fromtimestamp(timestamp, timezone(timedelta(seconds=utc_offset or 0)))
     return moment.strftime("%H:%M %Z" if now and abs(now - timestamp) < NO_DATE_S else "%Y-%m-%d %H:%M %Z")
