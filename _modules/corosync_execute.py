@@ -43,7 +43,7 @@ __virtualname__ = "corosync"
 
 #: the longest wait in one call of ``outcome``, in seconds.
 MAX_WAIT_S = 60.0
-#: how long the check in ``stage`` waits for the daemon, in seconds.
+#: how long ``stage`` waits for Corosync to answer the check that ``look=True`` requests, in seconds.
 DAEMON_TIMEOUT_S = 1.0
 
 
@@ -70,19 +70,20 @@ def stage(
 
     :param txn: The ID of the run: at most 64 letters, digits, ``.``, ``_`` or ``-``.
     :param steps: The steps of the plan; ``number``, ``version`` and ``conf`` are read from each.
-    :param by: Who started the run, for the message that another run gets.
+    :param by: Who started the run. Another run that finds the node locked shows this in its error.
     :param ttl: Seconds until the lock expires; every step renews it.
-    :param takes_over: IDs of runs known to be dead, whose lock may be taken over. If one of their steps is
-        still running here, wait up to 60 s for it; they cannot start another.
+    :param takes_over: IDs of runs known to be dead, whose lock may be taken over. If a step of such a run is
+        still running here, wait up to 60 s for its end. The dead run cannot start a further step.
     :param back: The rollback to arm, ``{"layout", "pillar", "quiet", "confirm"}`` as for
         ``corosync.arm_back``. Another run's rollback is cancelled either way.
-    :param look: Also check the daemon at the end (``corosync_look.look`` with counts). The watch of an
+    :param look: Also check Corosync at the end (``corosync_look.look`` with counts). The watch of an
         earlier release requests this.
-    :param rehearsal: ``{node: address}`` of all nodes: only check, and connect to each as replication would.
-        Nothing is stored or locked. ``ssh`` in the result is ``{peer: error or ""}``.
+    :param rehearsal: ``{node: address}`` of all nodes. If given, the function only checks the steps, and
+        connects to each peer over SSH as replication would. Nothing is stored or locked. ``ssh`` in the
+        result is ``{peer: error or ""}``.
 
-    It also tests the disks that the steps write to, and requires a local file that the plan saw (the digests
-    in the steps' ``starts_from``). No configuration is changed.
+    The function also tests the disks that the steps write to. The local corosync.conf must be a version that
+    the plan has seen (the digests in the steps' ``starts_from``). No configuration is changed.
 
     Returns ``{"ok": bool, "checks": [{"version", "sha256", "ok", "text"}], "back": text}``, with ``look`` if
     requested. ``back`` is "" or why the rollback could not be armed. The check of an edited file also has
@@ -165,7 +166,8 @@ def finish(
 def _try_facts(arguments: dict) -> dict | None:
     try:
         return __salt__["corosync.facts"](**arguments)
-    except Exception:  # the lock is released; the master gets the error when it asks for the facts alone
+    except Exception:
+        # The lock is already released. The master gets this error when it calls ``corosync.facts`` itself.
         log.debug("no facts after the run", exc_info=True)
         return None
 
@@ -191,10 +193,12 @@ def outcome(
 ) -> StepOutcome | StillRunning | None:
     """Return the stored outcome of a step, or None if this node has none.
 
-    :param txn, number: The run and the step.
+    :param txn: The ID of the run.
+    :param number: The number of the step.
     :param phase: ``files`` for the first half of a restart step.
     :param wait: Seconds to wait for a running step, at most 60. If it is still running then, the result is
-        ``{"under_way": True}``. With ``wait``, None means that no step is running: the call was lost.
+        ``{"under_way": True}``. With ``wait``, None means that no step is running, so the call that was to
+        start the step has been lost.
     """
     end = time.monotonic() + min(wait, MAX_WAIT_S)
     while True:
@@ -229,7 +233,10 @@ def drop_undo() -> bool:
 
 
 def _replace_rollback(txn: str, rollback: dict | None) -> str:
-    """Replace an earlier run's rollback with this run's, if it has one. Return the error, or ""."""
+    """Cancel an earlier run's rollback, and arm this run's rollback if there is one.
+
+    Return why the rollback could not be armed, or "".
+    """
     if rollback is None:
         systemd_timer.cancel_rollback()
         return ""
@@ -249,7 +256,8 @@ def arm_back(txn: Txn, layout: Name | None, pillar: Data, quiet: Seconds, confir
     """Arm the rollback of a run: a timer that restores a layout on this node if the run is lost.
 
     :param txn: The ID of the run.
-    :param layout, pillar: The layout to restore, and the pillar ``corosync`` that defines it.
+    :param layout: The layout to restore.
+    :param pillar: The pillar ``corosync`` that defines the layout.
     :param quiet: Seconds without contact after which the run counts as lost.
     :param confirm: Whether the run needs confirmation. If so, the node rolls back even if it kept quorum.
 
@@ -265,8 +273,8 @@ def disarm_back(txn: Txn | None = None) -> str | None:
     """
     Cancel this node's pending rollback, and return the layout that it would have restored, or None.
 
-    Without ``txn``, it also ends the node's guard and its block, or raises CommandExecutionError if the
-    rollback has already started.
+    Without ``txn``, the function also stops the node's write guard, and unblocks the links that the guard has
+    blocked. If the rollback has already started, it raises CommandExecutionError instead.
 
     txn
         Cancel only the rollback of the run with this ID. Default: any rollback.
@@ -288,7 +296,9 @@ def disarm_back(txn: Txn | None = None) -> str | None:
 @internal
 @public
 def await_confirm(txn: Txn, seconds: Seconds) -> bool:
-    """Schedule the rollback unless ``corosync.disarm_back`` comes first, and return whether it is armed.
+    """Set the rollback timer to the deadline for a run's confirmation, and return whether the timer is set.
+
+    The node rolls back at the deadline, unless ``corosync.disarm_back`` is called first.
 
     :param txn: The finished run whose rollback is pending.
     :param seconds: The time allowed for the confirmation.
@@ -306,9 +316,9 @@ def _arm_timer(record: dict, delay: float) -> bool:
 
 
 def _build_rollback_command() -> list[str]:
-    """Return the command line of this node's rollback, up to the ID of the run."""
+    """Return the command line that rolls this node back. The caller appends the ID of the run."""
     call = shell.salt_call()
-    # the record has the pillar, so point Salt at a folder with no pillar to compile
+    # The rollback's record contains the pillar, so point Salt at a folder with no pillar to compile.
     command = [call[0], f"--pillar-root={files.path(files.RUN_DIR)}", *call[1:]]
     return [*command, "--retcode-passthrough", "corosync.go_back"]
 
@@ -316,10 +326,11 @@ def _build_rollback_command() -> list[str]:
 @internal
 @public
 def guard_writes(request: Text) -> dict:
-    """Arm or release the guard that takes this node off a network that fails during a change.
+    """Start or stop the write guard, which takes this node off a network that fails during a change.
 
-    :param request: ``guard`` as JSON in hexadecimal digits, because it may come by ssh: the guard's record
-        with the ``sockets`` of all nodes, or None to release it. It stays if it has fired.
+    :param request: The JSON object ``{"guard": record}`` in hexadecimal digits, because the call may come
+        over SSH. The record is the write guard's, with the ``sockets`` of all nodes. A record of None stops
+        the guard, unless the guard has already found that its network failed.
 
     Returns ``{"armed": bool}``. Raises CommandExecutionError if the guard could not be started.
     """
@@ -365,7 +376,7 @@ def step(txn: Txn, step: Data, writer: Text = "", phase: Phase = "") -> StepOutc
 @internal
 @public
 def give_up_step(txn: Txn, number: Number, wait: Seconds = 0) -> StepOutcome | StillRunning | None:
-    """End a running step with the code ``carrier-failed``. What it has written stays.
+    """Abort a running step with the code ``carrier-failed``. The files that the step has written stay.
 
     The arguments and the result are those of ``corosync.outcome``.
     """
@@ -376,10 +387,10 @@ def give_up_step(txn: Txn, number: Number, wait: Seconds = 0) -> StepOutcome | S
 @internal
 @public
 def abandon_links(request: Text) -> dict:
-    """Block links for 30 s, when a node whose writes stall on them asks by ssh.
+    """Block links on this node for 30 s. A peer whose writes stall on these links calls this over SSH.
 
-    :param request: ``ends``, the ``trial`` or ``block`` of a step, as JSON in hexadecimal digits: no shell on
-        the way reads anything into them.
+    :param request: The JSON object ``{"ends": the trial or block of a step}``, which names the links and
+        their sockets. It is encoded in hexadecimal digits, so that no shell interprets any of its characters.
 
     Returns ``{"blocked": bool}``. Nothing is blocked unless other links connect this node with every peer.
     """
@@ -394,10 +405,11 @@ def abandon_links(request: Text) -> dict:
 @internal
 @public
 def reload(timeout: Seconds = daemon.RELOAD_TIMEOUT) -> dict:
-    """Make every node of this partition reload its local file, and return the tool's result.
+    """Make every node of this partition reload its local corosync.conf, and return the result.
 
-    :param timeout: Seconds; the tool itself would wait forever. Ending the tool does not cancel a reload that
-        was sent. Corosync defers reloads while its membership changes; a deferred one is sent again.
+    :param timeout: Seconds to wait for ``corosync-cfgtool``, which by itself would wait forever. Ending the
+        tool does not cancel a reload that was sent. Corosync defers reloads while its membership changes; a
+        deferred reload is sent again.
 
     Returns ``{"accepted": bool, "refused": bool, "running": bool, "text": text, "seconds": float}``.
     ``accepted`` is only the response of this node's daemon: wait for the version with ``corosync.wait``. A

@@ -56,7 +56,7 @@ def primary_gate(addresses: Data, timeout: Seconds = 30) -> dict:
 def refresh_services(always: Flag = False) -> dict:
     """Reload the services that cache addresses, unless they were reloaded since the address changed.
 
-    :param always: Reload them even then.
+    :param always: Reload the services even if no reload is due.
 
     Returns ``{"due": text, "done": as pve_node.reload_services | None}``; raises if they need a reload and
     there is no quorum.

@@ -63,16 +63,18 @@ def proved(layout: Name | None = None, hold: Flag = False, home: Flag = False) -
     return noop_check.check_noop(minion, layout, hold, home)
 
 
-#: its earlier name
+#: the name that ``proved`` had in earlier releases.
 prove = proved
 
 
 @internal
 @public
 def keep_proof(note: Data) -> None:
-    """Store the note of a full check that found nothing to do, for ``corosync.proved``.
+    """Store this node's state after a check of all nodes has found nothing to do.
 
-    :param note: The note that ``corosync.proved`` returned before that check.
+    ``corosync.proved`` later compares the node with the stored state, so that highstate can omit that check.
+
+    :param note: The state to store: the ``note`` that ``corosync.proved`` returned before the check.
     """
     noop_check.save_note(note)
 
@@ -99,7 +101,7 @@ def read_journals(run: Name | None = None, last: Count = 10) -> list[node_journa
     """Return the journals of highstate and the console on this node, for ``salt-run corosync.journal``.
 
     :param run: The ID of the one run to return in full.
-    :param last: The number of runs to return otherwise.
+    :param last: The number of latest runs to return if ``run`` is not given.
     """
     return node_journal.read_journals(run, last)
 

@@ -3,8 +3,8 @@ Status, plan and apply on a node, without a master.
 
 Part of the execution module ``corosync``. A quorate node makes the whole change through the cluster file,
 step by step, under a lock that only one node of the cluster can hold. It reads each step back from the other
-nodes over PVE's own SSH, with read-only commands. A node without quorum does its local step of a degraded
-change, and only on request. In a failover the node names follow the links.
+nodes over PVE's own SSH, with read-only commands. A node without quorum only adds the failover's link to its
+local corosync.conf, and only on request. A failover moves the node names after the links.
 
 The layout comes from the pillar key ``corosync``. Without a master, that is read from this node's
 ``/srv/pillar``. If it is missing or broken, the node uses the last good pillar that it has stored.
@@ -55,9 +55,9 @@ if TYPE_CHECKING:
 
 __virtualname__ = "corosync"
 
-#: seconds to wait for another node's run: a dead one holds the lock for 120 s.
+#: seconds to wait for another node's run. A run that has died keeps the cluster's lock for 120 s.
 LOCK_WAIT = 300
-#: seconds to wait for quorum after this node's local step.
+#: seconds to wait for quorum after this node has added the failover's link to its local corosync.conf.
 PATIENCE = 30
 
 __outputter__ = dict.fromkeys(("status", "plan", "apply"), "corosync_table")
@@ -165,8 +165,8 @@ def apply(
 
     layout
         The name of a layout. Default: ``corosync:layout`` in the pillar. With ``degraded``, the default
-        is the layout that ``corosync.status`` names. Without either, a node that has no quorum acts as with
-        ``rejoin=True``.
+        is the layout that ``corosync.status`` names. Without ``layout`` and ``degraded``, a node that has no
+        quorum acts as with ``rejoin=True``.
 
     degraded
         Fail over, also without quorum. Run the same command on every node. Each node adds a link to its
@@ -191,8 +191,8 @@ def apply(
     names
         After the links, move the node names, migration and replication as ``corosync.failover`` does on
         the master. This restarts pve-cluster node by node, and renews the certificates that need it. Each
-        node changes itself; this one asks the others over SSH. Default: with ``degraded``, and on the return
-        to the pillar's layout after a failover in which a console has moved them.
+        node changes its own files; this node asks the others to do so over SSH. By default, this is on with
+        ``degraded``, and in a failback if the failover has moved the names from a console.
 
     patience
         With ``degraded``, seconds to wait for quorum after this node has added its link.
@@ -259,10 +259,13 @@ def apply(
 @internal
 @public
 def follow_layout(request: Text) -> Report:
-    """Move this node's names to a layout's primary network, when a node that has failed over asks by ssh.
+    """Move the node names on this node to a layout's primary network.
 
-    :param request: ``layout``, ``skip``, ``force``, ``pillar`` and ``phase`` as JSON, in hexadecimal digits:
-        no shell on the way reads anything into them. An earlier release names no phase, and means all.
+    The node that runs a masterless failover or failback calls this on the other nodes, over SSH.
+
+    :param request: A JSON object with ``layout``, ``skip``, ``force``, ``pillar`` and ``phase``. It is
+        encoded in hexadecimal digits, so that no shell interprets any of its characters. An earlier release
+        sends no ``phase``, which means all phases after the links.
 
     Returns the report of ``corosync.apply``.
     """
@@ -307,7 +310,7 @@ def _run(
         )
         report = apply_on_node(build_run(request, local))
         if any(item in report["findings"] for item in last_good.list_validation_errors(warnings)):
-            report["retcode"] = exit_codes.USAGE  # as without a last good pillar
+            report["retcode"] = exit_codes.USAGE  # an invalid pillar, even if a stored one was used
     except (RunError, reader.LayoutError) as exc:
         report = {
             "findings": minion.explain_refusal([*last_good.list_validation_errors(warnings), *exc.findings]),

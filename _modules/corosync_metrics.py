@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 __virtualname__ = "corosync"
 
-#: as much of an existing file is searched for the name of a metric.
+#: how many bytes of an existing output file are searched for our metrics' prefix, before it is overwritten.
 RECOGNIZED_BYTES = 4096
 
 
@@ -73,7 +73,7 @@ def metrics(path: Path | None = None) -> str:
             watch = {"armed": bool(config.watch.failover), "looked": runs.watch_looked()}
             watch["blocked"] = runs.is_watch_blocked()
     except reader.LayoutError:
-        known = {}  # corosync.status reports a wrong pillar; here its layouts are missing
+        known = {}  # corosync.status reports an invalid pillar; the metrics only omit its layouts
     facts = __salt__["corosync.facts"](periodic=True)
     if wanted:
         facts = node_view.add_pings(facts, known[wanted], __salt__["corosync.ping"])

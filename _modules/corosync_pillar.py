@@ -36,8 +36,8 @@ def __virtual__() -> str:
 def check_new_node() -> list[str]:
     """Return why a machine without a ``corosync.conf`` must not get the state ``corosync``.
 
-    The list is empty for a node of the pillar, and for a machine with that file: there each state checks
-    the values that it depends on.
+    The list is empty for a node that the pillar lists. It is also empty for any machine that has a
+    ``corosync.conf``, because there each state checks the pillar values that it depends on.
     """
     if read_local_conf():
         return []

@@ -39,7 +39,8 @@ CA_CERTIFICATE = "QNet CA"
 NODE_CERTIFICATE = "Cluster Cert"
 #: timeout for generating a key, and for the service to report that it is ready (systemd itself waits 90 s).
 SLOW_TIMEOUT_S = 60.0
-#: votequorum.h: the daemon unregisters only on a clean exit.
+#: a Python program that unregisters the quorum device from Corosync (votequorum.h). corosync-qdevice does
+#: that itself only on a clean exit.
 _UNREGISTER = """
 import ctypes
 library, handle = ctypes.CDLL("libvotequorum.so.8"), ctypes.c_uint64()
@@ -150,8 +151,8 @@ def device_start() -> dict:
 def device_stop() -> dict:
     """Stop and disable the service of the quorum device.
 
-    Its vote is missing until its section is removed from corosync.conf. Returns the same as
-    ``corosync.device``.
+    Corosync still expects the device's vote until the section ``device`` is removed from corosync.conf.
+    Returns the same as ``corosync.device``.
     """
     if device()["installed"]:
         shell.run(["systemctl", "disable", "--now", QDEVICE_UNIT], SLOW_TIMEOUT_S)

@@ -1,5 +1,5 @@
 """
-How a node reaches its administrator for the watch: mail to root, and the timer that notices a dead watch.
+The node's side of the watch: sending its mails to root, and the alarm timer that notices if the watch stops.
 
 Part of the execution module ``corosync``; see watch.md in the manual.
 
@@ -28,10 +28,13 @@ def __virtual__() -> str | tuple[bool, str]:
 @internal
 @public
 def send_mail(subject: Text, body: Text, key: Text, seconds: Seconds) -> dict:
-    """Send a mail of the watch to root. A node without a mail server logs it.
+    """Send a mail of the watch to root. A node without a mail server logs the mail instead.
 
-    :param subject, body: Plain text.
-    :param key, seconds: The mail is dropped if the last one had this key, and is at most so old.
+    :param subject: The subject, as plain text.
+    :param body: The body, as plain text.
+    :param key: Identifies the mail, so that a duplicate is not sent.
+    :param seconds: The mail is a duplicate if the previous mail had the same key, and was sent less than this
+        many seconds ago.
 
     Returns ``{"outcome": "sent", "logged" or "repeated"}``.
     """
@@ -41,9 +44,10 @@ def send_mail(subject: Text, body: Text, key: Text, seconds: Seconds) -> dict:
 @internal
 @public
 def set_watch_timer(enabled: Flag, test: Flag = False) -> dict:
-    """Install or remove the timer of the state ``corosync.watch_timer_managed``.
+    """Install or remove the alarm timer, for the state ``corosync.watch_timer_managed``.
 
-    :param enabled: Install it. :param test: Only report what would happen.
+    :param enabled: True installs the timer, and False removes it.
+    :param test: Only report what would happen.
 
     Returns ``{"unit", "changed"}``.
     """

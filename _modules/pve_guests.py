@@ -34,14 +34,15 @@ __virtualname__ = "pve_guests"
 
 __func_alias__ = {"list_": "list"}
 
-#: ``qm`` and ``pct`` are Perl programs that load all of PVE's API.
+#: seconds for ``qm list`` or ``pct list``. Both start slowly, as Perl programs that load all of PVE's API.
 LIST_TIMEOUT = 15.0
 #: type in ``/etc/pve/.vmlist`` -> configuration folder, list command, parser of its output.
 TYPES = {
     "qemu": ("qemu-server", ["qm", "list"], guest_files.parse_qm_list),
     "lxc": ("lxc", ["pct", "list"], guest_files.parse_pct_list),
 }
-#: ``ha-manager set`` and ``qm unlock`` each wait up to 10 s for a lock.
+#: seconds for a command that changes a guest. ``ha-manager set`` and ``qm unlock`` each wait up to 10 s for a
+#: lock.
 CHANGE_TIMEOUT = 40.0
 
 HaState = Annotated[str, one_of("started", "stopped", "disabled", "ignored")]
@@ -79,9 +80,11 @@ def list_() -> dict:
 @internal
 @public
 def missing_disks(guests: Names | None = None) -> dict:
-    """Return the guests of this node that lack local disks. While there are any, the node's facts say so.
+    """Return the guests of this node that lack local disks.
 
-    :param guests: Check only these VMIDs, and leave the facts as they are.
+    A check of all guests also sets or clears the node's fact ``disks_in_doubt``, according to the result.
+
+    :param guests: Check only these VMIDs, and leave ``disks_in_doubt`` as it is.
 
     Returns ``{"100": {"folder", "disks": [all local volumes], "missing": [volume], "unreadable":
     [storage]}}``. The volumes of an unreadable storage, such as a disabled one, are among the missing ones.
@@ -104,9 +107,9 @@ def interrupted() -> dict:
     """Return this node's guests that an interrupted task has left locked or stopped.
 
     Returns ``{"locked": {VMID: "qm"|"pct"}, "stale_locks": {VMID: {"lock", "program"}}, "unstarted":
-    [VMID]}``. A locked guest has the lock ``migrate`` and no task on this node. A stale lock is that of a
-    backup, snapshot or clone, while no task but a console runs here. An unstarted guest was due when
-    ``startall`` lost ``/etc/pve``, and is still off.
+    [VMID]}``. A locked guest has the lock ``migrate`` and no task on this node. A lock of a backup, snapshot
+    or clone is stale if no task other than a console runs on this node. An unstarted guest should have
+    started at boot and is still off, because the task ``startall`` lost access to ``/etc/pve``.
     """
     configs = _read_own_configs()
     texts = {vmid: text for (_node, _folder, vmid), text in configs.items()}
@@ -144,7 +147,8 @@ def replicas() -> dict:
 def describe(node: pve.NodeName | None = None, guest: Name | None = None) -> guest_inventory.Inventory:
     """Return guests of the whole cluster with their disks, jobs and HA services. It works without quorum.
 
-    :param node: Select what this node's join concerns: its own guests, and those of HA.
+    :param node: Select the guests that a join of the named node affects: the node's own guests, and all
+        guests that HA manages.
     :param guest: Select this VMID.
 
     Returns a ``cluster.guest_inventory.Inventory``.
@@ -164,7 +168,7 @@ def describe(node: pve.NodeName | None = None, guest: Name | None = None) -> gue
 def volumes(pools: Data) -> dict:
     """Return ``{storage: {volume: {"synced", "is_written"}}}``, with None for a storage that cannot be read.
 
-    A volume also has ``is_receiving`` while ZFS has part of an increment for it.
+    A volume also has ``is_receiving`` while ZFS holds a partly received incremental stream for it.
 
     :param pools: As in the result of ``pve_guests.describe``. This node need not be in a cluster.
     """
@@ -174,9 +178,11 @@ def volumes(pools: Data) -> dict:
 @internal
 @public
 def check_needs(needs: Names) -> dict:
-    """Return ``{need: whether this node has it, None if that is not known}``. It need not be in a cluster.
+    """Return for each path or LVM volume group whether this node has it; None if that is not known.
 
-    :param needs: Absolute paths, and names of LVM volume groups.
+    This node need not be in a cluster.
+
+    :param needs: The absolute paths, and the names of the LVM volume groups, that guests need.
     """
     return storages.check_needs(needs)
 
@@ -191,7 +197,7 @@ def importable_pools() -> list[str]:
 @internal
 @public
 def request_state(guest: Name, state: HaState) -> bool:
-    """Ask HA for a state of a guest, and return True. HA carries that out in its next rounds.
+    """Set the requested HA state of a guest, and return True. HA applies the state in its next rounds.
 
     :param guest: The VMID.
     :param state: ``started``, ``stopped``, ``disabled`` or ``ignored``.
@@ -208,7 +214,8 @@ def request_state(guest: Name, state: HaState) -> bool:
 def take(guest: Name, source: pve.NodeName) -> bool:
     """Move a guest's configuration to this node, remove a leftover lock, and return True.
 
-    :param guest: The VMID. ``corosync.recover`` has checked its disks, and HA has let go of it.
+    :param guest: The VMID. ``corosync.recover`` has already checked the guest's disks, and has waited until
+        HA no longer acts on the guest.
     :param source: The node that has the guest.
     """
     row = _describe_guest(guest)

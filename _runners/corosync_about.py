@@ -46,5 +46,5 @@ def about() -> Report:
     report = installation.describe(master.opts) | {"salt": salt.version.__version__, "retcode": exit_codes.OK}
     try:
         return report | {"nodes": installation.query_node_versions(master)}
-    except (RunError, SaltException, OSError, ValueError) as exc:  # the last: options without a role
+    except (RunError, SaltException, OSError, ValueError) as exc:  # ValueError: Salt's options have no role
         return report | {"nodes": {}, "summary": str(exc)}

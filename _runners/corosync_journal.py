@@ -36,7 +36,7 @@ __virtualname__ = "corosync"
 
 #: file extension of a report -> its renderer.
 RENDERERS = {".html": outage_report.html, ".md": outage_report.markdown}
-#: seconds to wait for the nodes.
+#: seconds to wait for the nodes to return their journals.
 WAIT_S = 5.0
 
 
@@ -139,8 +139,10 @@ def report(run: Name | None = None, out: Line | None = None) -> Report:
 
 
 def _read_journals(run: str | None, last: int) -> list[tuple[str, list[dict], bool]]:
-    """Return the journals of the latest runs, or of one run, as arguments for
-    ``cluster_store.summarize_run``."""
+    """Return the master's journals of the latest runs, or of one run.
+
+    Each is ``(path, lines, whether it is its cluster's newest)``, as ``cluster_store.summarize_run`` takes.
+    """
     paths = []
     for folder in pathlib.Path(_get_state_dir()).glob("*/"):
         paths += [(path, index == 0) for index, path in enumerate(cluster_store.list_journals(str(folder)))]
@@ -160,12 +162,14 @@ def _ask_nodes(jid: str | None, last: int) -> tuple[list[PastRun], list[str]]:
     if minions:
         master = salt_master.of(globals())
         minions = sorted(master.accepted(minions, "list"))
-        with contextlib.suppress(SaltClientError):  # its own journals need no running master
+        # If salt-master is not running, the master's own journals can still be shown.
+        with contextlib.suppress(SaltClientError):
             events = master.publish(minions, "corosync.read_journals", {"run": jid, "last": last}, WAIT_S)
     runs = [
         run_journal.summarize_run(row["lines"], row["has_ended"]) | ({"notes": row["lines"]} if jid else {})
         for event in events.values()
-        for row in checked(event.get("return"), node_journal.FORM)[0] or ()  # an earlier release has none
+        # A node with an earlier release has no journals to return.
+        for row in checked(event.get("return"), node_journal.FORM)[0] or ()
         if row["lines"]
     ]
     runs.sort(key=lambda run: run["begun_at"], reverse=True)

@@ -107,12 +107,12 @@ def recover(
     """
     Move a guest whose disks are not on its node to the node with their newest copy.
 
-    That is a replica, or the guest's own disks if HA has moved it away from them. The run is refused while
-    another copy may be newer. For a guest of HA, it waits until HA has let go of it, moves it, requests the
-    earlier state again, and waits until the guest runs. Any other guest stays stopped. A replica lacks the
-    writes after its last replication. Nothing is deleted.
+    The newest copy is a replica, or the guest's original disks if HA has moved the guest away from them. The
+    run is refused while another copy may be newer. If HA manages the guest, the run waits until HA has
+    released it, moves it, requests its earlier HA state again, and waits until it runs. Any other guest stays
+    stopped. A replica lacks the writes after its last replication. Nothing is deleted.
 
-    It works before and after the guest's reinstalled node has joined. Run it again to resume.
+    The command works before and after the guest's reinstalled node has joined. Run it again to resume.
 
     guest
         The VMID, such as 200.
