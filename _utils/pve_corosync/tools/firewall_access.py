@@ -184,7 +184,8 @@ def _list_needed(data: bytes, move: NameMove, is_first: bool) -> list[str]:
         )
     ends = [*move.wanted.values(), *(() if is_first else move.current.values())]
     addresses = [firewall.network(address) for address in ends]
-    if options["policy_out"] != "ACCEPT":  # Proxmox VE's own outbound rules cover only ``local_network``
+    # Proxmox VE's own outbound rules open the management ports only towards ``local_network``.
+    if options["policy_out"] != "ACCEPT":
         entries += [
             f"OUT ACCEPT -dest {at} {MANAGEMENT_PORTS}"
             for at in addresses

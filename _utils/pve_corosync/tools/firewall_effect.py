@@ -24,7 +24,7 @@ class Restriction(TypedDict):
 def list_restrictions(listing: str, cluster_fw: bytes) -> list[Restriction]:
     """Return this project's firewall rules that can block a cluster member's Corosync or SSH traffic.
 
-    An nftables table with the dynamic sets never blocks a member's Corosync. Neither does Proxmox VE's
+    An nftables table with the dynamic sets lets a member's Corosync traffic pass. So does Proxmox VE's
     firewall: both ends send from the same port, so connection tracking takes each packet for a reply.
 
     :param listing: The loaded nftables table, as nft's JSON.

@@ -25,7 +25,9 @@ _EVENT = re.compile(r"(?m)^(\d+\.\d+) .*?: (Started|node has quorum|node lost qu
 
 
 def list_calm_spans(log: str, since: float, now: float) -> list[float]:
-    """Return the length in seconds of each period with quorum and no change of members, the current first.
+    """Return the length in seconds of each undisturbed period with quorum, the current period first.
+
+    A change of members ends a period, and so does a restart of pve-cluster on another node.
 
     :param log: The output of :data:`COMMAND` on a node that has quorum now. The part before the last start of
         pve-cluster or pve-ha-crm is ignored.

@@ -115,7 +115,7 @@ def scan_sources(text: str) -> list[str]:
 def parse_refusal(log: str) -> str | None:
     """Return the error with which ifupdown2 rejected a file that it had opened.
 
-    Return "" if the file only has no interface to bring up, and None if ifupdown2 did not reject the file.
+    Return "" if the error is that the file has no interface to bring up, and None if there is no error.
     """
     match = re.search(r"processing interfaces file .*error: main exception: ([^\n]*)", log, re.DOTALL)
     if not match:

@@ -222,7 +222,7 @@ class Session:
         """Return ``{peer: {"in": bool, "out": bool, "latency_us": int|None, "mtu": int|None, "answers":
         int, "sent": int, "lost": int, "limit": int|None, "fastest_us": int|None}}``.
 
-        ``in``: its packets arrived here; ``out``: ours arrived there and the answers came back;
+        ``in``: the peer's packets arrived here; ``out``: ours arrived at the peer and the answers came back;
         ``latency_us``: median of the round trips, as knet counts latency; ``mtu``: the largest IP packet, not
         fragmented, that arrived there; ``sent`` and ``lost``: the packets of the burst, and those without an
         echo; ``limit``: the largest size that arrived, if no packet of the interface's MTU did.
