@@ -67,7 +67,8 @@ def is_loss_accepted(force: Collection[str]) -> bool:
 def check_join(cluster: Cluster, joining: str) -> Finding | None:
     """Return an error if a node's join would end a quorum that was restored by hand.
 
-    The join makes Corosync reload. There is no error if the joining node's vote can restore the quorum.
+    The join makes Corosync reload. There is no error if the joining node's vote is expected to restore
+    the quorum.
     """
     if not (forced := find_forced_quorum(cluster)):
         return None

@@ -183,8 +183,8 @@ def _would_stall_writes(view: reach.NetworkView, network: str, pairs: list[Pair]
     can_write = not quality.is_quorum_disturbed(view.cluster) and any(map(keeps_quorum, topology.partitions))
     on_network = {number for number, link in view.cluster.links.items() if link.network == network}
     if _carries_traffic(view, network):
-        # Corosync already sends on the network. If writes work anyway, the network drops only jumbo frames,
-        # and its connected links do no harm.
+        # Corosync already sends on the network. If writes work anyway, its connected links do no harm, for
+        # example because the network drops only jumbo frames.
         pairs = [pair for pair in pairs if not view.linked[network].get(pair)]
     is_preferred = any(topology.find_preferred_link(pair) in on_network for pair in pairs)
     return can_write and (is_preferred or _would_readmit(view, network))

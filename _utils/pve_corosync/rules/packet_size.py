@@ -119,7 +119,7 @@ class PacketSize:
         return min(limits, default=None)
 
     def _must_stay(self) -> bool:
-        """Return whether the running size must be kept for now, although the layout wants a larger size."""
+        """Return whether a run must postpone raising the size, or fixing it for the first time."""
         if self.wanted <= self.running:
             return False
         if any(link.is_backup for link in self.layout.links.values()) or self.list_endangered_links():
