@@ -36,7 +36,9 @@ class AccessPlan:
     closed: list[str] = field(default_factory=list)  #: subnets that lose access with the move
     opened: list[str] = field(default_factory=list)  #: subnets that gain access with the move
     diff: str = ""
-    is_filtering: bool = True  #: False if the firewall drops nothing; the move then does not need the entries
+    #: False if the firewall is off or accepts all input. The move then goes on even if the entries cannot be
+    #: written in time.
+    is_filtering: bool = True
 
     def describe(self) -> dict[str, Any]:
         """Return the plan as ``pve_node.names`` reports it."""
@@ -150,7 +152,8 @@ def list_expired_nodes(pillar: Any = None) -> list[str]:
     """Return the nodes that no longer need their failover entries in cluster.fw.
 
     These are the nodes that were removed from the cluster, and this node if its failover has ended. While the
-    firewall is off, a node whose failover has ended also lists the other nodes whose names have moved back.
+    firewall is off, a node whose failover has ended also lists the other nodes whose names have moved back,
+    or that have no address in ``.members``.
     """
     node = files.host()
     data, published = _read_state()
@@ -162,7 +165,7 @@ def list_expired_nodes(pillar: Any = None) -> list[str]:
     if node in needing and _is_lasting(current, data, pillar):
         listed = hosts.names(files.read(files.path("/etc/hosts")) or b"", [node])[node]
         expired += [node] if current in listed else []
-    # With the firewall off, no other node needs its entries until it has reloaded pve-firewall.
+    # With the firewall off, the other nodes' entries can go before those nodes have reloaded pve-firewall.
     if node in expired and not firewall_access.is_filtering(data):
         others = sorted(needing - {*expired})
         expired += [
