@@ -20,8 +20,9 @@ MIN_PING_TIMEOUT = 200
 #: knet sends pings and checks timeouts only once in this many ms (``libknet/threads_common.h``).
 KNET_TICK = 200
 #: a link that needs more than this many seconds to reconnect is "slow to return". After a failure, knet
-#: extends the link's ping timeout for a while. That extension has ended by this time, so a lossy link stays
-#: down (``libknet/threads_heartbeat.c``, _adjust_pong_timeouts).
+#: extends the link's ping timeout for less than this time (``libknet/threads_heartbeat.c``,
+#: _adjust_pong_timeouts). A lossy link that is still counting pongs then times out again, which resets its
+#: count and keeps it down.
 SLOW_RETURN_S = 10
 
 
@@ -70,7 +71,7 @@ class PingTimers(NamedTuple):
         knet uses a new interval at once, but a new timeout only up to a second later (kronosnet 1.25 and
         1.31, ``libknet/threads_heartbeat.c``, _adjust_pong_timeouts; tests/contract/test_ping_timers.py).
         The new timeout may also take effect at once, when the last pong can be as old as the old interval.
-        So each interval must be shorter than the other timeout.
+        So each interval must be at least one tick shorter than the timeout of the other timers.
         """
         return other.interval + KNET_TICK <= self.timeout and self.interval + KNET_TICK <= other.timeout
 
