@@ -3,8 +3,8 @@ Status, plan and apply on a node, without a master.
 
 Part of the execution module ``corosync``. A quorate node makes the whole change through the cluster file,
 step by step, under a lock that only one node of the cluster can hold. It reads each step back from the other
-nodes over PVE's own SSH, with read-only commands. A node without quorum only adds the failover's link to its
-local corosync.conf, and only on request. A failover moves the node names after the links.
+nodes over PVE's own SSH, with read-only commands. A node without quorum changes only its local corosync.conf,
+usually by adding the failover's link, and only on request. A failover moves the node names after the links.
 
 The layout comes from the pillar key ``corosync``. Without a master, that is read from this node's
 ``/srv/pillar``. If it is missing or broken, the node uses the last good pillar that it has stored.
@@ -57,7 +57,7 @@ __virtualname__ = "corosync"
 
 #: seconds to wait for another node's run. A run that has died keeps the cluster's lock for 120 s.
 LOCK_WAIT = 300
-#: seconds to wait for quorum after this node has added the failover's link to its local corosync.conf.
+#: seconds to wait for quorum after this node has changed its local corosync.conf for a failover.
 PATIENCE = 30
 
 __outputter__ = dict.fromkeys(("status", "plan", "apply"), "corosync_table")
@@ -261,7 +261,7 @@ def apply(
 def follow_layout(request: Text) -> Report:
     """Move the node names on this node to a layout's primary network.
 
-    The node that runs a masterless failover or failback calls this on the other nodes, over SSH.
+    A node that moves the names in a masterless run, such as a failover, calls this on its peers over SSH.
 
     :param request: A JSON object with ``layout``, ``skip``, ``force``, ``pillar`` and ``phase``. It is
         encoded in hexadecimal digits, so that no shell interprets any of its characters. An earlier release
