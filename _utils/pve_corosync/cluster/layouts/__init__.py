@@ -1,1 +1,1 @@
-"""The layouts of a cluster: the active, effective, recorded and pinned one. Pure."""
+"""Which layout a cluster runs, which layout its nodes have recorded, and which one highstate keeps. Pure."""

@@ -1,4 +1,8 @@
-"""The layouts on their observed base, the newest record, and whose links run. ``position`` weighs these."""
+"""The evidence on which layout is active: the newest layout record, and the links that Corosync runs.
+
+This module also gives the layouts their *base*, the configuration from which a failover derives a layout.
+``position.py`` weighs the evidence.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +21,12 @@ from pve_corosync.tools import datacenter
 
 
 def rebase_layouts(layouts: Layouts, cluster: Cluster) -> Layouts:
-    """Return the layouts with the base for derived ones: the recorded failover's, or else what runs.
+    """Return the layouts with their base, the configuration from which a failover derives a layout.
 
-    Layouts that have a base keep it, because a run changes what runs. Any others also get the nodes'
-    addresses in place of wrong ones.
+    While a derived failover lasts, the base comes from its layout record. Otherwise it is the running
+    configuration. Wrong addresses of the pillar are also replaced with the nodes' actual addresses.
+
+    Layouts that already have a base are returned unchanged, because a run changes the running configuration.
     """
     if layouts.observed_base:
         return layouts
@@ -39,9 +45,9 @@ def rebase_layouts(layouts: Layouts, cluster: Cluster) -> Layouts:
 
 
 def rebase_config(config: ClusterConfig, cluster: Cluster, anew: bool = False) -> ClusterConfig:
-    """Return a configuration with the result of :func:`rebase_layouts`.
+    """Return the configuration with :func:`rebase_layouts` applied to its layouts.
 
-    :param anew: replace a base that it has.
+    :param anew: Whether to determine the base again, even if the layouts already have one.
     """
     layouts = config.layouts.with_base(None) if anew else config.layouts
     layouts = rebase_layouts(layouts, cluster)
@@ -55,7 +61,10 @@ def find_record(cluster: Cluster, layouts: Layouts) -> LayoutRecord | None:
 
 
 def name_recorded_layout(record: LayoutRecord, layouts: Layouts) -> str:
-    """Return the name that a record's layout has in the present pillar; the recorded one if it has none."""
+    """Return the name of a record's layout under the present pillar, which may have renamed networks.
+
+    If the layout can no longer be derived, the recorded name is returned.
+    """
     if not record.derived:
         return record.layout
     if not record.list_avoided(layouts.base.networks):
@@ -71,15 +80,19 @@ def _derive_recorded(record: LayoutRecord, layouts: Layouts) -> Layout | None:
 
 
 def list_regained_networks(cluster: Cluster) -> list[str]:
-    """Return the networks that the recorded layout left, and that this layout relies on again.
+    """Return the networks that the recorded layout left, and on which ``cluster.layout`` relies again.
 
-    A layout relies on the networks of its links and names, and on those that it restores in datacenter.cfg.
-    After a layout that the pillar defines, these exclude optional links, and the primary network: a rescue
-    may need it, so ``rules.entered_networks`` judges it by its role.
+    A layout relies on the networks of its links and node names, and on the networks that it restores in
+    datacenter.cfg.
+
+    If the recorded layout is defined in the pillar and not derived, the networks of optional links are
+    omitted. So is the primary network, because it may be needed to end an outage. ``rules.entered_networks``
+    checks that network for the role that it gains.
     """
     layout = cluster.layout
     record = cluster.find_newest_note(layout.cluster_name)
-    # a failback has reached the links, or the pillar now wants the layout of the failover
+    # Either a failback has already changed the links, or the pillar's ``layout`` now names the failover's
+    # layout.
     if record and record.layout == layout.name and layout.name in (record.wanted, layout.home):
         return list_replaced_networks(cluster)
     if not record or (record.derived is False and record.layout == layout.name):
@@ -94,7 +107,10 @@ def list_regained_networks(cluster: Cluster) -> list[str]:
 
 
 def list_replaced_networks(cluster: Cluster) -> list[str]:
-    """Return the networks that the failback puts back into datacenter.cfg, by the nodes with quorum."""
+    """Return the migration and replication networks that a failback puts back into datacenter.cfg.
+
+    Only the reports of nodes with quorum count.
+    """
     layout = cluster.layout
     subnets = {
         subnet
@@ -115,9 +131,10 @@ def runs_links_of(cluster: Cluster, layout: Layout) -> bool:
 
 
 def match_links(cluster: Cluster, layout: Layout) -> Layout | None:
-    """Return a layout if the daemons run its links, adapted if nodes that do not answer require that.
+    """Return the layout if the Corosync daemons run its links; otherwise None.
 
-    A backup link may run beside them.
+    If the links match only after ``adapt_layout``, as when nodes do not answer, the adapted layout is
+    returned. A backup link may run beside the layout's links.
     """
     if runs_exactly(cluster, layout):
         return layout
@@ -126,7 +143,10 @@ def match_links(cluster: Cluster, layout: Layout) -> Layout | None:
 
 
 def runs_exactly(cluster: Cluster, layout: Layout) -> bool:
-    """Return whether the daemons run exactly these links. A node that the layout lacks is left to a rule."""
+    """Return whether all running daemons have exactly the layout's link numbers and addresses.
+
+    The addresses of a node that the layout lacks are ignored, because a separate rule reports that node.
+    """
     running = [node.running.items() for node in cluster.answered.values() if node.runs]
     known = layout.nodes
     wanted = {n: link.addresses for n, link in layout.links.items()}

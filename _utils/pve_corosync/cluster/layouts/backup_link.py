@@ -1,8 +1,9 @@
-"""The backup link: a link on the network that worked before a planned change, kept until its end. Pure.
+"""The backup link, which a planned change keeps until its end on the network that worked before. Pure.
 
-corosync.conf marks it with priority 0, which Corosync treats as the default of 1. So every master and node
-recognizes it without a record, also after an interrupted run. ``plan.backup_choice`` chooses it.
-A pillar may give a link that priority, too; the layout record then tells the two apart.
+corosync.conf marks the backup link with priority 0, which Corosync treats as the default of 1. So every
+master and node recognizes the link without a stored record, even after an interrupted run. The pillar may
+give an ordinary link that priority, too, and the layout record then tells the two apart.
+``plan.backup_choice`` chooses the backup link.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from pve_corosync.pillar.layout import Layout, Link
 
 
 def find_backup_links(cluster: Cluster, layout: Layout) -> dict[int, Link]:
-    """Return the marked links that a daemon runs on numbers that a layout does not use."""
+    """Return the running backup links: those with priority 0 whose numbers the layout does not use."""
     links = {}
     for node in cluster.nodes.values():
         for number in node.running.keys() - layout.links.keys():
@@ -32,17 +33,21 @@ def find_backup_links(cluster: Cluster, layout: Layout) -> dict[int, Link]:
 
 
 def _is_from_pillar(cluster: Cluster, layout: Layout, node: Node, number: int) -> bool:
-    """Return whether a marked link belongs to the recorded layout, and not to a change to this one."""
+    """Return whether a link with priority 0 is an ordinary link of the recorded layout.
+
+    Otherwise it is the backup link of a change to ``layout``.
+    """
     record = cluster.find_newest_note(layout.cluster_name)
     if not record:
         return False
     is_unchanged = node.version == record.version
     if record.layout != layout.name:
         return is_unchanged
-    # releases before 0.7.0 record no ``finishing``, and keep no backup link
+    # ``lowest`` has the links to which the pillar gives priority 0. A record without ``finishing`` is from a
+    # release before 0.7.0, which keeps no backup link.
     return number in (record.lowest or ()) or (is_unchanged and record.finishing is None)
 
 
 def add_backup_links(cluster: Cluster, layout: Layout) -> Layout:
-    """Return a layout with the backup links that still run."""
+    """Return the layout, extended by the backup links that Corosync still runs."""
     return replace(layout, links=layout.links | find_backup_links(cluster, layout))

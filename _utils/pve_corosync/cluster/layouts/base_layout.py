@@ -1,8 +1,8 @@
-"""The base of a failover: the configuration that ran before it. Pure.
+"""The *base* of a failover: the configuration that ran before the failover. Pure.
 
-The pillar says what is wanted, and may have edits that nobody has applied. So a derived layout starts from
-the base in the record while a failover lasts, and otherwise from what runs. Networks are identified by their
-addresses. One that the pillar lacks gets a name here.
+The pillar may have edits that nobody has applied, so a failover does not derive its layout from the pillar.
+While a failover lasts, the base comes from the layout record. Otherwise it is the running configuration.
+Networks are identified by their addresses, and a network that the pillar lacks is given a name here.
 """
 
 from __future__ import annotations
@@ -28,7 +28,10 @@ Addresses = dict[str, str]
 
 
 def resolve_base(stored: StoredBase, layouts: Layouts) -> Layout:
-    """Return a base as a layout with the pillar's nodes and names; the pillar's own layout if it is equal."""
+    """Convert a stored base to a layout, with the pillar's nodes and network names.
+
+    If the result equals the pillar's layout from which the base came, that layout itself is returned.
+    """
     defined = layouts.get(stored["layout"], layouts.home)
     networks = dict(defined.networks)
     links = {}
@@ -48,7 +51,7 @@ def resolve_base(stored: StoredBase, layouts: Layouts) -> Layout:
 
 
 def read_running_base(cluster: Cluster, layouts: Layouts) -> StoredBase | None:
-    """Return the configuration that runs; None if it is not known, or no layout could describe it."""
+    """Return the running configuration as a base; None if it is unknown, or no layout could describe it."""
     view = _find_shared_view(cluster)
     running = _read_links(cluster, view, layouts.home.nodes)
     if 0 not in running or view.cluster_name != layouts.home.cluster_name:
@@ -83,9 +86,13 @@ def _list_failed(cluster: Cluster, running: dict[int, Addresses]) -> set[int]:
 def is_leaving_lossy_links(
     view: View, running: dict[int, Addresses], defined: Layout, failed: Collection[int] = ()
 ) -> bool:
-    """Return whether ``leave_lossy_links`` is in force; by the pillar, if its layout would not show that.
+    """Return whether the running configuration has ``leave_lossy_links`` in effect.
 
-    :param failed: links that are no fallback now.
+    The strict ping settings on a link show that. If the layout would give these settings to no link, the
+    pillar's value decides.
+
+    :param defined: The pillar's layout that the running links belong to.
+    :param failed: The links that do not work now, and so cannot serve as a fallback link.
     """
     has_timers = any(
         lossy_links.has_timers(
@@ -103,7 +110,7 @@ def read_link_options(view: View, number: int) -> dict[str, str]:
 
 
 def read_own_options(view: View, number: int, addresses: Addresses, defined: Layout) -> dict[str, str]:
-    """Return :func:`read_link_options` without the timers of ``leave_lossy_links``."""
+    """Return a link's options in corosync.conf, without the strict ping settings of ``leave_lossy_links``."""
     own = lossy_links.get_own_options(defined, addresses)
     return lossy_links.remove_timers(read_link_options(view, number), own)
 
@@ -114,9 +121,10 @@ def find_free_name(stem: str, taken: Collection[str]) -> str:
 
 
 def _find_shared_view(cluster: Cluster) -> View:
-    """Return the file that the daemons run, without the links that a failover has added on some nodes.
+    """Return the corosync.conf that the daemons run, without links that a failover has added on some nodes.
 
-    Without quorum the cluster file cannot change, so nodes that do not reach each other agree on it.
+    Such links are only in local files. The copy in ``/etc/pve`` cannot change without quorum, so even nodes
+    that do not reach each other agree on that copy.
     """
     if not cluster.base:
         return View()
@@ -127,7 +135,11 @@ def _find_shared_view(cluster: Cluster) -> View:
 
 
 def _read_links(cluster: Cluster, view: View, nodes: Collection[str]) -> dict[int, Addresses]:
-    """Return the addresses of the pillar's nodes on each link, without a temporary copy of another link."""
+    """Return ``{link: {node: address}}`` of a corosync.conf, for the given nodes of the pillar.
+
+    A temporary link that has the addresses of another link is omitted. The result is empty if no daemon runs,
+    or if a link lacks an IP address for one of the nodes.
+    """
     reader = next((node for node in cluster.answered.values() if node.runs), None)
     if not reader:
         return {}
@@ -154,7 +166,7 @@ def _has_links(layout: Layout, running: dict[int, Addresses]) -> bool:
 def _describe_link(
     number: int, addresses: Addresses, view: View, defined: Layout, layouts: Layouts
 ) -> StoredLink:
-    """Describe a running link, without the fast ping of a run that has not finished."""
+    """Return a running link as a ``StoredLink``, without the fast ping settings of an unfinished run."""
     options = read_own_options(view, number, addresses, defined)
     same = next((link for link in defined.links.values() if _is_same(link.addresses, addresses)), None)
     fast = link_options.to_conf(layouts.fast_ping)
@@ -175,7 +187,11 @@ def _describe_link(
 
 
 def _read_primary(cluster: Cluster, defined: Layout) -> StoredNetwork:
-    """Return the network of the node names; the layout's if any node has it, or if none is usable."""
+    """Return the network to which the node names resolve now.
+
+    The primary network of ``defined`` is returned if any node's name is on it, or if the names give no usable
+    network.
+    """
     nodes = [node for name, node in sorted(cluster.answered.items()) if name in defined.nodes and node.runs]
     counts = collections.Counter(
         network
@@ -197,7 +213,7 @@ def _is_same(known: Addresses, addresses: Addresses) -> bool:
 
 
 def _add_network(networks: dict[str, Addresses], stored: StoredNetwork, defined: Layout) -> str:
-    """Return the name of the network with some addresses; add it to ``networks`` if they lack it."""
+    """Return the name in ``networks`` of the network with the stored addresses; add it if it is missing."""
     name = stored["network"]
     addresses = {node: address for node, address in stored["addresses"].items() if node in defined.nodes}
     for candidate in [name, *sorted(networks)]:

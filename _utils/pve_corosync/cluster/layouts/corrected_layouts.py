@@ -1,8 +1,8 @@
-"""The pillar's layouts, with the nodes' own addresses in place of wrong ones. Pure.
+"""The pillar's layouts, with each wrong address replaced by the node's actual address. Pure.
 
-An address that the cluster has never used proves no outage, and is no target of a failover. So networks are
-judged, and outages ended, on the addresses that the nodes have. ``rules.pillar_match`` names the wrong keys,
-and refuses each change that depends on them and can wait.
+If the cluster has never used an address, its silence proves no outage, and a failover must not move to it. So
+status and failovers use the addresses that the nodes really have. ``rules.pillar_match`` reports the wrong
+pillar keys, and refuses any change that depends on them and is not urgent.
 """
 
 from __future__ import annotations
@@ -16,7 +16,10 @@ from pve_corosync.pillar.layout import Layout, WrongAddress
 
 
 def correct_layouts(layouts: Layouts, observed: Cluster) -> Layouts:
-    """Return the layouts without wrong addresses; the same object if they have none."""
+    """Return the layouts with each wrong address replaced by the node's actual address.
+
+    If no address is wrong, the same object is returned.
+    """
     record = observed.find_newest_note(layouts.home.cluster_name)
     running = layouts.get(record.layout, layouts.home) if record else layouts.home
     wrong = [] if layouts.is_verbatim else find_wrong_addresses(running, observed)
@@ -27,7 +30,7 @@ def correct_layouts(layouts: Layouts, observed: Cluster) -> Layouts:
 
 
 def correct_layout(layout: Layout, observed: Cluster) -> Layout:
-    """Return one layout without wrong addresses."""
+    """Return the layout with each wrong address replaced by the node's actual address."""
     wrong = find_wrong_addresses(layout, observed)
     return _replace_addresses(layout, wrong) if wrong else layout
 
@@ -39,7 +42,7 @@ def _replace_addresses(layout: Layout, wrong: list[WrongAddress]) -> Layout:
     }
 
     def correct_list(addresses: list[str]) -> list[str]:
-        """Correct a list of all addresses of some networks."""
+        """Return the corrected addresses of the networks whose addresses are all in this list."""
         names = [name for name, row in layout.networks.items() if {*row.values()} <= {*addresses}]
         return [address for name in names for address in networks[name].values()]
 

@@ -1,10 +1,12 @@
 """The effective layout: a pillar's layout adapted to the actual cluster.
 
-The pillar may list a node that has not joined yet, and lack one that has. The effective layout covers the
-nodes of the nodelist: no node is removed to get a majority, and none is added without joining.
+The pillar may list a node that has not joined yet, and may lack a node that has joined. The effective layout
+covers the nodes of corosync.conf's nodelist. No node is removed to get a majority, and no node is added
+without joining.
 
-While a skipped node may be running corosync, links that are down stay in place, so that it can rejoin over
-them when their network recovers. With other numbers or addresses it would stay cut off for good.
+While a skipped node may be running Corosync, links that are down stay in place. The node can then rejoin over
+these links when their network recovers. If their numbers or addresses changed, the node would stay cut off
+for good.
 """
 
 from __future__ import annotations
@@ -23,7 +25,8 @@ from pve_corosync.pillar.link_options import MAX_LINK, rank_links
 
 def adapt_layout(cluster: Cluster, layout: Layout) -> Layout:
     """Return a layout for the nodes of the nodelist, with the links that skipped nodes may still need."""
-    # while all nodes have quorum there is time to correct the pillar, and a rule reports what it lacks
+    # Members that the pillar lacks are added only if a node has lost quorum. Otherwise there is time to
+    # correct the pillar, and a rule reports the missing members.
     is_urgent = any(node.lost_quorum for node in cluster.answered.values())
     return _keep_down_links(cluster, _relax_new_backups(cluster, match_nodelist(cluster, layout, is_urgent)))
 
@@ -32,10 +35,11 @@ def adapt_layout(cluster: Cluster, layout: Layout) -> Layout:
 
 
 def find_not_joined(cluster: Cluster, layout: Layout) -> list[str]:
-    """Return the layout's or responding nodes that have no vote: they are in no nodelist but their own.
+    """Return the nodes that are in the layout or have answered, but have not joined the cluster.
 
-    This excludes a node that another still lists (the nodelists conflict), a node that the nodelist has under
-    another name, and the only node of a cluster that was cut down to one.
+    Such a node is in no nodelist but its own, and so has no vote. These nodes are not returned: a node that
+    another node still lists (the nodelists conflict), a node that the nodelist has under another name, and
+    the node of a cluster whose nodelist was cut down to one entry.
     """
     rows = cluster.nodelist
     if not rows:
@@ -49,9 +53,10 @@ def find_not_joined(cluster: Cluster, layout: Layout) -> list[str]:
 
 
 def is_listed(cluster: Cluster, name: str) -> bool:
-    """Return whether another node still lists this node in its files or its daemon.
+    """Return whether another node still lists this node in its corosync.conf or its running daemon.
 
-    A node's own list counts if the nodelist has one entry: it may have been cut down to regain quorum.
+    If the cluster's nodelist has only one entry, the node's own list counts too. That nodelist may have been
+    cut down by hand to regain quorum.
     """
     listing_nodes = {node for node, other in cluster.nodes.items() if name in other.nodelist}
     for text in cluster.parsed:
@@ -83,11 +88,11 @@ def find_unknown(cluster: Cluster, layout: Layout) -> list[str]:
 
 
 def match_nodelist(cluster: Cluster, layout: Layout, adds_unknown: bool) -> Layout:
-    """Return the layout without the nodes that have not joined, and with the members that it lacks.
+    """Return the layout without the nodes that have not joined, plus the members that the pillar lacks.
 
-    Added members are marked ``unknown``: they have no known minion, so ``Cluster`` skips them.
+    Added members are marked ``unknown``. They have no known minion, so ``Cluster`` skips them.
 
-    :param adds_unknown: if False, no member is added.
+    :param adds_unknown: Whether to add the members that the pillar lacks.
     """
     unjoined = find_not_joined(cluster, layout)
     unlisted = find_unknown(cluster, layout) if adds_unknown else []
@@ -112,7 +117,10 @@ def match_nodelist(cluster: Cluster, layout: Layout, adds_unknown: bool) -> Layo
 def _find_address(cluster: Cluster, name: str, network: dict[str, str]) -> str:
     """Return a node's address on a network, according to the nodelist.
 
-    Every node needs an address on every link, so fall back to another one of the same family, or else "".
+    Every node needs an address on every link. So if no link is on that network, another address of the node
+    in the same IP family is returned, or "" if there is none.
+
+    :param network: ``{node: address}`` of the other nodes on the network.
     """
     rows = cluster.nodelist
     by_link = cluster.nodelist[name]["addresses"]
@@ -136,8 +144,8 @@ def name_network(layout: Layout, addresses: dict[str, str]) -> str:
 def find_cut_off(cluster: Cluster, layout: Layout) -> list[str]:
     """Return the layout's skipped nodes that are cut off and may rejoin over the current links.
 
-    This includes a node that reports a stopped Corosync: a run does not wait for a skipped node's response,
-    and its plan and its checklist must use the same layout.
+    A node is included even if it reports a stopped Corosync. A run does not wait for a skipped node's
+    response, so that response must not change the layout between the run's plan and its checklist.
     """
     fresh = [name for name, node in cluster.answered.items() if node.fresh]
     skipped = [name for name in layout.nodes if name not in (*cluster.nodes, *fresh)]
@@ -150,12 +158,13 @@ def find_cut_off(cluster: Cluster, layout: Layout) -> list[str]:
 
 
 def find_outdated(cluster: Cluster, text: str) -> tuple[list[str], list[str]]:
-    """Return the outdated skipped nodes: those that can receive the file, and those that cannot.
+    """Return the skipped nodes that may lack the current corosync.conf, as ``(updatable, not updatable)``.
 
-    A node can if it responds under its own name, and its daemon or one of its files belongs to this cluster.
+    A node can be updated if it responds under its own name, and its daemon or one of its files belongs to
+    this cluster.
 
-    :param cluster: with its layout.
-    :param text: the file that the other nodes have now.
+    :param cluster: The cluster with its layout.
+    :param text: The corosync.conf that the other nodes have now.
     """
     outdated = [
         name
@@ -177,16 +186,20 @@ def _lacks_file(node: Node, text: str) -> bool:
 
 
 def keep_running_options(cluster: Cluster, layout: Layout) -> Layout:
-    """Return an adapted layout with the priorities, timers and settings that run, in place of its own."""
+    """Return the layout with the running link options and totem settings in place of the pillar's.
+
+    :param layout: A result of :func:`adapt_layout`.
+    """
     running = cluster.view.interfaces
     links = {n: replace(link, options=running.get(n, {}), kept=True) for n, link in layout.links.items()}
     return replace(layout, links=links, totem={}, leaves_lossy_links=False)
 
 
 def _relax_new_backups(cluster: Cluster, layout: Layout) -> Layout:
-    """Return the layout with a link made optional if it is on an abandoned network, and no daemon runs it.
+    """Return the layout with each new link on an abandoned network made optional.
 
-    It is there to show the repair. A failover must not wait for the very network that it leaves.
+    A link is new if no daemon uses its addresses. Such a link exists only to show when the network is
+    repaired. A failover must not wait for the very network that it leaves.
     """
     running = [rows for node in cluster.nodes.values() for rows in node.running.values()]
     in_use = {address for rows in running for address in rows.values()}
@@ -203,7 +216,8 @@ def _relax_new_backups(cluster: Cluster, layout: Layout) -> Layout:
 def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
     """Return the layout with the links that are down left in place, while a skipped node may need them.
 
-    Without a majority there is no need to keep them: a plan then only adds links, until more nodes connect.
+    If the running nodes have neither quorum nor a majority, the layout is returned unchanged. A plan then
+    only adds links, until more nodes connect.
     """
     if all(link.kept for link in layout.links.values()):
         return layout
@@ -218,7 +232,8 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
         is_unanimous = all(node.running.get(number) == addresses for node in running)
         is_needed = _is_down(cluster, running, number) or _was_kept(layout, running[0], number)
         if is_unanimous and set(addresses) == set(layout.nodes) and is_needed:
-            # the planner adapts an adapted layout, and must arrive where the checklist does
+            # The planner adapts a layout that is already adapted. The second pass must keep the options of
+            # the first, so that the plan and the checklist use the same layout.
             known = layout.links.get(number)
             is_adapted = known and known.kept and known.addresses == addresses
             options = known.options if known and is_adapted else cluster.view.interfaces.get(number, {})
@@ -239,10 +254,11 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
 
 
 def _rank_kept_last(layout: Layout, links: dict[int, Link]) -> dict[int, Link]:
-    """Return links with the kept ones ranked last, if the layout leaves the network of one of them.
+    """Return the links, with the kept links (``Link.kept``) ranked below all others where necessary.
 
-    The same holds if one of them occupies the number of the link that the layout prefers.
-    The priorities follow from the layout alone, so they are the same before and after a run.
+    That is necessary if the layout leaves the network of a kept link, or if a kept link occupies the number
+    of the layout's preferred link. The priorities follow from the layout alone, so they are the same before
+    and after a run.
     """
     kept = {number: link for number, link in links.items() if link.kept}
     configured = {link.network: link.options for link in layout.links.values()}
@@ -262,7 +278,10 @@ def _rank_kept_last(layout: Layout, links: dict[int, Link]) -> dict[int, Link]:
 
 
 def _was_kept(layout: Layout, node: Node, number: int) -> bool:
-    """Return whether a failover has left a link in place, and outranked it. A lossy one comes and goes."""
+    """Return whether an earlier failover has kept this link in place, ranked below another link.
+
+    The link's present state cannot show that, because a link that loses packets goes down and up.
+    """
     addresses = node.running[number]
     wanted = [other for other, link in layout.links.items() if link.addresses == addresses]
     if not wanted or number in wanted or not {*addresses.values()} <= {*layout.abandoned_addresses}:

@@ -1,10 +1,11 @@
 """The record of the layout that the last run reached, which ``corosync.finish`` saves on each node.
 
-Highstate follows it (``layouts.pinned_layout``). A later release may add keys. A change that this release
-would misread gets a new format number, and such a record counts as damaged here.
+Highstate follows this record (``layouts.pinned_layout``). A later release may add keys. A change that this
+release would misread gets a new format number, and such a record counts as damaged here.
 
-Users can edit what a name means. So the record of a failover has, by address, the networks that it left and,
-for a derived layout, its base. Master, watch, highstate and console all rebuild the layout from these.
+Users can rename or redefine networks and layouts in the pillar. So the record of a failover stores the
+addresses of the networks that the failover left. For a derived layout it also stores the base, which is the
+configuration that ran before. Master, watch, highstate and console all rebuild the layout from this data.
 """
 
 from __future__ import annotations
@@ -53,11 +54,12 @@ FORM = {
     "console": response_schemas.text,
     "lowest": [response_schemas.LINK],
 }
-#: the options by which ``cluster.layouts.backup_link`` recognizes such a link.
+#: the link options by which ``cluster.layouts.backup_link`` recognizes a backup link.
 BACKUP_MARK = to_conf({"priority": 0})
-#: the cause of leaving a network that worked. Any other cause is a value of ``reach.NetworkState``.
+#: the value in a record's ``causes`` for a working network that was left on request. Any other cause is a
+#: value of ``reach.NetworkState``.
 ASKED = "asked"
-#: the values of ``by`` for runs that nobody has typed.
+#: the values of a record's ``by`` for automatic runs.
 WATCH, HIGHSTATE = "watch", "highstate"
 #: the pillar's networks: ``{network: {node: address}}``.
 Networks = Mapping[str, Mapping[str, str]]
@@ -65,28 +67,28 @@ ConsoleChoice = Literal["", "named", "chosen"]
 
 
 class StoredNetwork(TypedDict):
-    network: str  #: its name at that time
+    network: str  #: the network's name when the record was written
     addresses: dict[str, str]
 
 
 class StoredLink(StoredNetwork):
     number: int
-    options: dict[str, str]  #: keys of corosync.conf
+    options: dict[str, str]  #: the link's options, with the keys of corosync.conf
     optional: bool
 
 
 class _StoredBase(TypedDict):
-    layout: str  #: the layout of the pillar that it came from
+    layout: str  #: the pillar's layout from which the base came
     links: list[StoredLink]
     primary: StoredNetwork
     totem: dict[str, str | None]
-    abandoned: list[str]  #: the addresses that it had left, if it was a failover itself
+    abandoned: list[str]  #: the addresses of the networks that the base had left, if it was a failover itself
 
 
 class StoredBase(_StoredBase, total=False):
     """The configuration that ran before a failover; ``cluster.layouts.base_layout`` makes a layout of it."""
 
-    leaves_lossy_links: bool  #: a record has it only if it is true
+    leaves_lossy_links: bool  #: this key is stored only if it is true
 
 
 @dataclass(frozen=True)
@@ -95,36 +97,43 @@ class LayoutRecord:
 
     cluster: str
     layout: str
-    wanted: str  #: the pillar's layout at that time
+    wanted: str  #: the pillar's ``layout`` when the record was written
     version: int  #: ``totem.config_version``
     since: float  #: when the layout was reached
-    by: str  #: who moved the cluster there, and with which run
+    by: str  #: who moved the cluster to this layout; ``run`` is the ID of that run
     run: str
     time: float  #: when this record was written
-    why: str | None = None  #: the reason for a planned failover, and when it ends
+    why: str | None = None  #: the reason for a planned failover; ``until`` is the time at which it ends
     until: float | None = None
-    offset: float | None = None  #: the UTC offset of that time's zone, in seconds
-    #: ``{network: addresses}`` of the networks that the layout left, and of a derived layout's substitute.
-    #: These three fields are None in the record of a release before 0.5.0.
+    offset: float | None = None  #: the UTC offset of the time zone of ``until``, in seconds
+    #: ``left`` has ``{network: addresses}`` of the networks that the layout left. ``via`` has the same for
+    #: the spare network of a derived layout. Both, and ``derived``, are None in a record from before release
+    #: 0.5.0.
     left: dict[str, list[str]] | None = None
     via: dict[str, list[str]] | None = None
     derived: bool | None = None
-    #: for a derived layout: its base, and ``{avoided network: cause}``. None in a record before 0.6.0.
+    #: for a derived layout: the configuration that ran before, and ``{avoided network: cause}``. Both are
+    #: None in a record from before 0.6.0.
     base: StoredBase | None = None
     causes: dict[str, str] | None = None
-    #: "" unless a console has moved the names. Only 0.6.0 writes "named", and may then fail back unasked.
+    #: "" unless a failover from a node's console has moved the node names; then "chosen". Only release 0.6.0
+    #: writes "named", and that release may then fail back without being asked.
     console: ConsoleChoice | None = None
-    #: the failover was given a reason while the pillar had ``failback: auto``.
+    #: the failover was given a reason while the pillar had ``failback: auto``, which announces work on a
+    #: network.
     announced: bool | None = None
-    #: the run is still at the phases after the links. Set only with ``failback: auto``.
+    #: the run has changed the links, and has not finished its later phases. True only with
+    #: ``failback: auto``.
     finishing: bool | None = None
-    #: the automatic failbacks in a row that did not last. On the pillar's layout, None unless one led there.
+    #: the number of automatic failbacks in a row that did not last. On the pillar's layout, it is None unless
+    #: an automatic failback led there.
     relapses: int | None = None
-    #: the links to which the pillar gives the priority that marks a backup link. None before 0.8.0.
+    #: the links to which the pillar gives priority 0, which otherwise marks a backup link. None before 0.8.0.
     lowest: list[int] | None = None
-    #: the run has left the daemons' preferred link as it was, so that link is no evidence against the layout.
+    #: the run did not change the links, and Corosync prefers another link than the layout does. The layout
+    #: counts as active nevertheless.
     keeps_links: bool | None = None
-    #: the run has stopped before its end, so the layout runs only if the daemons prefer its link.
+    #: the run has stopped before its end, so the record alone does not prove that the layout is active.
     halfway: bool | None = None
 
     def list_left(self, networks: Networks) -> list[str]:
@@ -140,20 +149,20 @@ class LayoutRecord:
         return _locate({name: self.left[name] for name in names}, networks)
 
     def list_announced(self, networks: Networks, now: float) -> list[str]:
-        """Return the present names of the networks that the operator has left for work on them."""
+        """Return the present names of the networks that the operator has taken out of use for maintenance."""
         asked = self.list_avoided(networks, ASKED)
         if not self.is_planned(now):
             return [] if self.until else asked
         return asked or self.list_left(networks)
 
     def find_substitute(self, networks: Networks) -> str:
-        """Return the present name of a derived layout's substitute, "" if it has none."""
+        """Return the present name of the spare network that a derived layout uses; "" if it uses none."""
         if self.via is None:
             return derived_layouts.parse_name(self.layout, networks)[1]
         return next(iter(_locate(self.via, networks)), "")
 
     def can_describe(self, layout: Layout) -> bool:
-        """Return whether the record agrees with a layout on what is avoided, and on the substitute."""
+        """Return whether the record and a layout avoid the same networks, and agree on the spare network."""
         substitutes = ("", self.find_substitute(layout.networks))
         return self.list_avoided(layout.networks) == list(layout.avoids) and layout.via in substitutes
 
@@ -162,7 +171,7 @@ class LayoutRecord:
         return self.until is not None and now < self.until
 
     def is_held(self, now: float) -> bool:
-        """Return whether this is announced work, which no automatic failback may end yet."""
+        """Return whether the failover is for announced work, so that no automatic failback may end it yet."""
         return self.is_planned(now) if self.until else bool(self.announced)
 
     @classmethod
@@ -176,7 +185,7 @@ class LayoutRecord:
 
 
 def describe_networks(layout: Layout) -> dict[str, Any]:
-    """Return the fields of a layout's record that identify its networks by address, and its links."""
+    """Return the record fields ``left``, ``via``, ``derived``, ``base`` and ``lowest`` for a layout."""
     addresses = {name: sorted(rows.values()) for name, rows in layout.networks.items()}
     abandoned = set(layout.abandoned_addresses)
     return {
@@ -207,13 +216,17 @@ def _describe_base(base: Layout) -> StoredBase:
         "totem": base.totem,
         "abandoned": base.abandoned_addresses,
     }
-    if base.leaves_lossy_links:  # otherwise it equals the record of an earlier release, which then stays
+    # The key is omitted if false. The record then equals that of an earlier release, and is not rewritten.
+    if base.leaves_lossy_links:
         stored["leaves_lossy_links"] = True
     return stored
 
 
 def _locate(recorded: Mapping[str, list[str]], networks: Networks) -> list[str]:
-    """Return the present names of recorded networks: by address, or by name if one was renumbered."""
+    """Return the names that recorded networks have in the present pillar.
+
+    A network is found by its addresses, or by its recorded name if all its addresses have changed.
+    """
     names: set[str] = set()
     for name, addresses in recorded.items():
         same = [other for other, rows in networks.items() if not set(addresses).isdisjoint(rows.values())]

@@ -1,4 +1,7 @@
-"""The layout that highstate enforces: a failover stays pinned until a failback. Pure."""
+"""The layout that highstate enforces, and the layout record that pins it. Pure.
+
+After a failover, highstate keeps the failover's layout until a failback, and does not apply the pillar's.
+"""
 
 from __future__ import annotations
 
@@ -23,9 +26,9 @@ from pve_corosync.pillar.layout import Layout
 
 #: the fields of a layout record that describe a planned failover.
 PLANNED = ("layout", "until", "offset", "why")
-#: those that stay while the work on a network goes on.
+#: the fields that carry over to the next record while announced work on a network goes on.
 WORK = ("why", "until", "offset", "announced")
-#: a network that fails within these seconds after an automatic failback has relapsed.
+#: a failover for a fault within so many seconds after an automatic failback counts as a relapse.
 RELAPSE_S = 86400
 
 
@@ -42,12 +45,13 @@ def find_unknown_layout(config: ClusterConfig, cluster: Cluster) -> str:
 
 
 def is_record_outdated(config: ClusterConfig, cluster: Cluster, named: str | None = None) -> bool:
-    """Return whether another layout is configured than in the record, or the record's own is unknown.
+    """Return whether the nodes' layout record must be written anew.
 
-    The record is then renewed, even if that layout is already active. Otherwise a later change back to the
-    recorded layout would go unnoticed.
+    That is so if the configured layout has changed since the record was written, or if the pillar no longer
+    has the recorded layout. The record is renewed even if the configured layout is already active. Otherwise
+    a later change back to the earlier value would go unnoticed.
 
-    :param named: the layout that a state names; defaults to the pillar's.
+    :param named: The layout that a Salt state names. The default is the pillar's layout.
     """
     position = locate(cluster, config.layouts)
     record = position.record
@@ -63,7 +67,10 @@ def get_planned_failover(config: ClusterConfig, cluster: Cluster) -> dict[str, A
 
 
 def check_announced_work(layout: Layout, cluster: Cluster) -> list[Finding]:
-    """Return a warning if a failover returns to a network under announced work. A failback ends that work."""
+    """Return a warning if a failover to ``layout`` would use a network that was left for announced work.
+
+    A failback gets no warning, because it declares the work finished.
+    """
     record = cluster.find_newest_note(layout.cluster_name)
     if not record or not record.is_held(time.time()) or layout.name in (layout.home, record.layout):
         return []
@@ -86,12 +93,12 @@ def build_record(
     *,
     faults: Mapping[str, str] | None = None,
 ) -> dict[str, Any]:
-    """Return the layout record for the nodes to store once a layout is reached; they add the time.
+    """Return the layout record for the nodes to store once a layout is reached. The nodes add the time.
 
-    :param before: the newest record before the run. If it has the same layout, its when, who and why are
-        kept.
-    :param wanted: the configured layout; defaults to the pillar's.
-    :param planned: ``until`` and ``why``, if the run was given them.
+    :param before: The newest record before the run. If it has the same layout, the new record keeps its start
+        time, its author and its reason.
+    :param wanted: The configured layout. The default is the pillar's layout.
+    :param planned: ``until`` and ``why``, if the run was given these arguments.
     :param faults: ``{network: its state}`` of the networks that were not working before the run.
     """
     reached = config.get_layout(layout)
@@ -110,7 +117,7 @@ def build_record(
     if before and before.derived:
         for cause in {*(before.causes or {}).values()}:
             causes |= dict.fromkeys(before.list_avoided(reached.networks, cause), cause)
-    # a reason that is given in an outage only describes it
+    # A ``why`` that is given in an outage only describes the outage, and announces no work on a network.
     is_work = not faults or ASKED in (causes[name] for name in reached.avoids)
     if planned and config.failback == "auto" and is_work:
         is_over = origin["until"] and origin["until"] <= time.time()
@@ -132,7 +139,12 @@ def build_record(
 
 
 def _count_relapses(before: LayoutRecord, is_home: bool, by: str, has_fault: bool) -> int | None:
-    """Return the next record's ``relapses``. A typed failback ends the series, and so does a drill."""
+    """Return the next record's ``relapses``: how many automatic failbacks in a row did not last.
+
+    A failback by the operator resets the count to None. So does a failover without a fault, such as a drill.
+
+    :param is_home: Whether the run has reached the pillar's layout.
+    """
     if is_home == (before.layout == before.wanted):
         return before.relapses
     if is_home:

@@ -1,7 +1,12 @@
-"""The position of a cluster: which layouts its daemons run, and which failover lasts. Pure.
+"""The position of a cluster: which layout is active, and whether a failover is still in effect. Pure.
 
-Several layouts can have the same links, so the evidence is weighed in one order (:class:`LayoutEvidence`).
-The pillar's ``layout`` is a wish and no evidence: it only breaks a tie.
+Several layouts can have the same links, so the evidence is weighed in a fixed order
+(:class:`LayoutEvidence`). The pillar's ``layout`` says what is wanted, not what runs, so it only breaks a
+tie.
+
+``active_layout.py`` compares the running links with each layout, and finds the newest record of a run
+(``layout_record.py``). For that comparison, ``effective_layout.py`` adapts a layout to the nodes that exist,
+and ``base_layout.py`` provides the configuration from which a failover's layout was derived.
 """
 
 from __future__ import annotations
@@ -19,18 +24,22 @@ from pve_corosync.pillar.link_options import rank_links
 
 @dataclass(frozen=True)
 class Position:
-    """The result of :func:`locate`. A run changes it, so each observation needs its own."""
+    """A cluster's active layouts and its layout record, as :func:`locate` returns them.
 
-    layouts: Layouts  #: with the base for derived ones
+    A run changes the position, so call :func:`locate` again whenever the nodes have reported new facts.
+    """
+
+    layouts: Layouts  #: the pillar's layouts, with the base from which further layouts are derived
     active: list[str]  #: the layouts that the daemons run; several if nothing tells them apart
-    record: LayoutRecord | None  #: the newest of the nodes that answer, with its layout's present name
+    #: the newest layout record of the nodes that answer, with the present name of its layout
+    record: LayoutRecord | None
 
     @property
     def pin(self) -> LayoutRecord | None:
-        """The record of the run that left the pillar's layout, while that failover lasts.
+        """The record of the failover that is still in effect; None if there is no such failover.
 
-        Changing ``layout`` in the pillar ends it. So does a failback that left no record, by hand or by a
-        master with older code: another layout is active then.
+        A change of ``layout`` in the pillar ends the failover. So does a failback that wrote no record,
+        because it was made by hand or by a master with older code. Another layout is active then.
         """
         record = self.record
         if not record or record.wanted != self.layouts.wanted or record.layout == record.wanted:
@@ -46,7 +55,7 @@ class Position:
 
     @property
     def current(self) -> str:
-        """The layout of a command that names none: an active one, or else the enforced one."""
+        """The default layout of a command: the enforced layout, unless only other layouts are active."""
         return self.enforced if self.enforced in self.active or not self.active else self.active[0]
 
     @property
@@ -55,11 +64,14 @@ class Position:
 
 
 class LayoutEvidence(NamedTuple):
-    """What speaks for a layout whose links run, the weightiest first."""
+    """The evidence that a layout is active, given that its links run. The strongest evidence comes first."""
 
-    is_just_recorded: bool  #: by a record of the version that runs, or of a run that changed no link
-    is_exact: bool  #: no link is kept or added; a recorded layout may have such links
-    is_preferred: bool  #: the daemons prefer the same link
+    #: the record names the layout, and has the running ``config_version`` or is from a run that changed no
+    #: link
+    is_just_recorded: bool
+    #: exactly the layout's links run, or the record names the layout, which may then have kept or added links
+    is_exact: bool
+    is_preferred: bool  #: a daemon prefers the same link as the layout does
     is_recorded: bool
 
 
@@ -86,13 +98,17 @@ def locate(cluster: Cluster, layouts: Layouts) -> Position:
 
 
 def is_active(cluster: Cluster, layout: Layout) -> bool:
-    """Return whether the evidence speaks for a layout; for a rule, which does not see the others."""
+    """Return whether a layout is active, judged without comparing it with the pillar's other layouts.
+
+    The rules use this function, because they get only one layout.
+    """
     record = cluster.find_newest_note(layout.cluster_name)
     is_described = record.can_describe(layout) if record else not layout.avoids
     evidence = _weigh(cluster, layout, record) if is_described else None
     if not evidence:
         return False
-    # a failover layout whose left link is preferred has no evidence; the pillar's layout leaves none
+    # For a failover layout, ``_weigh`` has already returned None if Corosync prefers a link on a network that
+    # the layout leaves. The pillar's layout leaves no network, so it needs further evidence.
     return evidence.is_just_recorded or evidence.is_preferred or layout.name != layout.home
 
 
@@ -103,7 +119,7 @@ def prefers_other_link(cluster: Cluster, layout: Layout) -> bool:
 
 
 def _weigh(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> LayoutEvidence | None:
-    """Return the evidence for a layout; None if it does not run."""
+    """Return the evidence that a layout is active; None if the layout cannot be the active one."""
     matched = match_links(cluster, layout)
     if not matched:
         return None
@@ -121,7 +137,8 @@ def _weigh(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> Lay
     if evidence.is_just_recorded:
         return evidence
     if is_latest:
-        # without some node, a failover keeps the links that it can, and may move only the names or migration
+        # While a node is missing, a failover keeps the links if it can, and may move only the node names or
+        # migration. So matching links do not show that the layout which the failover left is active.
         may_run = evidence.is_preferred and not _has_left(record, layout)
     else:
         may_run = evidence.is_preferred or _may_be_edited(cluster, matched, record)
@@ -129,7 +146,7 @@ def _weigh(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> Lay
 
 
 def _has_left(record: LayoutRecord | None, layout: Layout) -> bool:
-    """Return whether a record is of a failover from this layout to another one of the pillar."""
+    """Return whether the record is of a failover from ``layout`` to another layout of the pillar."""
     return bool(record and record.derived is False and record.wanted == layout.name != record.layout)
 
 
@@ -146,7 +163,7 @@ def _may_be_edited(cluster: Cluster, layout: Layout, record: LayoutRecord | None
 
 
 def _is_twin(layout: Layout, recorded: Layout, record: LayoutRecord) -> bool:
-    """Return whether a record does not tell its layout from another one with the same links."""
+    """Return whether the record fits ``layout`` as well as it fits ``recorded``, which has the same links."""
     return not recorded.avoids and layout.primary == recorded.primary and layout.name != record.wanted
 
 
