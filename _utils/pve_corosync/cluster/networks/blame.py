@@ -1,7 +1,8 @@
-"""Whether a network or the nodes are at fault: the one rule for guard, watch, status and runs. Pure.
+"""Whether a network or the nodes are at fault. Write guard, watch, status and runs share this rule. Pure.
 
-A write that hangs proves nothing against a network: a slow disk, a stuck pmxcfs and a Corosync that stands
-still have the same effect. The last also takes its links down, which its peers cannot tell from a cut.
+A hanging write does not prove that a network has failed. A slow disk, a stuck pmxcfs and a paused Corosync
+have the same effect. A paused Corosync also takes its links down, which looks like a failed network to its
+peers.
 """
 
 from __future__ import annotations
@@ -14,21 +15,21 @@ class Culprit(enum.Enum):
     """The cause of a link that fails or a write that hangs."""
 
     NETWORK = "network"
-    PAUSE = "pause"  #: a node's Corosync stood still
-    NODES = "nodes"  #: nothing speaks against the network, which leaves the disks and pmxcfs
+    PAUSE = "pause"  #: a node's Corosync has paused
+    NODES = "nodes"  #: there is no sign of a network fault, so the cause is a disk or pmxcfs
 
 
 @dataclass(frozen=True)
 class Evidence:
-    """What was observed on a path between two nodes. What nobody has observed keeps its default."""
+    """The observations on a path between two nodes. A field keeps its default if it was not observed."""
 
-    #: test packets or knet's pings are lost, or large ones dropped.
-    #: False if full-size ones pass; None if not measured.
+    #: True if test packets or knet's pings are lost, or large packets are dropped. False if full-size packets
+    #: pass, and None if nothing was measured.
     loses_packets: bool | None = None
-    has_link_failed: bool = False  #: a link on it is down, or keeps failing
-    is_resending: bool = False  #: Totem keeps resending
-    has_paused: bool = False  #: meanwhile, a Corosync that these signs depend on stood still
-    do_all_writes_hang: bool = False  #: on every member
+    has_link_failed: bool = False  #: a link on the path is down, or keeps failing
+    is_resending: bool = False  #: Corosync keeps retransmitting messages
+    has_paused: bool = False  #: Corosync has just paused on a node, which could explain the other signs
+    do_all_writes_hang: bool = False  #: writes to ``/etc/pve`` hang on every member
 
 
 def find_culprit(evidence: Evidence) -> Culprit:

@@ -1,6 +1,6 @@
 """A step's *carrier*: the network on which Corosync sends while the step goes through ``/etc/pve``. Pure.
 
-No failover can start while a run holds the nodes. So nobody waits long for a step whose carrier has failed.
+No failover can start while a run has locked the nodes. So a step whose carrier has failed is given up early.
 """
 
 from __future__ import annotations
@@ -12,16 +12,20 @@ from pve_corosync.cluster.networks import blame
 from pve_corosync.cluster.networks.samples import FAILED_AFTER_S, Sample, collect_evidence
 from pve_corosync.cluster.node import Node
 
-#: seconds after which a node that waits for a step checks the carrier. pmxcfs alone holds a reload for one.
+#: seconds after which a node that waits for a step checks the step's network. Even without a fault, pmxcfs
+#: delays a reload by one second.
 CHECK_AFTER_S = FAILED_AFTER_S
 #: seconds between two such checks.
 CHECK_EVERY_S = 2.0
 
 
 def is_cut_off(node: Node, carrier: Mapping[str, str]) -> bool:
-    """Return whether a peer has no link left, and its kernel is silent too, unlike that of a paused daemon.
+    """Return whether all links to some peer are down, and the peer answers no ping on the step's network.
 
-    :param node: with its links, bursts and pings. :param carrier: ``{node: address}``.
+    The pings tell a failed network from a paused Corosync, whose kernel still answers them.
+
+    :param node: The local node, with its links and the results of its bursts and pings.
+    :param carrier: ``{node: address}`` of the network on which Corosync sends during the step.
     """
     lost = [
         carrier[peer] for peer, links in node.links.items() if peer in carrier and not any(links.values())
@@ -30,7 +34,10 @@ def is_cut_off(node: Node, carrier: Mapping[str, str]) -> bool:
 
 
 def has_failed(samples: Sequence[Sample], carrier: Mapping[str, str]) -> bool:
-    """Return whether a step hangs because of its carrier. Beside another link, a cut delays nothing."""
+    """Return whether a step hangs because the network on which Corosync sends has failed.
+
+    A link that is merely down does not count while another link connects the peer, because it delays nothing.
+    """
     evidence = collect_evidence(samples, carrier, hangs=True)
     evidence = replace(evidence, has_link_failed=is_cut_off(samples[-1].node, carrier))
     return blame.find_culprit(evidence) is blame.Culprit.NETWORK

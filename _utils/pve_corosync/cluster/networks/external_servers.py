@@ -1,7 +1,8 @@
 """The fact ``servers``: the storage servers, Ceph networks and arbiter that a node depends on.
 
-No resolver is asked, because it may be behind the network that has failed. A host name gets its address from
-the storage's mount, which keeps it when the name moves, or else from the hosts file, or stays a name.
+No DNS server is asked, because it may be behind the network that has failed. The address of a host name is
+taken from the storage's mount, which keeps using that address even if the name has changed its address since.
+Otherwise it is taken from ``/etc/hosts``. If neither has it, the host name is reported as it is.
 """
 
 from __future__ import annotations
@@ -11,7 +12,8 @@ from typing import TypedDict
 from pve_corosync import addresses as ip
 from pve_corosync.tools import hosts, storage, system
 
-#: in ``/etc/pve``. They are read on the node alone, and never sent over ssh: they can contain secrets.
+#: files in ``/etc/pve``. They can contain secrets, so only the node itself reads them, and they are never
+#: sent over ssh.
 STORAGE_CFG = "storage.cfg"
 CEPH_CONF = "ceph.conf"
 PVE_FILES = (STORAGE_CFG, CEPH_CONF)
@@ -40,10 +42,11 @@ def describe_servers(
     mounts: str = "",
     routes: str = "",
 ) -> Servers:
-    """Return the fact from the contents of a node's files.
+    """Return the fact ``servers`` from the contents of a node's files.
 
-    :param arbiter: its host in corosync.conf.
-    :param mounts, routes: the contents of ``/proc/mounts`` and ``/proc/net/route``.
+    :param arbiter: The arbiter's host in corosync.conf.
+    :param mounts: The content of ``/proc/mounts``.
+    :param routes: The content of ``/proc/net/route``.
     """
 
     def resolve(host: str, mounted: str = "") -> str:

@@ -1,6 +1,6 @@
-"""Links that keep failing. A burst misses them, because it mostly finds them up. Pure.
+"""Links that keep going down and up. A burst of test packets misses them, as they are mostly up. Pure.
 
-A node has the failures from its beacon if the watch is installed, and otherwise from Corosync's log.
+A node counts the failures with its beacon if the watch is installed, and otherwise from Corosync's log.
 """
 
 from __future__ import annotations
@@ -16,7 +16,8 @@ from pve_corosync.cluster.node import Node
 #: a link flaps if it has failed this often within ``link_log.WINDOW_S``, and the last time within RECENT_S.
 MIN_FAILURES = 3
 RECENT_S = 45
-#: one lost ping can take a link down. Real outages lose so many each, and this share of all pings.
+#: a single lost ping can take a link down. The failures count as real outages only if they lose OUTAGE_PINGS
+#: pings each on average, and OUTAGE_SHARE of all pings.
 OUTAGE_PINGS = 2
 OUTAGE_SHARE = 0.2
 
@@ -27,14 +28,21 @@ def is_flapping(failures: list[float], now: float) -> bool:
 
 
 def are_single(counts: Collection[Mapping[str, int]]) -> bool:
-    """Return whether some counts of the beacons are known, and single lost pings explain their failures."""
+    """Return whether single lost pings, and not real outages, explain the failures of some links.
+
+    :param counts: The beacons' counts of ``lost`` pings and ``failures`` for each link. Without any, the
+        result is False.
+    """
     return bool(counts) and all(row["lost"] < OUTAGE_PINGS * row["failures"] for row in counts)
 
 
 def count_flaps(cluster: Cluster, ends: Mapping[str, str]) -> tuple[int, bool]:
-    """Return the recent failures of a link on a path, and whether they were outages of the network.
+    """Return how often a flapping link on a path has failed recently, and whether these were real outages.
 
-    If all of several links keep failing, the cause is a node.
+    If two nodes have several links and all of them flap, the count is 0. The cause is then a node, and not a
+    network.
+
+    :param ends: ``{node: address}`` of the two nodes.
     """
     most, are_outages = 0, False
     for name, peer in itertools.permutations(ends):
@@ -68,10 +76,11 @@ def _flaps_on_all_links(node: Node, peer: str) -> bool:
 
 
 def _confirm_flaps(cluster: Cluster, node: Node, peer: str) -> dict[int, int]:
-    """Return ``{link: failures}`` of the links that fail while Corosync runs at both ends.
+    """Return ``{link: failures}`` of the links to a peer that flap while Corosync runs at both ends.
 
-    A peer that has not counted the failures was restarted. Each recorded pause of either end explains one.
-    A shorter pause takes a link down, too, but loses no ping.
+    Three kinds of failures do not count. If the peer has not counted the failures too, its Corosync was
+    restarted. Each recorded pause of either node explains one failure. A pause that is too short to be
+    recorded also takes a link down, but loses no ping.
     """
     theirs = cluster.node(peer).measured.get(node.name, {})
     explained = pauses.count_pauses([node, cluster.node(peer)])
@@ -85,5 +94,5 @@ def _confirm_flaps(cluster: Cluster, node: Node, peer: str) -> dict[int, int]:
 
 
 def _may_have_lost(link: Mapping[str, Any]) -> bool:
-    """Return whether knet's totals allow for a lost ping in each failure."""
+    """Return whether knet has lost enough pings on a link to explain flapping; True if that is not known."""
     return link.get("pongs") is None or (link.get("pings") or 0) - link["pongs"] >= MIN_FAILURES

@@ -1,4 +1,4 @@
-"""The recent past of a node's links, from the looks of its beacon. ``samples.py`` has the rules. Pure."""
+"""The recent history of a node's links, from its beacon's checks. ``samples.py`` has the rules. Pure."""
 
 from __future__ import annotations
 
@@ -10,24 +10,29 @@ from pve_corosync.cluster.networks import flapping, samples
 from pve_corosync.cluster.node import Node
 from pve_corosync.tools.link_log import WINDOW_S
 
-#: after a longer time without a look, the answers that came in it are not known.
+#: if more seconds than this pass between two checks of the beacon, it is not known when pings were answered
+#: in between.
 GAP_S = 3
-#: the keys of a link in the facts, and in a look.
+#: ``{key of a link in the facts: key of the same value in the result of corosync_look.look}``.
 LOOK_KEYS = {"connected": "links", "pings": "pings", "pongs": "pongs", "down_count": "downs"}
 
 
 class LinkHistory:
-    """The samples of one daemon and configuration: no restart or link change counts as a fault."""
+    """The recent samples of a node's Corosync daemon.
+
+    The samples are dropped when the daemon restarts or its configuration changes, so that neither counts as a
+    fault of a link.
+    """
 
     def __init__(self) -> None:
         self.samples: list[samples.Sample] = []
         self.version: int | None = None
-        self.at = -math.inf  #: the time of the latest look
-        #: ``{(peer, link): (whether it is up, since when, its answered pings, when these last changed)}``
+        self.at = -math.inf  #: the time of the beacon's latest check
+        #: ``{(peer, link): (is up, since when, number of answered pings, when that number last changed)}``
         self.states: dict[tuple[str, int], tuple[bool, float, int | None, float]] = {}
 
     def add_look(self, look: dict[str, Any], now: float) -> None:
-        """Add a result of ``corosync_look.look``, and forget what is too old to matter."""
+        """Add a result of ``corosync_look.look``, and drop the samples that are older than ``WINDOW_S``."""
         links: dict[str, dict] = {}
         for key, source in LOOK_KEYS.items():
             for peer, values in look.get(source, {}).items():
@@ -43,7 +48,12 @@ class LinkHistory:
         self.at = now
 
     def summarize(self) -> dict[str, Any]:
-        """Return since when links are ``alive``, ``dead`` or ``disturbed``, and the counts of bad ones."""
+        """Return the beacon's summary of the links.
+
+        ``alive``, ``dead`` and ``disturbed`` have the time since which a link is up, is down, or keeps losing
+        pings or messages. ``flapping`` and ``lost_pings`` have the counts of the links with these faults.
+        Each of them is ``{peer: {link: value}}``.
+        """
         recent = [row for row in self.samples if row.at >= self.at - samples.PINGS_S]
         resent = [new.at for old, new in itertools.pairwise(recent) if old.retransmits < new.retransmits]
         note: dict[str, Any] = {"alive": {}, "dead": {}, "disturbed": {}, "flapping": {}, "lost_pings": {}}
@@ -52,7 +62,7 @@ class LinkHistory:
         for peer, links in recent[-1].node.links.items() if recent else ():
             for number in links:
                 *readings, last = samples.trace_link(recent, peer, number)
-                # the last ping may be on its way
+                # The answer to the last ping may still be on its way, so that ping does not count as lost.
                 readings.append(last._replace(unanswered=min(r.unanswered for r in (*readings[-1:], last))))
                 losses = [row.at for row, lost in zip(readings[1:], samples.list_losses(readings)) if lost]
                 if began := self._find_start([*resent, *losses]):
@@ -64,10 +74,14 @@ class LinkHistory:
         return note | {"is_resending": samples.is_resending(recent, samples.PINGS_S)}
 
     def _track_states(self, node: Node, look: dict[str, Any], now: float) -> None:
-        """Date a dead link from its first unanswered ping: at most one interval after the last answer."""
+        """Update since when each link is up or down.
+
+        A link counts as down from its first unanswered ping, which was sent at most one ping interval after
+        the last answer.
+        """
         before = self.states
         self.states = {}
-        has_gap = now - self.at > GAP_S  # this node may have stood still
+        has_gap = now - self.at > GAP_S  # this node may have paused
         for peer, rows in node.measured.items():
             for number, row in rows.items():
                 was_up, since, pongs, answered = before.get((peer, number), (None, now, None, now))
@@ -83,13 +97,20 @@ class LinkHistory:
                 self.states[peer, number] = bool(row["connected"]), since, row["pongs"], answered
 
     def _find_start(self, times: list[float]) -> float | None:
-        """Return the first of the times that lead up to the latest look without a gap."""
+        """Return when the series of events began that lasts until the latest check; None if there is none.
+
+        :param times: The times of the events. A gap of more than :data:`GAP_S` ends a series.
+        """
         pairs = itertools.pairwise([self.at, *sorted(times, reverse=True)])
         unbroken = itertools.takewhile(lambda pair: pair[0] - pair[1] <= GAP_S, pairs)
         return min((earlier for _later, earlier in unbroken), default=None)
 
     def _count_flaps(self, peer: str, number: int) -> dict[str, int] | None:
-        """Return the counts of a link that keeps failing. A pause takes it down, too, but loses no ping."""
+        """Return ``{"sent", "lost", "failures"}`` of a link that keeps failing; None for any other link.
+
+        Failures without lost pings do not count. A pause of Corosync takes a link down too, but loses no
+        ping.
+        """
         ends = samples.trace_link([self.samples[0], self.samples[-1]], peer, number)
         is_steady = len(ends) > 1 and ends[0].downs == ends[1].downs  # the usual case must be cheap
         readings = ends if is_steady else samples.trace_link(self.samples, peer, number)

@@ -1,8 +1,11 @@
-"""The unstable networks that may only be full. While writes work, they are worth no failover. Pure.
+"""The unstable networks that may only be full of traffic. They justify no failover while writes work. Pure.
 
-*Congested*: Corosync sends on it, and loses single pings. With the default timers, each takes the link down
-for two seconds, so at 1 % loss it counts as one that keeps failing (``flapping.py``).
-*Loaded*: Corosync sends elsewhere, and transfers run. A failover would take them to its good link.
+A network is *congested* if Corosync sends on it, and loses single pings. With the default ping settings, each
+lost ping takes the link down for two seconds. So at 1 % loss the link already counts as flapping
+(``flapping.py``).
+
+A network is *loaded* if it loses packets while transfers run on it, and Corosync sends on another network. A
+failover would move the transfers onto Corosync's good link.
 """
 
 from __future__ import annotations
@@ -13,12 +16,17 @@ from pve_corosync.cluster.networks.flapping import are_single
 from pve_corosync.cluster.networks.quality import SLIGHT_LOSS
 from pve_corosync.cluster.networks.reach import NetworkView
 
-#: TCP backs off long before it loses this share. A transfer then crawls for hours, and need not hang.
+#: the share of lost packets that load cannot explain, because TCP slows down long before. At this loss, a
+#: transfer can crawl for hours without ever counting as hanging.
 HEAVY_LOSS = 0.3
 
 
 def list_full(view: NetworkView) -> list[str]:
-    """Return the congested networks that have no worse fault between other nodes, or the loaded ones."""
+    """Return the unstable networks whose faults heavy traffic can explain.
+
+    If Corosync's network is congested, these are the congested networks that have no worse fault between any
+    two nodes. Otherwise they are the result of :func:`list_loaded`.
+    """
     if not is_congested(view):
         return list_loaded(view)
     return [name for name in view.disturbing if _is_loss_below(view, name, SLIGHT_LOSS)]
@@ -36,13 +44,13 @@ def is_congested(view: NetworkView) -> bool:
 
 
 def can_failback_wait(view: NetworkView) -> bool:
-    """Return whether a view is that of a failback, and only single lost pings speak for haste."""
+    """Return whether the change is a failback, and its only reason to hurry is that single pings are lost."""
     layout = view.cluster.layout
     return layout.name == layout.home and _loses_single_pings(view) and {*view.failed} <= {*view.disturbing}
 
 
 def list_loaded(view: NetworkView) -> list[str]:
-    """Return the networks that only lose packets, beside transfers that still move."""
+    """Return the networks whose only fault is moderate packet loss, while transfers make progress on them."""
     nodes = view.cluster.members.values()
     if view.is_outage or not _do_writes_pass(view) or any(n.stalls or n.stalls_unknown for n in nodes):
         return []
@@ -57,13 +65,20 @@ def list_loaded(view: NetworkView) -> list[str]:
 
 
 def _is_loss_below(view: NetworkView, network: str, share: float) -> bool:
-    """Return whether loss is a network's only fault. It takes links down, but test packets still pass."""
+    """Return whether a network's only fault is packet loss of less than ``share``.
+
+    Pairs whose link is down qualify too if test packets still pass, because loss can take a link down.
+    """
     rows = (view.measure(network, pair) for pair in (*view.unstable[network], *view.cut.get(network, ())))
     return all(row and row.loss < share and replace(row, loss=0).is_slight for row in rows)
 
 
 def _do_writes_pass(view: NetworkView) -> bool:
-    """A console times only its own write, which needs the token to pass every member."""
+    """Return whether a test write has succeeded on some member, and all members can write.
+
+    One test write is enough, because it needs Corosync's token to pass every member. A run from a console can
+    test only its own node's write.
+    """
     nodes = view.cluster.members.values()
     is_timed = any(node.write_hangs is False for node in nodes)
     return is_timed and all(node.writable and not node.write_error for node in nodes)

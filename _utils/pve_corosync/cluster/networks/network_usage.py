@@ -1,6 +1,7 @@
-"""The users of each network, which stop working if that network fails. Pure.
+"""The users of each network, such as links, migration or storages, which stop working if it fails. Pure.
 
-A network has its name from the pillar. One that is in use and is not in the pillar is named by its subnet.
+A network has its name from the pillar. A network that is in use and is not in the pillar is named by its
+subnet.
 """
 
 from __future__ import annotations
@@ -16,40 +17,48 @@ from pve_corosync.tools import datacenter
 
 @dataclass
 class Usage:
-    """The users of one network. What no node has reported is absent."""
+    """The users of one network. A use that no node has reported counts as absent."""
 
     network: str
     addresses: dict[str, str] = field(default_factory=dict)  #: ``{node: address}``
-    links: set[int] = field(default_factory=set)  #: the numbers of the links that run on it
-    #: the node names resolve to it. Migration and replication begin there, whichever network has their data.
+    links: set[int] = field(default_factory=set)  #: the numbers of the links that run on the network
+    #: the node names resolve to the network. Migration and replication first connect there, even if their
+    #: data goes over another network.
     names: bool = False
-    migration: bool = False  #: their data goes over it, by datacenter.cfg or else with the names
+    #: migration data goes over the network, because datacenter.cfg says so or else because the node names are
+    #: there. ``replication`` is the same for replication data.
+    migration: bool = False
     replication: bool = False
-    ceph: bool = False  #: it is the public or the cluster network of the cluster's own Ceph
-    ceph_storages: set[str] = field(default_factory=set)  #: the storages on that Ceph
-    storages: set[str] = field(default_factory=set)  #: those with a server on it, or behind its gateway
-    iscsi_storages: set[str] = field(default_factory=set)  #: those of them that may have a second path
+    ceph: bool = False  #: the network is Ceph's public or cluster network, for the cluster's own Ceph
+    ceph_storages: set[str] = field(default_factory=set)  #: the storages on the cluster's own Ceph
+    #: the storages whose server is on the network, or behind its gateway
+    storages: set[str] = field(default_factory=set)
+    #: the iSCSI and NVMe-oF storages among ``storages``, and LVM on top of them. They may have a second path.
+    iscsi_storages: set[str] = field(default_factory=set)
     arbiter: bool = False
-    master: bool = False  #: a minion reaches its master over it. That makes no network "used".
+    master: bool = False  #: a minion reaches its master over the network; :attr:`is_used` ignores this
 
     @property
     def has_movable_users(self) -> bool:
-        """Whether something besides links uses it that a failover can move."""
+        """Whether node names, migration or replication use the network. A failover can move these."""
         return self.names or self.migration or self.replication
 
     @property
     def has_fixed_users(self) -> bool:
-        """Whether something uses it that no failover can move."""
+        """Whether Ceph, a storage server or the arbiter uses the network. No failover can move these."""
         return self.ceph or bool(self.storages) or self.arbiter
 
     @property
     def bulk_users(self) -> list[str]:
-        """The users that can fill it, by the names of their fields."""
+        """The names of the users whose traffic can saturate the network, such as ``migration``."""
         return [user for user in ("ceph", "storages", "migration", "replication") if getattr(self, user)]
 
     @property
     def connects_nodes(self) -> bool:
-        """Whether a user needs the nodes to reach each other on it; a server may have a cable to each."""
+        """Whether links, node names, migration, replication or Ceph need the network between the nodes.
+
+        Storage servers and the arbiter do not count, because each node may have its own cable to a server.
+        """
         return bool(self.links) or self.has_movable_users or self.ceph
 
     @property
@@ -58,9 +67,10 @@ class Usage:
 
 
 def find_usage(cluster: Cluster) -> dict[str, Usage]:
-    """Return the users of every network, by its name, as the nodes report them now.
+    """Return ``{network: its users}``, as the nodes report them now.
 
-    :param cluster: seen from any layout of the pillar; only its networks count.
+    :param cluster: The cluster, with any layout of the pillar as its ``layout``. Only the layout's nodes and
+        networks are used.
     """
     networks = _Networks(cluster)
     for node in cluster.members.values():
@@ -124,7 +134,8 @@ def _add_links(networks: _Networks, node: Node) -> None:
 def _add_names_and_data(networks: _Networks, node: Node) -> None:
     address = node.published.get(node.name) or next(iter(node.resolved(node.name)), "")
     name_networks = networks.find_in(node, address)
-    resolved = next(iter(node.resolved(node.name)), "")  # it differs until pve-cluster has restarted
+    # After an edit of /etc/hosts, this differs from the published address until pve-cluster has restarted.
+    resolved = next(iter(node.resolved(node.name)), "")
     for usage in [*name_networks, *networks.find_in(node, resolved)]:
         usage.names = True
     if not node.reports_datacenter:
@@ -140,7 +151,7 @@ def _add_servers(networks: _Networks, node: Node) -> None:
         for usage in networks.find_in(node, subnet):
             usage.ceph = True
             usage.ceph_storages.update(name for name, row in storages.items() if not row["servers"])
-    # storage.cfg has one portal of an iSCSI target, however many it has
+    # storage.cfg names only one portal of an iSCSI target, even if the target has several.
     portals = [row["servers"] for row in storages.values() if row["type"] in ("iscsi", "nvmeof")]
     for name, row in storages.items():
         for usage in networks.find_toward(node, row["servers"]):
@@ -156,7 +167,7 @@ def _get_arbiter(node: Node) -> str:
 
 
 class _Networks:
-    """The networks of the pillar, and those that turn out to be in use besides."""
+    """The pillar's networks, plus any other network that a lookup finds to be in use."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.usage = {
@@ -165,7 +176,7 @@ class _Networks:
         }
 
     def find_in(self, node: Node, subnet: str) -> list[Usage]:
-        """Return the networks on which a node has an address in a subnet, or this very address."""
+        """Return the networks on which a node has an address in ``subnet``, which may be a single address."""
         known = [row for row in self.usage.values() if ip.is_in(row.addresses.get(node.name, ""), subnet)]
         if known:
             return known

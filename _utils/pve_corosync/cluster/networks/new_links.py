@@ -1,7 +1,7 @@
-"""What knet's own pings show of a link that has just been added. Pure.
+"""Whether a link that has just been added loses packets, judged by knet's own pings. Pure.
 
-Its counters start at zero. The end that has loaded it first pings in vain until the other has it too, so only
-what both ends have lost counts. A daemon that stands still sends nothing, and so its end loses nothing.
+The link's counters start at zero. The node that loads the link first gets no answers until its peer has the
+link too, so only a loss on both nodes counts. A paused daemon sends no pings, and so counts none as lost.
 """
 
 from __future__ import annotations
@@ -13,16 +13,19 @@ from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.networks.quality import rate_bursts
 from pve_corosync.cluster.node import Burst
 
-#: fewer unanswered pings prove nothing: one may be under way, and a firewall opens only for the second.
+#: the fewest unanswered pings that count as a loss. One ping may still be on its way, and a firewall opens
+#: only for the second ping.
 MIN_UNANSWERED = 4
-#: seconds between the two readings that confirm a loss. A link with the fast ping sends five pings meanwhile.
+#: seconds between the two readings of the counters that confirm a loss. A link with the fast ping settings
+#: sends five pings meanwhile.
 CONFIRM_S = 1.0
-#: both ends together must lose so many pings between these readings. Each end may have a ping under way.
+#: the two nodes together must lose so many pings between the two readings. Each node may have one ping still
+#: on its way.
 MIN_NEWLY_LOST = 3
 
 
 def find_lost_pings(cluster: Cluster, number: int, addresses: Mapping[str, str]) -> dict[Pair, Burst]:
-    """Return the pings of each pair between which a new link is down, or loses more than a few of them.
+    """Return the ping counts of each pair of nodes between which a new link is down, or loses many pings.
 
     :param addresses: ``{node: address}`` of the link.
     """
@@ -37,10 +40,10 @@ def find_lost_pings(cluster: Cluster, number: int, addresses: Mapping[str, str])
 def confirm_lost_pings(
     first: Cluster, second: Cluster, number: int, addresses: Mapping[str, str], suspected: Collection[Pair]
 ) -> dict[Pair, Burst]:
-    """Return the pings of the suspected pairs that have no answer, or whose ends both keep losing pings.
+    """Return the ping counts of the suspected pairs that get no answer, or keep losing pings on both nodes.
 
-    knet reports only totals. In a young link's totals, pings that were lost at its start look like steady
-    loss, so a second reading must show more.
+    knet reports only totals. In the totals of a new link, pings that were lost at its start look like steady
+    loss. So the reading ``second`` must show more lost pings than the reading ``first``.
     """
     confirmed = {}
     for pair, pings in find_lost_pings(second, number, addresses).items():
@@ -57,7 +60,7 @@ def is_silent(pings: Burst) -> bool:
 
 
 def count_shared_loss(cluster: Cluster, number: int, pair: Pair) -> Burst:
-    """Return the pings of the end that has lost fewer."""
+    """Return a link's sent and lost pings, as counted by the node of the pair that has lost fewer."""
     return min(_count_both_ends(cluster, pair, number), key=lambda row: row["lost"])
 
 
@@ -72,7 +75,10 @@ def _count_pings(cluster: Cluster, name: str, peer: str, number: int) -> Burst:
 
 
 def record_lost_pings(cluster: Cluster, addresses: Mapping[str, str], lost: Mapping[Pair, Burst]) -> Cluster:
-    """Return the cluster with these pings as its measurement of loss. A link without any answer is down."""
+    """Return the cluster with knet's ping counts stored as the bursts of these pairs, to show their loss.
+
+    A pair that got no answer at all is left out, because its link is down and not lossy.
+    """
     for pair, pings in lost.items():
         if is_silent(pings):
             continue

@@ -1,4 +1,4 @@
-"""What carriers and pings show of the path between two addresses. Pure."""
+"""Whether two addresses reach each other, judged by pings and by the carrier of the network cards. Pure."""
 
 from __future__ import annotations
 
@@ -10,18 +10,19 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 
-#: round trips in ms: Proxmox asks for less than the first, and doubts more than the second (pvecm(1)).
+#: round trips in ms. Proxmox asks for less than NEAR_MS, and doubts that more than FAR_MS works (pvecm(1)).
 NEAR_MS = 5
 FAR_MS = 10
-#: from this one on, a ping may have given up before its answer.
+#: from this round trip in ms on, a ping may time out before its answer arrives.
 LATE_MS = 250
 
 
 def check_path(cluster: Cluster, ends: Mapping[str, str]) -> bool | None:
-    """Return whether two addresses reach each other; None if nothing shows it.
+    """Return whether two addresses reach each other; None if that is not known.
 
     Linux answers ARP for its addresses on any card, so a neighbour's reply may have come over another cable.
-    It outranks neither a failed ping in the other direction nor a lost carrier.
+    A reply therefore does not count if the ping in the other direction has failed, or if a card has lost its
+    carrier.
 
     :param ends: ``{node: address}`` of the two nodes.
     """
@@ -37,9 +38,9 @@ def check_path(cluster: Cluster, ends: Mapping[str, str]) -> bool | None:
 
 
 def measure_round_trip(cluster: Cluster, addresses: Mapping[str, str]) -> float:
-    """Return the ms between the two most distant of some nodes; 0 if nothing has measured it.
+    """Return the longest round trip in ms between any two of these nodes; 0 if none was measured.
 
-    On each path the fastest answer counts, so that a busy node makes no network slow.
+    For each pair of nodes the fastest answer counts, so that a busy node does not make a network look slow.
     """
     fastest: dict[frozenset[str], float] = {}
     for pair in itertools.permutations(addresses, 2):
@@ -52,7 +53,7 @@ def measure_round_trip(cluster: Cluster, addresses: Mapping[str, str]) -> float:
 
 
 def is_confirmed(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether each of two nodes has had an answer from the other."""
+    """Return whether each of two nodes has received an answer to a ping or test packet from the other."""
     for name, peer in itertools.permutations(ends):
         node = cluster.node(name)
         if not node.pings.get(ends[peer]) and ends[peer] not in node.bursts:
@@ -61,9 +62,10 @@ def is_confirmed(cluster: Cluster, ends: Mapping[str, str]) -> bool:
 
 
 def _has_no_route(cluster: Cluster, ends: Mapping[str, str], name: str, peer: str) -> bool:
-    """Return whether a private address behind a router is out of a node's reach, as behind NAT.
+    """Return whether a node cannot reach a peer's private address behind a router, as with NAT.
 
-    A firewall may explain a silent ssh port. So the node must have a public address, or UDP must fail too.
+    An unanswered SSH port is not enough, because a firewall may explain it. In addition, the node's own
+    address must be public, or the UDP test must have failed too.
     """
     node, target = cluster.node(name), ends[peer]
     if node.pings.get(target, True) is not None or target in node.bursts or not ip.private(target):
@@ -72,7 +74,7 @@ def _has_no_route(cluster: Cluster, ends: Mapping[str, str], name: str, peer: st
 
 
 def _is_cut_off(cluster: Cluster, ends: Mapping[str, str], name: str, peer: str) -> bool:
-    """Return whether a node has lost its carrier, and no ping shows that a router leads around its card."""
+    """Return whether a node's card on a path has no carrier, and no ping shows a route around that card."""
     node, other = cluster.node(name), cluster.node(peer)
     if not is_unplugged(node, ends[name]) or node.pings.get(ends[peer]):
         return False
@@ -80,7 +82,10 @@ def _is_cut_off(cluster: Cluster, ends: Mapping[str, str], name: str, peer: str)
 
 
 def is_unanswered(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether an ssh port behind a router was tried and did not respond. It may be firewalled."""
+    """Return whether a path leads through a router, and the test of its SSH port got no response.
+
+    The path may be down, or a firewall may block the port.
+    """
     return _collect_answers(cluster, ends) == {None} and measure_round_trip(cluster, ends) < LATE_MS
 
 
@@ -91,7 +96,7 @@ def _collect_answers(cluster: Cluster, ends: Mapping[str, str]) -> set[bool | No
 
 
 def is_unplugged(node: Node, address: str) -> bool:
-    """Return whether a node has an address only on interfaces that no packet can leave."""
+    """Return whether a node has an address only on interfaces without a carrier or without a port."""
     interfaces = node.list_interfaces(address)
     return bool(interfaces) and interfaces <= {*node.portless, *node.no_carrier}
 

@@ -1,4 +1,9 @@
-"""The quality of the path between two addresses, by bursts of packets, link failures and writes. Pure."""
+"""The quality of the path between two addresses, from test packets, link failures and test writes. Pure.
+
+A *burst* is a series of test packets from one node to one address. It consists of ICMP echoes, or of the UDP
+packets of an *exchange*, in which both nodes send. The argument ``ends`` is always ``{node: address}`` of the
+path's two nodes.
+"""
 
 from __future__ import annotations
 
@@ -17,22 +22,23 @@ from pve_corosync.pillar.keys import KNET_MTU
 from pve_corosync.texts import parse_integer
 from pve_corosync.tools.packets import MTU_ROUNDS, SIZES
 
-#: the share of lost packets from which a path is unstable. Totem resends a lost token only after 0.7 s, and
-#: a write needs it to go round several times.
+#: the share of lost packets from which a path is unstable. Corosync resends a lost token only after 0.7 s,
+#: and a write needs the token to go round several times.
 UNSTABLE_LOSS = 0.04
-#: below this share TCP only slows down, as it does beside a backup.
+#: below this share of lost packets, TCP only slows down, as it does while a backup runs.
 SLIGHT_LOSS = 0.08
-#: the round trip in ms from which a path is unstable; a write needs about three.
+#: the round trip in ms from which a path is unstable. A write needs about three round trips.
 SLOW_MS = 500
-#: the loss that a link that flaps counts for, as the substitute of a lossy one.
+#: the share of lost packets that a flapping link is rated as, when it is compared with a lossy link.
 FLAPPING_LOSS = 0.3
 #: the smallest MTU of IPv6. No working network drops packets of this size, and ssh hangs on one that does.
 LOW_MTU = 1280
 #: bytes that knet's encrypted packets have beyond the ``mtu`` of its statistics, with the IP and UDP headers.
 KNET_OVERHEAD = 103
-#: a size limit counts if random loss is less likely than this to have taken every larger packet.
+#: a limit on the packet size counts only if the probability that random loss took all larger packets is below
+#: this value.
 CHANCE = 1e-5
-#: fewer lost pings of knet prove nothing, however few were sent.
+#: the fewest lost knet pings that count as packet loss, however few pings were sent.
 MIN_LOST_PINGS = 2
 
 
@@ -41,11 +47,12 @@ class Quality:
     """The measured quality of a path."""
 
     loss: float = 0.0  #: the share of packets that are lost, as the mean of both directions
-    limit: int | None = None  #: the largest size that passes, if larger packets are in use and get lost
-    flaps: int = 0  #: the recent failures of a link that keeps failing
-    has_outages: bool = False  #: these were more than single lost pings
-    stalls: bool = False  #: writes hang on it, and it is to blame although no burst shows a fault
-    slow_ms: int = 0  #: the round trip, if that is too long
+    #: the largest packet size that passes, if the nodes send larger packets and these get lost
+    limit: int | None = None
+    flaps: int = 0  #: the number of recent failures, if the link keeps failing
+    has_outages: bool = False  #: the link's failures were real outages, and not single lost pings
+    stalls: bool = False  #: writes hang and the path is blamed, although its test packets show no fault
+    slow_ms: int = 0  #: the round trip if it reaches :data:`SLOW_MS`; otherwise 0
 
     @property
     def is_unstable(self) -> bool:
@@ -53,17 +60,20 @@ class Quality:
 
     @property
     def is_failing(self) -> bool:
-        """Whether it is unstable for more than delay, which alone starts no move and refuses no rescue."""
+        """Whether the path is unstable for a reason other than a long round trip.
+
+        A long round trip alone causes no failover, and does not keep a failover in an outage off the path.
+        """
         return self.limit is not None or self.loss >= UNSTABLE_LOSS or self.flaps > 0 or self.stalls
 
     @property
     def is_slight(self) -> bool:
-        """Whether only Corosync would suffer on it."""
+        """Whether the path's faults, if any, are so small that only Corosync would suffer from them."""
         return self.loss < SLIGHT_LOSS and not (self.limit or self.has_outages or self.stalls)
 
     @property
     def may_be_congested(self) -> bool:
-        """Whether a full queue could explain it: there, single lost pings take a link down."""
+        """Whether congestion could explain the path's faults: single lost pings that take a link down."""
         return self.is_slight and self.loss < UNSTABLE_LOSS
 
     @property
@@ -74,10 +84,13 @@ class Quality:
         return 1.0 if self.limit or self.stalls else FLAPPING_LOSS if self.flaps else 0.0
 
     def is_worth_leaving_for(self, other: Quality) -> bool:
-        """Return whether another path is clearly better.
+        """Return whether another path is clearly better than this path.
 
-        Half the loss is well beyond the scatter of a burst, so two equal paths never swap. A link that only
-        flaps passes every write while it is up, and a lossy one stalls them all the time.
+        The other path must be less than half as bad. That margin is well beyond the scatter of a measurement,
+        so the cluster never switches between two equal paths.
+
+        A path whose only fault is a flapping link is left only for a path that is not failing at all. A
+        flapping link passes every write while it is up, whereas a lossy link stalls writes all the time.
         """
         if not replace(self, flaps=0).is_failing:
             return self.is_failing and not other.is_failing
@@ -85,7 +98,7 @@ class Quality:
 
     @property
     def percent(self) -> int:
-        """The loss, rounded to what a burst can tell."""
+        """The loss in percent. From 10 % on it is rounded to a multiple of 5, as a burst is imprecise."""
         return round(self.loss * 100) if self.loss < 0.1 else 5 * round(self.loss * 20)
 
 
@@ -108,10 +121,11 @@ def is_slow(cluster: Cluster, addresses: Mapping[str, str]) -> bool:
 
 
 def _is_split_by_delay(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether two daemons have no link or no common membership over a slow path.
+    """Return whether a path is slow, and its two daemons have no link or no common membership.
 
-    No write can be timed then. A sudden delay takes the link down for some seconds. Then knet calls it
-    connected, but fails to find its MTU and sends nothing on it (seen with kronosnet 1.31 at 1.4 s).
+    No test write is possible then. A sudden delay takes the link down for some seconds. After that, knet
+    reports the link as connected, but fails to find its MTU and sends nothing on it (seen with kronosnet 1.31
+    at a delay of 1.4 s).
     """
     nodes = [*map(cluster.node, ends)]
     are_apart = any(
@@ -135,7 +149,7 @@ def _measure_packets(cluster: Cluster, ends: Mapping[str, str]) -> Quality | Non
 
 
 def _are_few_pings_lost(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether the beacons show that a link fails for single pings, and loses few of them."""
+    """Return whether the beacons show that a link fails only for single lost pings, and its loss is low."""
     links = _list_link_ends(cluster, ends)
     rows = [node.flap_pings.get(peer.name, {}).get(str(number)) for node, peer, number in links]
     counts = [row for row in rows if row and row["sent"]]
@@ -143,14 +157,15 @@ def _are_few_pings_lost(cluster: Cluster, ends: Mapping[str, str]) -> bool:
 
 
 def rate_bursts(bursts: list[Burst]) -> Quality | None:
-    """Return the loss and the size limit that the bursts on one path show; None without any."""
+    """Return the packet loss and the packet size limit that a path's bursts show; None without bursts."""
     return Quality(estimate_loss(bursts), _find_limit(bursts)) if bursts else None
 
 
 def is_held_back(node: Node, peer: str, number: int) -> bool:
-    """Return whether a node has no link to a peer, and a lower pong count would connect this one.
+    """Return whether a node has no connected link to a peer, and a lower pong count would connect this link.
 
-    On a network that loses packets or is slow, a long count is never reached.
+    knet connects a link only after ``knet_pong_count`` answered pings. On a network that loses packets or is
+    slow, a high count is never reached.
     """
     if number not in node.slow_links or any(node.links.get(peer, {}).values()):
         return False
@@ -162,14 +177,23 @@ def is_held_back(node: Node, peer: str, number: int) -> bool:
 
 
 def blame_down_link(cluster: Cluster, ends: Mapping[str, str]) -> Culprit:
-    """Return the cause if a link on a path is down. Only a pause of its own ends excuses it."""
+    """Return why a link between two nodes is down.
+
+    The network is blamed, unless Corosync has paused on one of the two nodes and no packet loss was seen.
+
+    :param ends: ``{node: address}`` of the two nodes.
+    """
     measured = rate_bursts(list_bursts(cluster, ends))
     is_lossy = measured.is_unstable if measured else _is_cut(cluster, ends) or None
     return find_culprit(Evidence(is_lossy, has_link_failed=True, has_paused=_has_paused(cluster, ends)))
 
 
 def _is_cut(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether a path is cut. No firewall closes ssh between the addresses of the nodes' names."""
+    """Return whether a path is known to be down, whatever a pause of Corosync may explain.
+
+    An unanswered SSH port is proof only between the addresses of the node names, because no firewall closes
+    SSH there. A link that has stayed down after the peer's pause has ended is proof too.
+    """
     has_names = all(cluster.node(name).published.get(name) == address for name, address in ends.items())
     if paths.check_path(cluster, ends) is False or (has_names and paths.is_unanswered(cluster, ends)):
         return True
@@ -180,7 +204,7 @@ def _is_cut(cluster: Cluster, ends: Mapping[str, str]) -> bool:
 
 
 def _list_link_ends(cluster: Cluster, ends: Mapping[str, str]) -> list[tuple[Node, Node, int]]:
-    """Return ``(node, peer, link)`` for each end of the links on a path."""
+    """Return ``(node, peer, link number)`` for each link on a path, once from each of its two nodes."""
     return [
         (node, peer, number)
         for node, peer in itertools.permutations(map(cluster.node, ends))
@@ -190,7 +214,7 @@ def _list_link_ends(cluster: Cluster, ends: Mapping[str, str]) -> list[tuple[Nod
 
 
 def list_ping_counts(cluster: Cluster, ends: Mapping[str, str]) -> list[PingCount]:
-    """Return the counts of knet's recent pings on a path, from the ends that have lost any."""
+    """Return the counts of knet's recent pings on a path, from each of its nodes that has lost pings."""
     rows = (node.lost_pings.get(peer.name, {}).get(n) for node, peer, n in _list_link_ends(cluster, ends))
     return [row for row in rows if row]
 
@@ -202,9 +226,9 @@ def are_pings_lost(counts: list[PingCount]) -> bool:
 
 
 def _blame_hanging_writes(cluster: Cluster, node: Node, peer: str, number: int) -> Culprit:
-    """Return the cause if all writes hang, and a link that does not disturb by its bursts carries them.
+    """Return why the writes of all members hang, given a link in use whose test packets show no fault.
 
-    Totem's token passes every member, so the pause of any excuses it.
+    Corosync's token passes every member, so a pause on any node can explain the hanging writes.
     """
     ends = {name: node.running[number].get(name, "") for name in (node.name, peer)}
     is_lossy = are_pings_lost(list_ping_counts(cluster, ends))
@@ -219,7 +243,7 @@ def _blame_hanging_writes(cluster: Cluster, node: Node, peer: str, number: int) 
 
 
 def is_only_suspected(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether nothing but hanging writes speaks against a path; slow disks look the same."""
+    """Return whether hanging writes are the only sign of a fault on a path. Slow disks cause them too."""
     has_sign = are_pings_lost(list_ping_counts(cluster, ends)) or _has_failing_link(cluster, ends)
     is_resending = any(node.is_resending for node in cluster.answered.values())
     return not (has_sign or is_resending or is_slow(cluster, ends) or _measure_packets(cluster, ends))
@@ -227,11 +251,13 @@ def is_only_suspected(cluster: Cluster, ends: Mapping[str, str]) -> bool:
 
 @lru_cache(maxsize=4)
 def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
-    """Return ``{node: address}`` of the unstable paths that Corosync sends on.
+    """Return ``{node: address}`` of each unstable path that Corosync sends on.
 
-    One whose link is down may count; see ``traffic.list_usable``.
-    If the writes of all members hang and no burst shows where, ``blame.py`` decides on each path that
-    carries them. A slow path counts if no membership forms over it.
+    A path may count although its link is down at the moment; see ``traffic.list_usable``.
+
+    If the test packets show no such path, two other kinds of paths count. The first is a slow path over which
+    no membership forms. The second is a path in use that ``blame.py`` blames while the writes of all members
+    hang.
     """
     measured, stalled = [], []
     for node in cluster.answered.values() if has_losses(cluster) else ():
@@ -245,7 +271,8 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
             ]
             chosen = traffic.choose_links(node, traffic.list_usable(node, peer, ends, unstable))
             measured += [ends[number] for number in chosen if number in unstable]
-            if not chosen and cluster.node(peer).nodeid in node.members:  # its links have just gone down
+            # the peer's links have only just gone down
+            if not chosen and cluster.node(peer).nodeid in node.members:
                 chosen = [number for number in ends if number not in node.slow_links]
             stalled += [ends[number] for number in chosen if _is_split_by_delay(cluster, ends[number])]
             pinged = [n for n in ends if node.pings.get(ends[n][peer]) and n not in node.slow_links]
@@ -259,7 +286,10 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
 
 
 def is_quorum_disturbed(cluster: Cluster) -> bool:
-    """Return whether an unstable path stalls writes now. One to a node outside the quorum carries none."""
+    """Return whether an unstable path stalls writes now.
+
+    A path to a node outside the quorate membership does not count, because no write depends on that path.
+    """
     nodes = cluster.answered.values()
     members = {nodeid for node in nodes if node.quorate for nodeid in node.members}
     outsiders = {node.name for node in nodes if node.lost_quorum and node.nodeid not in members}
@@ -267,7 +297,7 @@ def is_quorum_disturbed(cluster: Cluster) -> bool:
 
 
 def _list_unblocked_links(cluster: Cluster, node: Node, peer: str) -> dict[int, dict[str, str]]:
-    """Return ``{link: {node: address}}`` of the links to a peer that no guard blocks."""
+    """Return ``{link: {node: address}}`` of the links to a peer that no write guard blocks."""
     links = {n: {name: row.get(name, "") for name in (node.name, peer)} for n, row in node.running.items()}
     return {
         number: ends
@@ -277,10 +307,13 @@ def _list_unblocked_links(cluster: Cluster, node: Node, peer: str) -> dict[int, 
 
 
 def _is_measurable(cluster: Cluster, node: Node, peer: str, number: int) -> bool:
-    """Return whether the bursts between a node and a peer measure the quality of their link.
+    """Return whether the test packets between a node and a peer show the quality of the link ``number``.
 
-    A peer that does not answer joins no UDP exchange. Its echoes count unless an exchange with the others
-    has shown that the network loses only echoes, or a write has passed while the link is up.
+    If the peer has reported its facts, both nodes must run the link with the same addresses.
+
+    Otherwise the peer joins no UDP exchange, so only ICMP echoes measure the link. They count if some link to
+    the peer works, with two exceptions: a UDP exchange with other nodes has shown that the network loses only
+    echoes, or a write has succeeded while the link is up.
     """
     addresses = node.running[number]
     if peer in cluster.answered:
@@ -292,7 +325,9 @@ def _is_measurable(cluster: Cluster, node: Node, peer: str, number: int) -> bool
 
 
 def loses_only_echoes(cluster: Cluster, node: Node, addresses: Mapping[str, str]) -> bool:
-    """Return whether a node has tried a UDP exchange on a network, which has confirmed no loss.
+    """Return whether a node has tested a network with UDP packets, and found no unstable path.
+
+    Any lost ICMP echoes on that network are then no sign of a fault.
 
     :param addresses: ``{node: address}`` of the network.
     """
@@ -317,10 +352,12 @@ def has_lost_test_packets(cluster: Cluster) -> bool:
 
 
 def list_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:
-    """Return the results of both ends; only those of a UDP exchange if there was one.
+    """Return the bursts that the two nodes of a path have sent to each other; only UDP bursts if any exist.
 
-    A filter may limit echoes. If it has stopped the exchange, or there was no time for one, lost echoes count
-    only if they are scattered, or Corosync confirms them. A link that is counting its pongs confirms nothing.
+    A firewall may limit the rate of ICMP echoes, so lost echoes are normally checked with a UDP exchange. If
+    the exchange was filtered, or there was no time for it, lost echoes count in only two cases: they were
+    lost at random, or Corosync's link on the path is down. A link that is down after a pause, or while knet
+    counts its pongs, confirms no loss.
     """
     rows = [cluster.node(name).bursts.get(ends[peer]) for name, peer in itertools.permutations(ends)]
     bursts = [row for row in rows if row and row["sent"]]
@@ -335,7 +372,7 @@ def list_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:
 
 
 def _is_returning(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether the link on a path answers its pings wherever it is not connected yet."""
+    """Return whether a link on the path is about to reconnect: it is down, but its pings are answered."""
     waiting = [
         node.is_counting(peer.name, number)
         for node, peer, number in _list_link_ends(cluster, ends)
@@ -349,18 +386,18 @@ def _has_paused(cluster: Cluster, ends: Mapping[str, str]) -> bool:
 
 
 def is_loss_evident(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether both ends lose scattered echoes, and Corosync confirms the loss."""
+    """Return whether both nodes of a path lose ICMP echoes at random, and Corosync's link there fails too."""
     scattered = [row for row in list_bursts(cluster, ends) if row.get("scattered")]
     return len(scattered) == len(ends) and _has_failing_link(cluster, ends)
 
 
 def is_filtered(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether both ends have tried a UDP exchange, and neither got a reply."""
+    """Return whether both nodes of a path have tried a UDP exchange, and neither got a reply."""
     return all(ends[peer] in cluster.node(name).filtered for name, peer in itertools.permutations(ends))
 
 
 def _has_failing_link(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether a link that both ends run on a path is down, or a daemon is too busy to say."""
+    """Return whether a link that both nodes run on a path is down, or a daemon is too busy to report it."""
     one, two = map(cluster.node, ends)
     is_busy = one.quorum.get("presumed") or two.quorum.get("presumed")
     return any(
@@ -371,9 +408,11 @@ def _has_failing_link(cluster: Cluster, ends: Mapping[str, str]) -> bool:
 
 
 def _list_neighbouring_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:
-    """Return the bursts that stand for a link to a member that returns no echo and joins no exchange.
+    """Return substitute bursts for a path to a member that is skipped or does not answer.
 
-    A node whose paths to all others are bad has no better one to that member.
+    Such a member may return no echo, and joins no UDP exchange. If the other node's UDP bursts on the same
+    link are bad toward all its remaining peers, these bursts are returned. Its path to the member is assumed
+    to be no better.
     """
     for name, peer in itertools.permutations(ends):
         node = cluster.node(name)
@@ -387,16 +426,17 @@ def _list_neighbouring_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list
 
 
 def estimate_loss(bursts: Iterable[Burst]) -> float:
-    """Return the loss in one direction, from packets that had to get there and back."""
+    """Return the share of packets that are lost in one direction, estimated from the lost round trips."""
     rows = list(bursts)
     returned = 1 - sum(row["lost"] for row in rows) / sum(row["sent"] for row in rows)
     return 1 - math.sqrt(max(0.0, returned))
 
 
 def combine(qualities: Iterable[Quality]) -> Quality:
-    """Return the mean loss, and the worst of the other figures of some paths.
+    """Return one quality for several paths: their mean loss, and the worst value of each other field.
 
-    A path that shows its fault only by writes or link failures says nothing about the loss.
+    A path that lost no test packet, but has hanging writes, link failures or a long round trip, is left out
+    of the mean.
     """
     rows = list(qualities)
     limit = min((row.limit for row in rows if row.limit), default=None)
@@ -409,11 +449,13 @@ def combine(qualities: Iterable[Quality]) -> Quality:
 
 
 def _find_limit(bursts: list[Burst]) -> int | None:
-    """Return the largest size that passes, if the path silently drops one that both ends would send.
+    """Return the largest packet size that passes, if the path silently drops a size that both nodes send.
 
-    TCP and knet adapt to the smaller MTU of two nodes, and to one that a router reports. A lossy path can
-    lose every packet of a size by chance, so there both ends must have found a limit, and more sizes must be
-    missing than its loss explains.
+    Packets above the smaller MTU of the two nodes, or above an MTU that a router reports, do not count,
+    because TCP and knet adapt to these.
+
+    A lossy path can lose every packet of one size by chance. On such a path, both nodes must have found a
+    limit, and more large packets must be missing than the loss explains.
     """
     limits = [row["limit"] for row in bursts if row["limit"]]
     if not limits or (len(limits) < len(bursts) and any(row["lost"] for row in bursts)):
@@ -432,14 +474,15 @@ def _get_lost_size(limit: int) -> int:
 
 
 def is_disturbing(cluster: Cluster, node: Node, ends: Mapping[str, str]) -> bool:
-    """Return whether a path is measured as too bad for the packets of a node's daemon.
+    """Return whether the measurements show that a path is too bad for a node's Corosync traffic.
 
-    knet cuts messages by the lowest MTU of its connected links, and finds a new one only after minutes.
+    A limit on the packet size matters only if Corosync's packets exceed it. knet fragments messages to the
+    lowest MTU of its connected links, and takes minutes to discover a new MTU.
     """
     measured = _measure_packets(cluster, ends) or Quality()
     if not measured.limit or replace(measured, limit=None).is_unstable:
         return measured.is_unstable
-    if fixed := parse_integer(node.conf.totem.get(KNET_MTU)):  # it replaces the discovery
+    if fixed := parse_integer(node.conf.totem.get(KNET_MTU)):  # ``knet_mtu`` replaces knet's MTU discovery
         return fixed >= _get_lost_size(measured.limit)
     if measured.limit < LOW_MTU:
         return True

@@ -1,9 +1,11 @@
-"""The one view of the networks: for each network and pair of nodes up, unstable, down or not known. Pure.
+"""The state of each network between each pair of nodes: up, unstable, down or not known. Pure.
 
-A path that loses packets or is too slow is unstable (``quality.py``), whatever its link says at the moment.
-Otherwise a link that both nodes run decides, unless a pause of Corosync or its pong count explains that it is
-down. Without one, pings and carriers do (``paths.py``). What nothing shows is not known: it never counts as
-up, and raises no alarm.
+A path that loses packets or is too slow is unstable (``quality.py``), even if its link is up or down at the
+moment. Otherwise the state of a link that both nodes run decides. A down link is *excused*, and does not
+count, if Corosync has just paused or knet is still counting the link's pongs. Without a link, pings and the
+carrier of the cards decide (``paths.py``).
+
+Without any evidence, the state is not known. That never counts as up, and raises no alarm.
 """
 
 from __future__ import annotations
@@ -60,14 +62,15 @@ class NetworkView:
             if name in regained or abandoned.intersection(usage.addresses.values())
         ]
         self._subnets: dict[str, str] = {}
-        #: ``{network: {pair: connected}}`` of the pairs that run a link on it.
+        #: ``{network: {pair of nodes: whether their link is connected}}``, for the pairs with a link there.
         self.linked = self._read_links()
         #: ``(network, pair)`` of the links that answer their pings, but are not connected yet.
         self.counting = {(name, pair) for name, pair, n in self.list_links() if n in topology.counting[pair]}
-        #: the same of all links that are excused for being down: also because one end has just paused.
+        #: ``(network, pair)`` of the links that may be down without a fault of the network: those in
+        #: ``counting``, and those on which one node's Corosync has just paused.
         self.excused = self._find_excused_links() if pauses.list_just_paused(self.cluster) else set()
         self.excused |= self.counting
-        #: ``{network: {pair: state}}`` of the pairs that have addresses on it.
+        #: ``{network: {pair of nodes: state}}``, for the pairs that have addresses on the network.
         self.pairs = {
             name: {pair: self._judge_pair(usage, pair) for pair in self._list_pairs(usage)}
             for name, usage in self.usage.items()
@@ -76,7 +79,7 @@ class NetworkView:
     def state(self, network: str, nodes: Collection[str] | None = None) -> NetworkState:
         """Return UP if a network connects every two of the nodes, else its worst state between any two.
 
-        :param nodes: by default, all that have an address on it.
+        :param nodes: The nodes to consider. The default is all nodes that have an address on the network.
         """
         pairs = self.pairs.get(network, {})
         wanted = pairs if nodes is None else itertools.combinations(sorted(nodes), 2)
@@ -111,7 +114,10 @@ class NetworkView:
         )
 
     def list_blocked_ports(self, network: str) -> list[int]:
-        """Return the UDP ports of a network's links, if test packets pass wherever these are down."""
+        """Return the UDP ports of a network's links if a firewall seems to block them; else an empty list.
+
+        The ports seem blocked if test packets pass between all pairs of nodes whose link is down.
+        """
         ports = set()
         for pair in self.cut.get(network, ()):
             if len(list_bursts(self.cluster, self.get_ends(network, pair))) < len(pair):
@@ -121,7 +127,10 @@ class NetworkView:
         return sorted(ports)
 
     def list_bulk_users(self, network: str) -> list[str]:
-        """Return the users whose load could explain a network's fault. It explains no cut or size limit."""
+        """Return the users of a network, such as ``replication``, whose traffic could explain its fault.
+
+        The list is empty if the network is down or drops large packets, because load explains neither.
+        """
         if network not in self.usage or network in self.cut or self.quality(network).limit:
             return []
         return self.usage[network].bulk_users
@@ -134,17 +143,17 @@ class NetworkView:
 
     @cached_property
     def cut(self) -> dict[str, list[Pair]]:
-        """``{network: pairs that it does not connect}``, whether it is in use or not."""
+        """``{network: pairs of nodes between which it is down}``, whether the network is in use or not."""
         return self._select_pairs(NetworkState.DOWN)
 
     @cached_property
     def unstable(self) -> dict[str, list[Pair]]:
-        """``{network: pairs between which it loses packets}``, whether it is in use or not."""
+        """``{network: pairs of nodes between which it is unstable}``, whether it is in use or not."""
         return self._select_pairs(NetworkState.UNSTABLE)
 
     @cached_property
     def slow(self) -> dict[str, list[Pair]]:
-        """The part of :attr:`unstable` against which only the round trip speaks."""
+        """The networks in :attr:`unstable` whose only fault is a long round trip."""
         return {name: pairs for name, pairs in self.unstable.items() if not self.quality(name).is_failing}
 
     @cached_property
@@ -164,14 +173,17 @@ class NetworkView:
 
     @property
     def needs_failover(self) -> bool:
-        """Whether quorum is lost, Corosync loses packets, or names, migration or replication are cut."""
+        """Whether there is an outage, or a network of node names, migration or replication is down."""
         if not self.cluster.with_quorum or self.is_outage:
             return True
         return any(self.usage[name].has_movable_users for name in self.down)
 
     @cached_property
     def bypassed(self) -> dict[str, list[Pair]]:
-        """The part of :attr:`unstable` whose link Corosync does without; see ``traffic.can_bypass``."""
+        """The part of :attr:`unstable` with a link on which Corosync's traffic does not depend.
+
+        ``traffic.can_bypass`` has the conditions.
+        """
         bypassed: dict[str, list[Pair]] = {}
         for name, pair, number in self.topology.networks():
             if pair in self.unstable.get(name, ()) and name not in self.disturbing:
@@ -198,7 +210,11 @@ class NetworkView:
 
     @cached_property
     def down(self) -> dict[str, list[Pair]]:
-        """``{network: pairs}`` to stay away from: :attr:`cut`, and :attr:`unstable` if another is better."""
+        """``{network: pairs of nodes}`` of the networks to avoid.
+
+        These are the networks in :attr:`cut`, and those in :attr:`unstable` for which a better network
+        exists.
+        """
         down = dict(self.cut)
         for name, pairs in self.unstable.items():
             if name in down or any(self._is_better(other, name) for other in self.cluster.layout.networks):
@@ -207,9 +223,9 @@ class NetworkView:
 
     @cached_property
     def failed(self) -> dict[str, list[Pair]]:
-        """The part of :attr:`down` that is missed: by a link that is not optional, or by another user.
+        """The part of :attr:`down` that is needed: by a required link, node names, data traffic or storage.
 
-        An unstable link is missed only if Corosync sends on it.
+        The link on an unstable network counts only if Corosync sends on it.
         """
         failed = self.select_cut(self.topology.dead())
         for name, pairs in self.down.items():
@@ -220,7 +236,7 @@ class NetworkView:
         return failed
 
     def has_sign_of_life(self, network: str, pair: Pair) -> bool:
-        """Return whether a network connects a pair, or carries some packets although its link is down."""
+        """Return whether a network connects a pair of nodes, or passes packets although its link is down."""
         if self.pairs[network][pair] in (NetworkState.UP, NetworkState.UNSTABLE):
             return True
         ends = self.get_ends(network, pair)
@@ -233,9 +249,11 @@ class NetworkView:
 
     @cached_property
     def unheard(self) -> list[str]:
-        """The networks whose links may be down from a cut or from loss, and that nobody has pinged.
+        """The networks that need a ping to show whether their links are down from an outage or from loss.
 
-        Echoes tell the two apart, unless a firewall drops them all. An optional backup does not matter.
+        ICMP echoes normally tell the two apart, but a firewall may drop them all. A standby link is ignored
+        unless its network is in :attr:`failed`. A network is also listed if a pause of Corosync has left its
+        state unknown.
         """
 
         def is_unheard(network: str, pair: Pair) -> bool:
@@ -249,7 +267,7 @@ class NetworkView:
             is_missed = is_preferred or network in self.failed
             return is_deaf and not is_pinged and is_missed and not self.linked[network][pair]
 
-        # only pings show a cut right after a pause
+        # Right after a pause of Corosync, only pings can show that a network is down.
         in_doubt = {name for name, pair in self.excused if self.pairs[name][pair] is NetworkState.UNKNOWN}
         return [
             name
@@ -262,12 +280,17 @@ class NetworkView:
         return measure_path(self.cluster, self.get_ends(network, pair))
 
     def quality(self, network: str, more: Collection[Pair] = ()) -> Quality:
-        """Return the quality of a network where it is unstable, and between more pairs; else no loss."""
+        """Return the combined quality of a network between the pairs of nodes where it is unstable.
+
+        Without any such pair, the result shows no fault.
+
+        :param more: Further pairs to include.
+        """
         pairs = [*self.unstable.get(network, ()), *more]
         return combine(filter(None, (self.measure(network, pair) for pair in pairs)))
 
     def get_addresses(self, network: str) -> dict[str, str]:
-        """Return ``{node: address}`` of the nodes that answer and are not skipped."""
+        """Return ``{node: address}`` on a network, for the nodes that answer and are not skipped."""
         return {
             node: at for node, at in self.usage[network].addresses.items() if node in self.cluster.members
         }
@@ -277,7 +300,10 @@ class NetworkView:
         return _get_ends(self.usage[network], pair)
 
     def select_cut(self, by_link: dict[str, list[Pair]]) -> dict[str, list[Pair]]:
-        """Return :meth:`rename` of a result of ``Topology.dead``, without unstable and excused links."""
+        """Return ``{network: pairs}`` of the down links, without the unstable and the :attr:`excused` ones.
+
+        :param by_link: A result of ``Topology.dead``. Its networks are renamed with :meth:`rename`.
+        """
         cut = {
             name: [
                 pair
@@ -296,9 +322,9 @@ class NetworkView:
         return {name: pairs for name, pairs in selected.items() if pairs}
 
     def _is_better(self, other: str, network: str) -> bool:
-        """Return whether it is worth leaving an unstable network for another.
+        """Return whether it is worth leaving the unstable ``network`` for the network ``other``.
 
-        An untested one is worth a try only for a cluster that is on the unstable one.
+        If ``other`` is untested, it is worth a try only if the nodes use ``network`` to reach each other.
         """
         state = self.state(other, self.cluster.members)
         if other == network or state is NetworkState.DOWN:
@@ -322,9 +348,11 @@ class NetworkView:
         )
 
     def _are_servers_cut_off(self, usage: Usage) -> bool:
-        """Return whether a network that is down between the nodes is down toward its servers, too.
+        """Return whether a network that is down between the nodes is also down toward its storage servers.
 
-        Each node may have a cable of its own to a server, so Proxmox VE or a lost carrier must confirm it.
+        Each node may have its own cable to a server. So a storage that is inactive or hangs, or a card
+        without a carrier, must confirm the fault. A card without a carrier also counts for the arbiter and
+        for Ceph.
         """
         for name, node in self.cluster.members.items():
             states = node.storages
@@ -336,7 +364,10 @@ class NetworkView:
 
     @cached_property
     def unanswered(self) -> set[str]:
-        """The routed networks on which ssh did not respond. They may still carry a link, but no names."""
+        """The routed networks on which the test of the SSH port got no response.
+
+        Such a network may still work for a Corosync link, but not for the node names, which need SSH.
+        """
         return {
             name
             for name, pairs in self.pairs.items()
@@ -356,11 +387,11 @@ class NetworkView:
         return filtered
 
     def rename(self, by_link: dict[str, list[Pair]]) -> dict[str, list[Pair]]:
-        """Return a result of ``Topology.dead``, with a network that the pillar lacks named by its subnet."""
+        """Return a result of ``Topology.dead``, with each network that the pillar lacks named by subnet."""
         return {self._subnets.get(name, name): pairs for name, pairs in by_link.items()}
 
     def list_links(self) -> list[tuple[str, Pair, int]]:
-        """Return ``Topology.networks``, with the names of :meth:`rename`."""
+        """Return ``(network, pair, link number)`` of each running link, with the names of :meth:`rename`."""
         return [(self._subnets.get(name, name), pair, n) for name, pair, n in self.topology.networks()]
 
     def list_failed(self) -> list[str]:
@@ -388,7 +419,7 @@ class NetworkView:
         for name, usage in self.usage.items():
             for pair in self._list_pairs(usage):
                 ends = _get_ends(usage, pair)
-                # an end that stands still reports no links
+                # A paused daemon reports no links, so the links of either node count.
                 links = (row for node in pair for row in self.cluster.node(node).running.values())
                 has_link = any(ends.items() <= row.items() for row in links)
                 if has_link and blame_down_link(self.cluster, ends) is Culprit.PAUSE:
@@ -407,9 +438,11 @@ class NetworkView:
             is_up = paths.check_path(self.cluster, ends)
         if is_up is not None:
             return NetworkState.UP if is_up else NetworkState.DOWN
-        # names, migration and replication need ssh, so for them a firewalled port is as bad as a cut cable
+        # Node names, migration and replication need SSH, so for them a blocked SSH port is as bad as a cut
+        # cable.
         needs_ssh = usage.has_movable_users or usage.network in self._avoided
-        if usage.ceph and not needs_ssh:  # where other nodes answer, no firewall explains the silence
+        # If other pairs of nodes reach each other on Ceph's network, no firewall explains the silence.
+        if usage.ceph and not needs_ssh:
             others = (_get_ends(usage, other) for other in self._list_pairs(usage))
             needs_ssh = any(paths.check_path(self.cluster, row) for row in others)
         return (
@@ -425,22 +458,24 @@ def _get_ends(usage: Usage, pair: Pair) -> dict[str, str]:
 
 @lru_cache(maxsize=4)
 def view_networks(cluster: Cluster) -> NetworkView:
-    """Return the view of the networks. The rules ask for that of one cluster many times.
+    """Return the state of a cluster's networks. The result is cached, because the rules ask many times.
 
-    :param cluster: seen from any layout of the pillar, best from the active one.
+    :param cluster: The cluster, with any layout of the pillar as its ``layout``; preferably the active one.
     """
     return NetworkView(Topology(cluster))
 
 
 def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = None) -> list[dict[str, str]]:
-    """Return ``{node: address}`` of each network to ping; none whose state links or echoes show.
+    """Return ``{node: address}`` of each network to ping, because links and echoes do not show its state.
 
-    :param networks: the networks of interest. By default all, since the next command may lead onto any of
-        them; but none while all is well and links show every network that matters.
+    :param networks: The networks of interest. The default is all networks, because the next command may move
+        onto any of them. But by default nothing is pinged if the cluster is healthy, and every network that
+        is used or needed has a link.
     """
     view = view_networks(cluster)
     unwatched = [name for name, pairs in view.pairs.items() if pairs.keys() - view.linked[name].keys()]
-    absent = view.topology.list_absent_members()  # only their peers can tell which networks reach them
+    # only pings from the other nodes show which networks reach these
+    absent = view.topology.list_absent_members()
     silent = view.topology.dead(absent).items()
     doubtful = [name for name, pairs in silent if any(node in pair for node in absent for pair in pairs)]
     doubtful += [name for name, usage in view.usage.items() if absent and not usage.links]
@@ -467,9 +502,10 @@ def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = Non
 
 
 def record_pings(cluster: Cluster, answers: Mapping[str, Any]) -> Cluster:
-    """Return the cluster with more results of pings.
+    """Return the cluster with the results of further pings added to the nodes' facts.
 
-    :param answers: ``{node: what corosync.ping returned}``. An error, as of an older release, is left out.
+    :param answers: ``{node: what corosync.ping returned}``. An error, such as that of an older release, is
+        ignored.
     """
     nodes = []
     for name, answer in answers.items():

@@ -1,7 +1,9 @@
-"""What a node's samples of its daemon say against a network. All that sample a daemon ask here. Pure.
+"""The evidence against a network in a node's successive samples of its Corosync daemon. Pure.
 
-knet's pings travel with the real traffic, so no firewall spares them. A daemon that stands still answers them
-late, but loses none (libknet's ``threads_rx.c``).
+Steps, the write guard and the beacon all judge their samples with this module.
+
+knet's pings use the same ports as Corosync's traffic, so a firewall treats both alike. A paused daemon
+answers the pings late, but loses none (libknet's ``threads_rx.c``).
 """
 
 from __future__ import annotations
@@ -19,18 +21,21 @@ from pve_corosync.cluster.node import Node, PingCount
 
 #: seconds for which writes must hang, or a link must be down, before a network is judged.
 FAILED_AFTER_S = 5.0
-#: a daemon that is younger loses pings and shows dead links, whatever the network does (1 to 2 s measured).
+#: for so many seconds after its start, a daemon's lost pings and down links do not count. A new daemon has
+#: these on any network (measured: for 1 to 2 s).
 FRESH_S = 15
-#: seconds for which lost pings count.
+#: only the pings that were lost within so many seconds count.
 PINGS_S = 30.0
-#: a link that is down must have lost two pings within these seconds; otherwise knet is counting its answers.
+#: a down link that still gets answers counts as failed only if it has lost two pings within so many seconds.
+#: Otherwise knet is just counting pongs before it reconnects the link.
 LATEST_S = 2.5
-#: so many samples must have found new retransmits. One lost packet shows in one, a new membership in two.
+#: Corosync counts as resending if so many samples show new retransmits. A single lost packet shows in one
+#: sample, and a new membership in two.
 RESENDING_SAMPLES = 3
 
 
 class Sample(NamedTuple):
-    """What a daemon reports at one moment. If it has not answered, the node has no links."""
+    """The state of a Corosync daemon at one moment. If the daemon has not answered, ``node`` has no links."""
 
     at: float
     node: Node
@@ -42,23 +47,25 @@ class LinkReading(NamedTuple):
 
     at: float
     is_up: bool
-    has_peer: bool  #: any link connects its peer
+    has_peer: bool  #: this link or another link to the same peer is connected
     sent: int
     unanswered: int
-    downs: int  #: its failures so far
+    downs: int  #: how often the link has gone down so far
 
 
 def collect_evidence(samples: Sequence[Sample], addresses: Mapping[str, str], hangs: bool) -> Evidence:
-    """Return what speaks against a network.
+    """Return the evidence that a network is at fault.
 
-    :param samples: the oldest first. The last may have bursts of echoes.
+    :param samples: The samples, the oldest first. The last sample may include bursts of ICMP echoes.
     :param addresses: ``{node: address}`` of the network.
-    :param hangs: writes hang for :data:`FAILED_AFTER_S`. If not, only a link that stays down counts.
+    :param hangs: Whether writes have been hanging for :data:`FAILED_AFTER_S`. If not, only a link that stays
+        down counts as evidence.
     """
     node = next((row.node for row in reversed(samples) if row.node.links), samples[-1].node)
     numbers = {number for number, ends in node.running.items() if ends.items() & addresses.items()}
     links = [*itertools.product(node.links.keys() & addresses.keys(), numbers)]
-    # a daemon that does not answer may be standing still, so its links' downtime starts anew
+    # A daemon that does not answer may be paused. So a link's downtime counts only from the last such sample
+    # on.
     unbroken = [*itertools.takewhile(lambda sample: sample.node.links, reversed(samples))][::-1]
     is_down = any(_stays_down(trace_link(unbroken, *link), _get_token_s(node)) for link in links)
     evidence = Evidence(has_link_failed=is_down, has_paused=pauses.has_just_paused(node))
@@ -73,9 +80,10 @@ def collect_evidence(samples: Sequence[Sample], addresses: Mapping[str, str], ha
 
 
 def count_lost_pings(samples: Sequence[Sample]) -> dict[str, dict[int, PingCount]]:
-    """Return ``{peer: {link: count}}`` of the recent pings; nothing unless some were lost.
+    """Return ``{peer: {link: sent and lost pings}}`` of the recent samples; empty if no ping was lost.
 
-    What all links to a peer have lost alike is left out: that peer was away.
+    A loss that all links to a peer have in common is subtracted. It shows that the peer was away, and not
+    that a network is bad.
     """
     recent = [sample for sample in samples if sample.node.links and sample.at >= samples[-1].at - PINGS_S]
     counts: dict[str, dict[int, PingCount]] = {}
@@ -88,7 +96,10 @@ def count_lost_pings(samples: Sequence[Sample]) -> dict[str, dict[int, PingCount
 
 
 def is_resending(samples: Sequence[Sample], seconds: float = FAILED_AFTER_S) -> bool:
-    """Return whether Totem keeps resending. It does so anyway after a peer has left or returned."""
+    """Return whether Corosync has kept retransmitting messages within the last ``seconds``.
+
+    Retransmits shortly after a peer has left or returned do not count, because they occur on any network.
+    """
     known = [sample for sample in samples if sample.node.links]
     since = samples[-1].at - seconds if samples else 0
     for old, new in itertools.pairwise(known):
@@ -99,7 +110,7 @@ def is_resending(samples: Sequence[Sample], seconds: float = FAILED_AFTER_S) -> 
 
 
 def list_peers(node: Node) -> set[str]:
-    """Return the peers that any link connects. The others are off, stand still or are cut off."""
+    """Return the peers to which a node has at least one connected link."""
     return {peer for peer, links in node.links.items() if any(links.values())}
 
 
@@ -123,7 +134,11 @@ def trace_link(samples: Sequence[Sample], peer: str, number: int) -> list[LinkRe
 
 
 def count_pings(readings: Sequence[LinkReading]) -> PingCount:
-    """Count a link's pings. Its longest silence is no loss: it may be a flap, a restart or a pause."""
+    """Return a link's sent and lost pings.
+
+    The longest series of unanswered pings does not count as lost. It may be due to a single flap, a restart
+    or a pause.
+    """
     silences = [0]
     for (old, new), lost in zip(itertools.pairwise(readings), list_losses(readings)):
         has_ended = silences[-1] and new.sent - old.sent > lost
@@ -134,7 +149,7 @@ def count_pings(readings: Sequence[LinkReading]) -> PingCount:
 
 
 def list_losses(readings: Sequence[LinkReading]) -> list[int]:
-    """Return the pings that were lost from each reading to the next. A late answer undoes a loss."""
+    """Return the number of pings lost from each reading to the next. A ping answered late is not lost."""
     totals = [*itertools.accumulate((row.unanswered for row in reversed(readings)), min)][::-1]
     return [after - before for before, after in itertools.pairwise(totals)]
 
@@ -144,7 +159,8 @@ def _stays_down(readings: Sequence[LinkReading], token_s: float) -> bool:
     down = [*itertools.takewhile(lambda row: row.has_peer and not row.is_up, reversed(readings))][::-1]
     if not down:
         return False
-    # the links to a peer that dies go down one by one; a new link, or one to a peer that returns, needs time
+    # Wait at least a token timeout, because the links to a peer that dies go down one by one. Wait another if
+    # the link was not up before, because a new link, or a link to a returning peer, needs time to connect.
     was_up = len(down) < len(readings) and readings[-len(down) - 1].is_up
     limit_s = max(FAILED_AFTER_S, token_s)
     now = down[-1].at
@@ -156,9 +172,10 @@ def _stays_down(readings: Sequence[LinkReading], token_s: float) -> bool:
 
 
 def _are_echoes_lost(node: Node, addresses: Mapping[str, str]) -> bool | None:
-    """Return whether a network loses echoes that Corosync would need.
+    """Return whether a node's ICMP echoes show that a network is too lossy for Corosync.
 
-    None if a filter may have stopped them, or if the loss is slight: one burst cannot tell 3 % from 5 %.
+    The result is None if a firewall may have dropped the echoes. It is also None if the loss is slight,
+    because one burst cannot tell 3 % from 5 %.
     """
     cluster = Cluster({node.name: node.with_facts(lacks_exchange=True)})
     own = {node.name: addresses.get(node.name, "")}

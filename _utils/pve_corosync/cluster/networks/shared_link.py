@@ -1,8 +1,8 @@
-"""Bulk traffic on the last link that Corosync has left. Pure.
+"""Migration or replication on the network of Corosync's last working link. Pure.
 
-It delays the token, and can cost quorum; the manual of Proxmox VE (pvecm, network requirements) advises
-against sharing the network with storage for that reason.
-With HA armed, a node without quorum resets itself.
+Such bulk traffic delays Corosync's token, and can cost quorum. For that reason the manual of Proxmox VE
+(pvecm, network requirements) advises against sharing the network with storage. With HA armed, a node without
+quorum resets itself.
 """
 
 from __future__ import annotations
@@ -20,16 +20,17 @@ class SharedLink:
 
     network: str
     users: list[str]  #: ``migration``, ``replication`` or both
-    #: a failover starts no replication job there, because HA is armed.
+    #: a failover starts no replication job, because replication uses this network and HA is armed.
     holds_replication: bool
 
 
 def find_shared_link(cluster: Cluster) -> SharedLink | None:
-    """Return the last link of a layout if migration or replication use its network, or will with that layout.
+    """Return the layout's last working link, if migration or replication use its network; otherwise None.
 
-    A layout that has only ever had one link is a design, and not the result of an outage.
+    Traffic that the layout will move onto that network counts too. A layout that has links on only one
+    network, and leaves no network, is ignored: it was designed that way, and is not the result of an outage.
 
-    :param cluster: seen from that layout.
+    :param cluster: The cluster, with the layout to examine as its ``layout``.
     """
     layout = cluster.layout
     networks = {link.network for link in layout.links.values()}
@@ -54,6 +55,6 @@ def find_shared_link(cluster: Cluster) -> SharedLink | None:
 
 
 def is_replication_held(cluster: Cluster) -> bool:
-    """Return whether a failover leaves the replication jobs to their schedule."""
+    """Return whether a failover must not start the replication jobs, and leaves them to their schedule."""
     shared = find_shared_link(cluster)
     return bool(shared and shared.holds_replication)

@@ -1,7 +1,7 @@
-"""The rule for a failback that nobody has typed: have the networks been stable for long enough? Pure.
+"""Whether the networks have been stable for long enough for an automatic failback. Pure.
 
-The watch keeps its period on the master, and highstate keeps one on each node. knet's counters show what
-happened to a link between two checks. A network without a link is known only from the checks themselves.
+The watch stores the stable period on the master, and highstate stores it on each node. knet's counters show
+what happened to a link between two checks. A network without a link is known only from the checks themselves.
 """
 
 from __future__ import annotations
@@ -12,34 +12,41 @@ from typing import TypedDict
 from pve_corosync.cluster.networks.quality import Quality, estimate_loss
 from pve_corosync.cluster.node import Node
 
-#: fewer lost pings than this prove nothing, however few were sent.
+#: the fewest lost pings that can end a stable period, however few pings were sent.
 FEW_PINGS = 5
-#: the wait that a relapse doubles if the pillar asks for none.
+#: the wait in seconds that is doubled after each failback that did not last, if the pillar sets no wait.
 RELAPSE_BASE_S = 300
 MAX_DOUBLINGS = 10
-#: the nodes' answers may be so many seconds old, so only a larger step of the clock shows.
+#: the smallest jump of the clock, in seconds, that is detected. The nodes' answers may be this old.
 MIN_STEP_S = 30
 
 
 class _StablePeriod(TypedDict):
     since: float
-    marks: list | None  #: the links, with the counts of their failures; None if that check found a fault
+    #: the links, each with how often it has gone down; None if the check at ``since`` found a fault
+    marks: list | None
     pings: list[list[int]]  #: ``[sent, lost]`` at each end of each link
 
 
 class StablePeriod(_StablePeriod, total=False):
     """Since when the networks have been stable, and their links' counters at that time."""
 
-    booted: dict[str, float]  #: see :func:`date_boots`
+    booted: dict[str, float]  #: ``{node: time of its boot}``, which reveals a jump of the clock
 
 
 def date_boots(nodes: Iterable[Node], now: float) -> dict[str, float]:
-    """Return when nodes have booted, by the caller's clock. If that clock is set, all these times move."""
+    """Return ``{node: time of its boot}``, by the caller's clock.
+
+    If that clock jumps, all these times shift alike, which reveals the jump.
+    """
     return {node.name: round(now - node.uptime) for node in nodes if node.uptime is not None}
 
 
 def extend_period(kept: StablePeriod | None, fresh: StablePeriod) -> StablePeriod:
-    """Return the kept period if nothing has happened since it began, else the one that begins now."""
+    """Return the stored period ``kept`` if the links have been stable since it began; otherwise ``fresh``.
+
+    :param fresh: A period that begins now, with the links' current counters.
+    """
     if not kept or kept["marks"] != fresh["marks"] or kept["since"] > fresh["since"]:
         return fresh
     period = fresh | kept  # an earlier release kept no pings
@@ -47,13 +54,16 @@ def extend_period(kept: StablePeriod | None, fresh: StablePeriod) -> StablePerio
         return fresh
     before, after = period.get("booted") or {}, fresh.get("booted", {})
     step = min((after[name] - before[name] for name in after.keys() & before.keys()), default=0)
-    if step > MIN_STEP_S:  # the time that the clock has skipped proves nothing
+    if step > MIN_STEP_S:  # the clock has jumped ahead, and the skipped time must not count as stable
         return period | {"since": min(period["since"] + step, fresh["since"]), "booted": after}
     return period
 
 
 def compute_wait(required_s: float, relapses: int, stable_s: float = 0) -> float:
-    """Return the seconds that the networks must still stay stable. Each relapse doubles the whole time."""
+    """Return the seconds for which the networks must still stay stable before an automatic failback.
+
+    :param relapses: The number of failbacks in a row that did not last. Each doubles the required time.
+    """
     if relapses:
         required_s = (required_s or RELAPSE_BASE_S) * 2 ** min(relapses, MAX_DOUBLINGS)
     return max(0, required_s - stable_s)

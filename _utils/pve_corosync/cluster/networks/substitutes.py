@@ -1,6 +1,6 @@
 """Whether one network can replace another, judged by the nodes' interfaces and cards. Pure.
 
-The pillar's generator and the choice of a failover both ask here.
+Both the pillar's generator and the choice of a failover's layout use this module.
 """
 
 from __future__ import annotations
@@ -14,28 +14,29 @@ from pve_corosync.cluster.networks.network_usage import Usage, find_usage
 
 
 def find_portless(cluster: Cluster, network: str) -> list[str]:
-    """Return the nodes that have a network of the pillar on a bridge without a port: it connects no nodes."""
+    """Return the nodes whose address on a network is on a bridge without a port, which reaches no peer."""
     interfaces = _find_interfaces(cluster, network)
     return [name for name, interface in interfaces.items() if interface in cluster.members[name].portless]
 
 
 def find_in_vrf(cluster: Cluster, network: str) -> list[str]:
-    """Return the nodes that have a network of the pillar in a VRF, where Corosync and ssh do not look."""
+    """Return the nodes whose address on a network is in a VRF, which Corosync and SSH do not use."""
     interfaces = _find_interfaces(cluster, network)
     return [name for name, interface in interfaces.items() if interface in cluster.members[name].in_vrf]
 
 
 def find_cardless(cluster: Cluster, network: str) -> list[str]:
-    """Return the nodes that have a network of the pillar only on a loopback or a dummy interface."""
+    """Return the nodes whose address on a network is only on a loopback or a dummy interface."""
     addresses = _get_addresses(cluster, network)
     names = _find_interfaces(cluster, network)
     return [name for name in names if not cluster.members[name].list_cards(addresses[name])]
 
 
 def fails_with(cluster: Cluster, network: str, failed: str) -> bool:
-    """Return whether a network of the pillar cannot outlive another one.
+    """Return whether ``network`` necessarily fails when the network ``failed`` does.
 
-    It has the same interface on every node, or it is a VLAN or a tunnel on the other's interface on any node.
+    That is so if both have the same interface on every node. It is also so if, on any node, ``network`` is a
+    VLAN or a tunnel on the interface of ``failed``.
     """
     interfaces, others = _find_interfaces(cluster, network), _find_interfaces(cluster, failed)
     is_same = bool(interfaces) and "lo" not in interfaces.values() and interfaces == others
@@ -56,9 +57,10 @@ def find_shared_cards(cluster: Cluster, first: str, second: str) -> list[str]:
 
 
 def can_replace(cluster: Cluster, spare: str, failed: str) -> bool:
-    """Return whether a network of the pillar may connect the nodes when another has failed.
+    """Return whether the network ``spare`` may still connect the nodes when the network ``failed`` is down.
 
-    A VLAN beside it on the same cards may, since one VLAN can fail alone. It ranks last.
+    Another VLAN on the same cards qualifies, because one VLAN can fail alone. :func:`rank_substitute` ranks
+    such a network last.
     """
     return not (
         find_portless(cluster, spare)
@@ -71,12 +73,14 @@ def can_replace(cluster: Cluster, spare: str, failed: str) -> bool:
 def rank_substitute(
     cluster: Cluster, spare: Usage, failed: Collection[str], takes_names: bool, is_up: bool = False
 ) -> tuple[bool, ...]:
-    """Return the drawbacks of a network as the substitute of others, the worst first.
+    """Return a sort key for a spare network: its drawbacks, the worst first. The lowest key is the best.
 
-    Bulk traffic delays Corosync's token, so a network that is Corosync's alone is the last for the names.
-    Over the default route or a public address, the master is likely to reach the nodes.
+    Bulk traffic delays Corosync's token, so a network that only Corosync uses is a poor choice for the node
+    names. A network with the default route or public addresses is preferred, because the master is likely to
+    reach the nodes there.
 
-    :param is_up: it was seen connecting the nodes during the failure.
+    :param takes_names: Whether the node names would move to the spare network.
+    :param is_up: Whether the spare network was seen to connect the nodes during the failure.
     """
     addresses = _get_addresses(cluster, spare.network)
     interfaces = _find_interfaces(cluster, spare.network)
@@ -99,7 +103,7 @@ def rank_substitute(
 
 
 def list_substitutes(cluster: Cluster, failed: str) -> list[str]:
-    """Return the networks with an address on every node that can replace one, the best first."""
+    """Return the networks that can replace ``failed`` and have an address on every node, the best first."""
     layout = cluster.layout
     usage = find_usage(cluster)
     ranks = {
@@ -111,7 +115,7 @@ def list_substitutes(cluster: Cluster, failed: str) -> list[str]:
 
 
 def list_spares(cluster: Cluster) -> list[str]:
-    """Return the networks without a link that can replace the network of one."""
+    """Return the networks that have no link, and can replace a network that has a link."""
     linked = {link.network for link in cluster.links.values()}
     spares = set()
     for network in linked:
@@ -120,7 +124,10 @@ def list_spares(cluster: Cluster) -> list[str]:
 
 
 def _leads_only_to_storage(cluster: Cluster, network: str) -> bool:
-    """Return whether a node has a network in a subnet with a storage server, and with no node or router."""
+    """Return whether a network is only a cable to a storage server on some node.
+
+    That node's subnet has a storage server, but neither another node nor the default route.
+    """
     addresses = _get_addresses(cluster, network)
     for name, interface in _find_interfaces(cluster, network).items():
         node = cluster.members[name]
@@ -137,7 +144,7 @@ def _leads_only_to_storage(cluster: Cluster, network: str) -> bool:
 
 
 def _get_addresses(cluster: Cluster, network: str) -> dict[str, str]:
-    """Return ``{node: address}`` of the nodes that answer and have a network in the pillar."""
+    """Return the pillar's ``{node: address}`` on a network, for the nodes that answer and are not skipped."""
     addresses = cluster.layout.networks.get(network, {})
     return {name: ip.canonical(addresses[name]) for name in cluster.members if name in addresses}
 

@@ -1,7 +1,8 @@
 """The links that Corosync sends its traffic on. Pure.
 
-No tool reports them. corosync.conf(5), ``link_mode``: the mode ``passive`` uses the connected link with the
-highest priority, and of equal ones the lowest number. The other modes use all connected links.
+No tool reports these links, so they are derived from ``link_mode`` (corosync.conf(5)). The mode ``passive``
+uses the connected link with the highest priority, or with the lowest number if the priorities are equal. The
+other modes use all connected links.
 """
 
 from __future__ import annotations
@@ -19,9 +20,10 @@ from pve_corosync.pillar.link_options import rank_links
 def find_traffic_links(cluster: Cluster) -> list[dict[str, Any]]:
     """Return ``{"link", "network"}`` of each link that a node sends on to at least one peer.
 
-    One with a notable delay has ``round_trip_ms``. Where no test has measured it, knet's average counts.
+    A link whose round trip exceeds ``paths.FAR_MS`` also has the key ``round_trip_ms``. If no test has
+    measured the round trip, knet's average latency is used.
 
-    :param cluster: seen from a layout, which names the networks.
+    :param cluster: The cluster, with a ``layout`` that provides the names of the networks.
     """
     rows: dict[int, dict[str, Any]] = {}
     for node in cluster.members.values():
@@ -39,7 +41,7 @@ def find_traffic_links(cluster: Cluster) -> list[dict[str, Any]]:
 
 
 def choose_links(node: Node, numbers: list[int]) -> list[int]:
-    """Return the links that a node sends on while these are connected to a peer."""
+    """Return the links on which a node would send to a peer, if the links ``numbers`` were connected."""
     connected = [number for number in numbers if number in node.running]
     if not connected or _get_link_mode(node) != "passive":
         return connected
@@ -47,9 +49,9 @@ def choose_links(node: Node, numbers: list[int]) -> list[int]:
 
 
 def find_detours(before: Node, after: Node) -> dict[str, list[int]]:
-    """Return ``{peer: links}`` on which a node has sent between two samples, in place of its best network.
+    """Return ``{peer: links}`` on which a node has sent between two samples, instead of its preferred link.
 
-    knet does not use a connected link whose MTU discovery has failed, and only the counts of its data packets
+    knet does not use a connected link whose MTU discovery has failed. Only the links' counts of data packets
     show that (kronosnet 1.31, ``libknet/host.c``, _host_dstcache_update_sync).
     """
     detours = {}
@@ -68,22 +70,26 @@ def sends_on_all_links(node: Node) -> bool:
 
 
 def withstands_loss(node: Node, number: int) -> bool:
-    """Return whether a node would do without a link that loses packets, provided that another one works."""
+    """Return whether packet loss on a link would not disturb a node, provided that another link works.
+
+    That is so if the node sends on all links, or if the link's pong count keeps it down after a failure.
+    """
     return sends_on_all_links(node) or number in node.slow_links
 
 
 def can_bypass(node: Node, peer: str, number: int) -> bool:
-    """Return whether a node's traffic does not depend on a link, provided that another one works.
+    """Return whether a node's traffic to a peer is independent of a link, provided that another link works.
 
-    Either knet has given it up and is slow to take it back, or each packet is sent on all links.
+    Either the link is down and its high pong count keeps it down, or each packet is sent on all links.
     """
     return sends_on_all_links(node) or (number in node.slow_links and not node.seen(peer, number))
 
 
 def list_usable(node: Node, peer: str, links: Collection[int], unstable: Collection[int]) -> list[int]:
-    """Return those of some links to a peer that may get the traffic: the connected and the unstable ones.
+    """Return the links to a peer on which Corosync may send: the connected links and the unstable links.
 
-    knet returns to an unstable link whenever it is up for a moment, unless it can be bypassed.
+    An unstable link counts even while it is down, because knet returns to it whenever it is up for a moment.
+    It does not count if a stable link is connected and :func:`can_bypass` is true.
     """
     has_sound = any(node.seen(peer, number) and number not in unstable for number in links)
     bypassed = [number for number in unstable if has_sound and can_bypass(node, peer, number)]

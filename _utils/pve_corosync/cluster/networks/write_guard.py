@@ -1,7 +1,12 @@
-"""The rule of the guard that each node runs while a change moves Corosync's traffic to another network. Pure.
+"""The decisions of the write guard, which a node runs while a change moves Corosync to another network. Pure.
 
-A guard only chooses between links. With one link left it has nothing to choose, and ends. A write that fails
-proves nothing by itself, so ``cluster.networks.samples`` decides whether the guarded network is at fault.
+If the new network, the *guarded* network, loses packets, Corosync keeps sending on it and writes hang. The
+guard then blocks that network, so that Corosync switches to another link, and starts a rollback if the run
+does not. With only one link left there is nothing to switch to, and the guard ends.
+
+A failed write alone does not prove a fault of the network, so ``samples.py`` and ``blame.py`` decide whether
+the guarded network is at fault. ``node/write_guard.py`` is the service that makes the test writes and acts on
+these decisions.
 """
 
 from __future__ import annotations
@@ -18,15 +23,16 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import rank_links
 
-#: seconds that a node leaves the rollback to the run, while another link carries the writes.
+#: seconds for which a node waits for the run to roll back, before it rolls back by itself. This applies while
+#: writes work over another link.
 RUN_FIRST_S = 60.0
-#: the same while none does.
+#: the same wait as RUN_FIRST_S, if no other link can take over.
 STRANDED_S = 30.0
 #: seconds that a node's rollback may take to start Salt.
 START_S = 15.0
 #: seconds after which a guard ends although no run has released it, unless it has blocked its network.
 LIFETIME_S = 900.0
-#: enough for two token timeouts of the largest cluster.
+#: the number of samples that a guard keeps: enough for two token timeouts of the largest cluster.
 KEPT_SAMPLES = 60
 
 #: ``stranded``: the network has failed, and no other link can take over.
@@ -35,19 +41,20 @@ State = Literal["waiting", "watching", "blocking", "stranded", "ended"]
 
 
 class GuardRule:
-    """The judgement of one node on the guarded network. Once it has failed, no good sample clears it.
+    """The state of one node's write guard. Once the guarded network has failed, no good sample clears that.
 
-    :param address: the node's address on that network.
+    :param address: The node's address on the guarded network.
     """
 
     def __init__(self, address: str) -> None:
         self.address = address
         self.state: State = "waiting"
         self.has_blocked = False
-        #: the peers that any link connects now, and those that any has connected so far.
+        #: ``peers`` have a connected link now. ``known_peers`` have had one at any time since the guard
+        #: began.
         self.peers: set[str] = set()
         self.known_peers: set[str] = set()
-        #: the latest samples, since Corosync prefers the guarded network.
+        #: the latest samples, from the time when Corosync began to prefer the guarded network.
         self.samples: list[samples.Sample] = []
 
     @property
@@ -59,9 +66,9 @@ class GuardRule:
         return next((ends for ends in node.running.values() if self.address in ends.values()), {})
 
     def update(self, sample: samples.Sample, hangs: bool) -> None:
-        """Take a sample into account. A daemon that has not answered changes no state.
+        """Update the guard's state from a new sample. If the daemon has not answered, the state stays.
 
-        :param hangs: writes have been hanging or refused for ``samples.FAILED_AFTER_S``.
+        :param hangs: Whether writes have been hanging or refused for ``samples.FAILED_AFTER_S``.
         """
         node = sample.node
         self.samples = [*self.samples[-KEPT_SAMPLES:], sample] if self.state == "watching" else [sample]
@@ -82,7 +89,10 @@ class GuardRule:
             self.state = "watching"
 
     def is_over(self, age_s: float) -> bool:
-        """Return whether the guard ends. Time ends no block: knet would return to the failed network."""
+        """Return whether the guard should exit.
+
+        A guard that has blocked its network never expires, because knet would return to the failed network.
+        """
         return self.state == "ended" or (age_s >= LIFETIME_S and not self.has_blocked)
 
     def _is_network_at_fault(self, sample: samples.Sample, hangs: bool) -> bool:
@@ -90,9 +100,12 @@ class GuardRule:
         return bool(self.peers) and blame.find_culprit(evidence) is blame.Culprit.NETWORK
 
     def _can_take_over(self, spare: set[str]) -> bool:
-        """Return whether the other links connect all peers that count, and a majority of the nodes.
+        """Return whether the other links reach every connected peer, and a majority of the known nodes.
 
-        Behind the block, a peer that they have lost looks like one that is off.
+        The majority is needed because of the block: once the guarded network is blocked, a peer that the
+        other links have lost looks like a node that is off.
+
+        :param spare: The peers that are connected over the links on other networks.
         """
         return spare == self.peers and 2 * (len(spare) + 1) > len(self.known_peers) + 1
 
@@ -105,7 +118,7 @@ def list_preferred_addresses(text: str) -> list[str]:
 
 
 def has_spare_link(text: str, address: str) -> bool:
-    """Return whether a corosync.conf has a link beside those of a node's guarded address."""
+    """Return whether a corosync.conf has a link that does not use ``address``, a node's guarded address."""
     links = conf.parse(text).links().values()
     return any(address not in map(canonical, link["addresses"].values()) for link in links)
 
@@ -116,14 +129,18 @@ def has_guard_fired(observed: Cluster) -> bool:
 
 
 def has_change_failed(observed: Cluster, layout: Layout) -> bool:
-    """Return whether a guard over the change to a layout has fired. An edit's rollback has the same name."""
+    """Return whether a write guard reports that the new network of the change to ``layout`` has failed.
+
+    The guard's network must be one of the layout's, too. The layout's name is not enough, because the
+    rollback of a link edit leads to a layout of the same name.
+    """
     networks = {link.network for link in layout.links.values()}
     fired = (node.guard for node in observed.answered.values() if node.guard.get("failed"))
     return any(guard["layout"] == layout.name and guard["network"] in networks for guard in fired)
 
 
 def find_opposing_guard(observed: Cluster, text: str) -> dict[str, Any]:
-    """Return the record of a guard that has given up the preferred network of a corosync.conf; else {}."""
+    """Return the record of a guard whose failed network this corosync.conf prefers; otherwise ``{}``."""
     fired = (node.guard for node in observed.answered.values() if node.guard.get("failed"))
     return next((guard for guard in fired if guard.get("address") in list_preferred_addresses(text)), {})
 
@@ -133,22 +150,23 @@ def make_failure_finding(guard: dict[str, Any]) -> Finding:
 
 
 def is_interrupted(guard: dict[str, Any], lock: dict[str, Any]) -> bool:
-    """Return whether the network has failed to which the run with a node's lock leads.
+    """Return whether the run that has locked a node is moving Corosync to the guard's failed network.
 
-    :param guard: the guard's record. :param lock: of ``node.runs.holder``.
+    :param guard: The guard's record.
+    :param lock: The node's lock, as ``node.runs.holder`` returns it.
     """
     return bool(guard.get("failed")) and guard["address"] in lock.get("leads_to", ())
 
 
 def is_rollback_due(guard: dict[str, Any], state: State, lock: dict[str, Any] | None, now: float) -> bool:
-    """Return whether a node whose guarded network has failed must roll back, because no run does."""
+    """Return whether a node whose guarded network has failed must roll back by itself, as no run has."""
     if not guard.get("back") or (lock and not is_interrupted(guard, lock)):
         return False
     return now - guard["failed"] >= (RUN_FIRST_S if state == "blocking" else STRANDED_S)
 
 
 def count_down_to_rollback(guard: dict[str, Any], now: float) -> int:
-    """Return the seconds within which a guard that blocks starts its rollback; 0 if none is to come."""
+    """Return the seconds until a blocking guard has started its rollback at the latest; 0 if it will not."""
     if not (guard.get("blocked") and guard.get("back")):
         return 0
     return max(0, math.ceil(guard["failed"] + RUN_FIRST_S + START_S - now))
