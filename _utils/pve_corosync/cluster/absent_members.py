@@ -1,5 +1,6 @@
-"""What the other nodes see of a Corosync member that does not answer, or is skipped. Pure.
+"""The state of the networks toward absent members, as the other nodes see it. Pure.
 
+An *absent member* is a node that is still connected to Corosync, but does not answer or is skipped.
 ``cluster/networks/reach.py`` leaves such a node out, because runs are planned without it.
 """
 
@@ -14,7 +15,7 @@ from pve_corosync.cluster.networks.reach import NetworkView
 
 
 def find_faults(view: NetworkView) -> dict[str, list[Pair]]:
-    """Return ``{network: pairs}`` of the networks that are needed, and down only toward such members."""
+    """Return ``{network: pairs}`` of the needed networks that are down only toward absent members."""
     topology = view.topology
     linked = [link.network for link in topology.layout.links.values() if not link.optional]
     needed = {*view.left, *linked, topology.layout.primary}
@@ -29,9 +30,10 @@ def find_faults(view: NetworkView) -> dict[str, list[Pair]]:
 
 
 def find_stalling(view: NetworkView) -> dict[str, list[Pair]]:
-    """Return ``{network: pairs}`` of the unstable paths on which Corosync sends to such members.
+    """Return ``{network: pairs}`` of the unstable paths on which Corosync sends to absent members.
 
-    No run can move these: they get a new file only through ``/etc/pve``, whose writes they keep stalling.
+    No run can move these members to another link. They get a new corosync.conf only through ``/etc/pve``, and
+    the unstable path keeps stalling the writes there.
     """
     disturbing = quality.list_disturbing_paths(view.cluster)
     stalling: dict[str, list[Pair]] = {}
@@ -42,7 +44,7 @@ def find_stalling(view: NetworkView) -> dict[str, list[Pair]]:
 
 
 def find_unstable(view: NetworkView) -> dict[str, list[Pair]]:
-    """Return ``{network: pairs}`` of the unstable paths to such members, used by Corosync or not."""
+    """Return ``{network: pairs}`` of the unstable paths to absent members, used by Corosync or not."""
     unstable: dict[str, list[Pair]] = {}
     for (name, usage), pair in itertools.product(view.usage.items(), view.topology.watched):
         measured = usage.addresses.keys() >= {*pair} and view.measure(name, pair)
@@ -57,7 +59,11 @@ def find_unstable(view: NetworkView) -> dict[str, list[Pair]]:
 
 
 def has_substitute(view: NetworkView, failed: Collection[str]) -> bool:
-    """Return whether another network has failed no test, not even toward such members."""
+    """Return whether a network besides the ``failed`` ones could take over for all nodes.
+
+    That network must have an address on every node. It must not be known to be down or unstable, not even
+    toward an absent member.
+    """
     pairs = [*itertools.product(view.topology.running, view.topology.unseen_members)]
     unfit = {*failed, *view.cut, *view.unstable, *find_unstable(view)}
     return any(
@@ -68,12 +74,12 @@ def has_substitute(view: NetworkView, failed: Collection[str]) -> bool:
 
 
 def list_members(view: NetworkView, faults: dict[str, list[Pair]]) -> list[str]:
-    """Return the members of this kind in ``{network: pairs}``."""
+    """Return the absent members that occur in the pairs of ``faults``, which is ``{network: pairs}``."""
     return sorted(set(view.topology.unseen_members) & set[str]().union(*itertools.chain(*faults.values())))
 
 
 def check_network(view: NetworkView, network: str, node: str, absent: str) -> bool | None:
-    """Return whether a network connects a node with such a member; None if nothing shows it."""
+    """Return whether a network connects a node with an absent member; None if that is not known."""
     addresses = view.usage[network].addresses
     if not addresses.keys() >= {node, absent}:
         return None

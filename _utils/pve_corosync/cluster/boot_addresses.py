@@ -18,11 +18,11 @@ from pve_corosync.tools.interfaces import Interface, make_interface
 BACK = "back"
 LOST = "lost"
 ELSEWHERE = "elsewhere"
-#: What stands for a leased address in ``next_boot.interfaces``, which earlier releases read.
+#: The placeholder for a leased address in the fact ``next_boot.interfaces``, which earlier releases read.
 DYNAMIC = "dynamic"
-#: The kinds of links that count as cards. Those of a container are veths.
+#: The kinds of interfaces, as ``ip`` names them, that count as network cards. A container's cards are veths.
 CARD_KINDS = ("", "veth")
-#: The kinds of links that are gone after a reboot unless the file creates them.
+#: The kinds of interfaces that are gone after a reboot, unless ``/etc/network/interfaces`` creates them.
 CONFIGURED_KINDS = ("bridge", "bond", "vlan")
 #: The VLAN tags of a frame, the inner one first.
 Tags = tuple[int, ...]
@@ -41,14 +41,14 @@ class Fate(TypedDict):
 
 @dataclass(frozen=True)
 class Config:
-    """What ifupdown2 reads in the file that the next boot uses."""
+    """The network configuration for the next boot, as ifupdown2 reads it from the interfaces file."""
 
     interfaces: dict[str, Interface] = field(default_factory=dict)
     #: ``{interface: the interfaces that it is built on}``.
     graph: dict[str, list[str]] = field(default_factory=dict)
     auto: list[str] = field(default_factory=list)
     hotplug: list[str] = field(default_factory=list)
-    #: What ifupdown2 has brought up since the last boot; empty if it has no record of that.
+    #: The interfaces that ifupdown2 has brought up since the last boot; empty if it has no record of them.
     applied: dict[str, Interface] = field(default_factory=dict)
     #: The error with which ifupdown2 gives up on the file.
     refusal: str = ""
@@ -74,7 +74,7 @@ class NetDevice:
     altnames: list[str]
     master: str
     parent: str  #: the interface that a VLAN is on
-    tag: int  #: of a VLAN
+    tag: int  #: the VLAN ID; 0 if the interface is no VLAN
     addresses: list[Address]
 
 
@@ -111,10 +111,10 @@ def _read_address(entry: dict) -> Address:
 
 
 def predict_cards(links: Iterable[NetDevice], link_files: Iterable[str]) -> dict[str, str]:
-    """Return ``{name of a card after a reboot: its name now}``; the latter is empty if it is not known.
+    """Return ``{name of a card after a reboot: its name now}``; the name now is "" if it is not known.
 
-    :param link_files: the texts of the systemd.link(5) files. ``pve-network-interface-pinning`` writes one
-        for each card, with its MAC address, and the new names into ``interfaces.new``.
+    :param link_files: The texts of the systemd.link(5) files. ``pve-network-interface-pinning`` writes such a
+        file for each card, with the card's MAC address. It also writes the new names into ``interfaces.new``.
     """
     names = {}
     pinned: dict[str, str] = {}
@@ -124,7 +124,7 @@ def predict_cards(links: Iterable[NetDevice], link_files: Iterable[str]) -> dict
         if name and mac:
             pinned.setdefault(mac[1].lower(), name[1])
         elif name:
-            names[name[1]] = ""  # it matches a card by something else
+            names[name[1]] = ""  # the file selects its card by something other than the MAC address
     for link in links:
         if link.kind in CARD_KINDS:
             names |= dict.fromkeys([pinned.get(link.mac, link.name), *link.altnames], link.name)
@@ -132,7 +132,7 @@ def predict_cards(links: Iterable[NetDevice], link_files: Iterable[str]) -> dict
 
 
 def predict_fates(config: Config, links: list[NetDevice], cards: dict[str, str]) -> dict[str, Fate]:
-    """Return the fate of every address that a node has now.
+    """Return what a reboot does to each address that a node has now.
 
     :param cards: the result of :func:`predict_cards`.
     """
@@ -164,7 +164,7 @@ def make_fate(fate: str, cause: str = "", names: Iterable[str] = ()) -> Fate:
 
 
 class _Boot:
-    """The next boot of a node."""
+    """A prediction of a node's interfaces and addresses after its next boot."""
 
     def __init__(self, config: Config, links: list[NetDevice], cards: dict[str, str]) -> None:
         self.config = config
@@ -176,7 +176,7 @@ class _Boot:
         self.has_vlan_script = any(row.has_vlan_script for row in self.started.values())
 
     def predict_fate(self, address: Address, link: NetDevice) -> Fate:
-        """Return the fate of an address that is on an interface now."""
+        """Return what the reboot does to an address that is now on the interface ``link``."""
         holders = [name for name, row in self.started.items() if address.host in row.addresses]
         if holders:
             losses = [self._find_loss(name, address, link) for name in holders]
@@ -189,13 +189,20 @@ class _Boot:
         return loss or make_fate(ELSEWHERE)
 
     def _find_next_name(self, link: NetDevice) -> str:
-        """Return the name of an interface in the file. A card can get another one, and its VLANs with it."""
+        """Return the name that an interface has in the configuration for the next boot.
+
+        A reboot can rename a card, and thereby the VLANs on that card.
+        """
         card, dot, tag = link.name.partition(".")
         names = [name + dot + tag for name, present in self.cards.items() if present == card]
         return next((name for name in names if name in self.started), link.name)
 
     def _is_set_elsewhere(self, address: Address, link: NetDevice, planned: Interface | None) -> bool:
-        """Return whether something else sets an address that no starting interface has in the file."""
+        """Return whether an address is set by something other than the interfaces file, such as DHCP.
+
+        :param address: An address that the file gives to no interface that starts at boot.
+        :param planned: The file's entry for the address's interface; None if the boot does not start it.
+        """
         static = [host for host in planned.addresses if _is_version(host, address.version)] if planned else []
         if planned and address.version in planned.dynamic and (address.is_leased or not static):
             return True
@@ -206,13 +213,14 @@ class _Boot:
                 return True
             was_leased = address.is_leased and address.version in applied.dynamic
             return not (address.host in applied.addresses or was_leased) and bool(planned or exists_anyway)
-        # Without ifupdown2's record, an address in the file that the interface lacks shows a pending change.
+        # ifupdown2 has no record of what it has applied. If the file gives the interface an address that the
+        # interface lacks now, the file has a pending change, and the present address counts as lost.
         if planned is None:
             return exists_anyway or address.is_leased
         return set(static) <= {present.host for present in link.addresses}
 
     def _find_loss(self, name: str, address: Address, link: NetDevice) -> Fate | None:
-        """Return why an address is of no use on a starting interface, or None."""
+        """Return why an address will not work on the interface ``name`` after the reboot; else None."""
         stack = list(_walk(name, self._list_lower))
         missing = [lower for lower in stack if not self._will_exist(lower)]
         down = [lower for lower in stack if self._get_interface(lower).is_kept_down]
@@ -225,7 +233,7 @@ class _Boot:
             return make_fate(LOST, "prefix", [name])
         present_tags = self._find_present_tags(link)
         if not present_tags:
-            return None  # it does not leave the node now, or how it does is not known
+            return None  # the interface has no path to a card now, or the path is not known
         ends = {lower: self._get_interface(lower) for lower in stack if not self._list_lower(lower)}
         if ends and all(end.is_bridge or end.is_bond for end in ends.values()):
             has_bond = any(end.is_bond for end in ends.values())
@@ -240,7 +248,10 @@ class _Boot:
         return self.config.interfaces.get(name) or make_interface(name)
 
     def _list_lower(self, name: str) -> list[str]:
-        """Return the interfaces directly below one. At boot, a bond gets no card behind a missing one."""
+        """Return the interfaces on which an interface will be built directly, such as a bridge's ports.
+
+        If a card of a bond is missing at boot, the bond does not get the cards listed after it either.
+        """
         interface = self._get_interface(name)
         lower = [*self.config.graph.get(name, ()), *interface.ovs_ports]
         slaves = [card for card in interface.slaves if card in lower]
@@ -250,7 +261,7 @@ class _Boot:
         return lower
 
     def _find_next_tags(self, name: str, tags: Tags = (), above: tuple[str, ...] = ()) -> set[Tags]:
-        """Return the VLAN tags with which the frames of an interface will leave the node, for each exit."""
+        """Return the VLAN tags of an interface's outgoing frames after the reboot, for each way out."""
         interface = self._get_interface(name)
         tags += (interface.tag,) if interface.tag else ()
         if interface.is_ovs or not (interface.tag or interface.is_bridge or interface.is_bond):
@@ -263,7 +274,10 @@ class _Boot:
         return found
 
     def _find_present_tags(self, link: NetDevice, tags: Tags = ()) -> set[Tags]:
-        """Return the same for now. Only ifupdown2's record has the tag of a port of Open vSwitch."""
+        """Return the VLAN tags with which the frames of an interface leave the node now, for each way out.
+
+        The tag of an Open vSwitch port is known only from ifupdown2's record of what it has applied.
+        """
         if link.kind == "openvswitch":
             applied = self.config.applied.get(link.name)
             return {(*tags, applied.tag) if applied.tag else tags} if applied else set()
@@ -301,7 +315,8 @@ def _filter_tags(bridge: Interface, port: Interface, tags: Tags) -> list[Tags]:
     if not (bridge.is_vlan_aware and tags):
         return [tags]
     if tags[-1] == (port.pvid or bridge.pvid or 1):
-        return [tags, tags[:-1]]  # it leaves untagged, which ``ip`` does not show for the present
+        # The frame leaves untagged. ``ip`` does not show whether it does so now, so both forms count.
+        return [tags, tags[:-1]]
     return [tags] if any(first <= tags[-1] <= last for first, last in port.vids or bridge.vids) else []
 
 

@@ -1,8 +1,9 @@
-"""Daemons that answer nothing because their network loses packets. Pure.
+"""Corosync daemons that answer no request because their network loses packets. Pure.
 
 Corosync defers every request while its membership changes (exec/ipc_glue.c, cs_ipcs_msg_process). On a
-network that loses packets, one change can last until the loss ends, so waiting is useless. Such a daemon
-provides no quorum, and is presumed to run its local file. A step reads its effect back in any case.
+network that loses packets, one change can last until the loss ends, so waiting is useless. Such a daemon is
+presumed to have no quorum, and to run its local corosync.conf. Each step of a run verifies its effect in any
+case.
 """
 
 from __future__ import annotations
@@ -29,14 +30,14 @@ def is_presumed(node: Node) -> bool:
 
 
 def is_presumption_refuted(cluster: Cluster) -> bool:
-    """Return whether an exchange has since found the links of a presumed daemon stable."""
+    """Return whether a daemon with a presumed state has no unstable link after all, by later tests."""
     return any(
         is_presumed(node) and not _has_unstable_link(cluster, node) for node in cluster.answered.values()
     )
 
 
 def _list_paths(node: Node) -> dict[tuple[str, int], dict[str, str]]:
-    """Return ``{(peer, link): {node: address}}`` by a node's local file."""
+    """Return ``{(peer, link): {node: address}}`` of a node's links, from its local corosync.conf."""
     return {
         (peer, number): {node.name: addresses[node.name], peer: address}
         for number, addresses in node.configured.items()

@@ -49,7 +49,7 @@ def needs_renewal(answer: Answer, address: str | None, keep: bool) -> bool:
 
 
 def can_restore(answer: Answer, address: str | None) -> bool:
-    """Return whether the certificate lacks an address that an earlier one of the node covers."""
+    """Return whether the node's certificate lacks an address that a saved earlier certificate covers."""
     return address in answer.get("restorable", ()) and address not in answer["certificate"]["sans"]
 
 
@@ -59,7 +59,10 @@ def needs_host_key(answer: Answer, node: str) -> bool:
 
 
 def accept_kept(answer: Answer, keep: bool) -> Answer:
-    """Return the facts with the faults of a kept certificate moved to ``kept``, where they fail nothing."""
+    """Return a node's certificate facts, changed so that a kept certificate fails no check.
+
+    The faults of a certificate that must not be renewed move from the key ``faults`` to ``kept``.
+    """
     faults = answer["faults"]
     reason = find_keep_reason(answer, keep)
     if not faults or not reason:

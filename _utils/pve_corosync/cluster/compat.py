@@ -23,7 +23,8 @@ from pve_corosync.cluster.boot_addresses import BACK, DYNAMIC, ELSEWHERE, LOST, 
 from pve_corosync.cluster.conf_copies import FILES
 from pve_corosync.findings import CODES
 
-#: the fact of a node that takes ``facts`` in ``corosync.finish``, and ``after`` in a restart of pve-cluster.
+#: a node reports this fact if its code accepts the argument ``facts`` of ``corosync.finish``, and the
+#: argument ``after`` of a restart of pve-cluster.
 COMBINES_CALLS = "combines_calls"
 #: optional arguments, each with the key in a node's facts that shows that its code accepts the argument.
 OPTIONAL_ARGUMENTS = {
@@ -42,7 +43,7 @@ JOURNAL_KEYS = {"event", "time", "at", "jid", "cluster"}
 #: the error of a node during an upgrade (``node.upgrade``). Salt passes on only the text of an exception, so
 #: the text is the code, in every release.
 UPGRADE_ERROR = "an upgrade is under way here, try again in some seconds"
-#: likewise, the beginning of the error of a node that another run holds.
+#: the beginning of the error of a node that another run has locked. This text serves as an error code, too.
 BUSY_ERROR = "this node is being changed by run"
 
 
@@ -56,7 +57,10 @@ def is_busy_error(text: str) -> bool:
 
 
 def is_signed_on_node(by: str) -> bool:
-    """Return whether a run on a node wrote a layout record, even one of 0.5.0 without ``console``."""
+    """Return whether a layout record was written by a run on a node, and not by a run on the master.
+
+    :param by: The record's field ``by``. Unlike the field ``console``, it also exists in release 0.5.0.
+    """
     return by.startswith("corosync.apply on ")
 
 
@@ -73,7 +77,9 @@ def split_call(
     for name in names:
         unknown = {argument for argument, key in required.items() if key not in reported.get(name, [key])}
         groups.setdefault(frozenset(unknown), []).append(name)
-    if not any(groups) or (kwarg.get("back") or {}).get("confirm"):  # needs a rollback, so older nodes refuse
+    # A change that must be confirmed needs its rollback timer. Its call is sent unchanged, so that nodes with
+    # older code refuse it.
+    if not any(groups) or (kwarg.get("back") or {}).get("confirm"):
         return [(names, kwarg)]
     if function == "corosync.stage":  # all nodes arm a rollback, or none
         return [(names, {name: value for name, value in kwarg.items() if name not in required})]
@@ -86,8 +92,9 @@ def split_call(
 def convert_facts(answer: dict[str, Any]) -> dict[str, Any]:
     """Return a node's facts in the current form.
 
-    Up to 4a41133 only the version shows whether corosync encrypts by default: it does after 3.1.10
-    (totem_get_crypto). Up to 39979bbb only the text of ``disk`` has the folder.
+    Up to release 4a41133, a node does not report whether Corosync encrypts by default. That is derived from
+    Corosync's version: it does after 3.1.10 (totem_get_crypto). Up to 39979bbb, ``disk_folder`` is missing,
+    and is taken from the error text in ``disk``.
     """
     if answer.get("disk") and not answer.get("disk_folder"):
         answer = answer | {"disk_folder": answer["disk"].partition(":")[0]}
@@ -102,9 +109,10 @@ def convert_facts(answer: dict[str, Any]) -> dict[str, Any]:
 def derive_fates(listed: dict[str, list[str]], own: dict[str, tuple[str, str]]) -> dict[str, Fate] | None:
     """Return what happens to each of a node's addresses at the next boot, or None if that is unknown.
 
-    Up to 05c8d87c a node only lists the addresses in its file.
+    Up to release 05c8d87c, a node reports only the addresses in its interfaces file.
 
-    :param own: ``{address: (interface, address with prefix)}``.
+    :param listed: ``{interface: addresses}`` of that file.
+    :param own: ``{address: (interface, address with prefix)}`` of the addresses that the node has now.
     """
     fates = {}
     for address, (interface, _) in own.items():
@@ -120,8 +128,8 @@ def derive_fates(listed: dict[str, list[str]], own: dict[str, tuple[str, str]]) 
 def convert_certificates(answer: dict[str, Any]) -> dict[str, Any]:
     """Return a node's certificate check in the current form.
 
-    Up to 4a41133 all problems are in one list. Up to 39979bbb only their texts show which are about the
-    certificate.
+    Up to release 4a41133, a node reports all problems in one list. Up to 39979bbb, only the text of a problem
+    shows whether it is about the certificate or about a host key.
     """
     if answer.get("faults") is None:
         answer = answer | {"faults": answer["problems"]}
@@ -132,12 +140,12 @@ def convert_certificates(answer: dict[str, Any]) -> dict[str, Any]:
 
 
 def restore_keys(nodes: Iterable[dict[str, Any]]) -> None:
-    """Restore the key in all copies of corosync.conf, if a node with an earlier release reported it.
+    """Put the secret key back into all copies of corosync.conf, if an older node has reported the key.
 
-    Up to 196f9fa nodes write a file as they receive it, and do not know the key's placeholder
-    (``conf.secret``).
+    Current nodes replace a key in corosync.conf with a placeholder (``conf.secret``). Up to release 196f9fa,
+    nodes do not know that placeholder, and would write it into their file.
 
-    :param nodes: the nodes' facts, which are changed in place.
+    :param nodes: The nodes' facts, which are changed in place.
     """
     rows = []
     for node in nodes:
@@ -148,7 +156,10 @@ def restore_keys(nodes: Iterable[dict[str, Any]]) -> None:
 
 
 def convert_outcome(outcome: dict[str, Any]) -> dict[str, Any]:
-    """Return a step's outcome in the current form. Up to 39979bbb only its error text shows a timeout."""
+    """Return a step's outcome in the current form.
+
+    Up to release 39979bbb, an outcome has no ``code``, and only its error text shows a timeout.
+    """
     if "code" not in outcome and (outcome.get("error") or "").startswith("not seen within"):
         return outcome | {"code": TIMED_OUT}
     return outcome

@@ -1,8 +1,9 @@
 """The votes of a quorum device, as Corosync counts them. Pure.
 
-Corosync expects them for as long as it runs the device's section, whether or not they are cast. Without
-``votes``, they are one less than the number of nodes (corosync exec/votequorum.c: votequorum_readconfig).
-A reload while nodes are offline may lower what it expects, until they are back; nothing here relies on that.
+Corosync expects these votes as long as its running configuration has the section ``quorum.device``, whether
+or not the device casts them. Without the option ``votes``, the device has one vote less than there are nodes
+(corosync exec/votequorum.c: votequorum_readconfig). A reload while nodes are offline may lower the expected
+votes until these nodes are back. Nothing here relies on that.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ SECTION = "quorum.device"
 
 
 def count_expected(cluster: Cluster) -> int:
-    """Return the votes that Corosync expects of the device in the cluster's file."""
+    """Return the votes that Corosync expects of the quorum device, by the cluster's corosync.conf."""
     return count_in_file(cluster.view)
 
 
@@ -30,9 +31,9 @@ def count_in_file(view: View) -> int:
 
 
 def predict(cluster: Cluster, group: Iterable[str]) -> int:
-    """Return the votes that the device will cast for some nodes, once they all see each other.
+    """Return the votes that the device will cast for a group of nodes, once they all see each other.
 
-    An arbiter gives none while no membership has half of the nodes, and decides anew when memberships merge
+    An arbiter gives no vote while no membership has half of the nodes. It decides anew when memberships merge
     (corosync-qdevice, qnetd-algo-ffsplit.c).
     """
     nodes = [cluster.node(name) for name in group]
@@ -47,9 +48,10 @@ def predict(cluster: Cluster, group: Iterable[str]) -> int:
 
 
 def _is_vote_presumed(cluster: Cluster, nodes: list[Node]) -> bool:
-    """Return whether a majority of the nodes counts on an arbiter of which nothing is known.
+    """Return whether to assume the arbiter's vote for a majority of nodes that is now split up.
 
-    Up to 0.11.0 nodes do not report their connection, and a sound arbiter would give them no vote now either.
+    Up to 0.11.0, a node does not report whether it reaches the arbiter. A missing vote proves nothing either,
+    because a working arbiter gives none while no membership has half of the nodes.
     """
     votes = cluster.votes()
     if cluster.view.device.get("net.algorithm") == "lms":
@@ -61,11 +63,13 @@ def _is_vote_presumed(cluster: Cluster, nodes: list[Node]) -> bool:
 
 
 def list_heirs(cluster: Cluster, leaving: str = "") -> list[str]:
-    """Return the offline members, if the arbiter can give them quorum once the others have left it.
+    """Return the offline members if they could get quorum by themselves after the device is removed.
 
-    They keep the section, and the algorithm lms votes even for a single node (qnetd-algo-lms.c).
+    The offline members keep the device in their corosync.conf, so the arbiter can vote for them once the
+    other nodes have disconnected from it. The algorithm lms votes even for a single node (qnetd-algo-lms.c).
+    The list is empty if their votes and the device's are no majority.
 
-    :param leaving: a node that is being removed, and stays off.
+    :param leaving: A node that is being removed, and stays off.
     """
     connected = set[int]().union(*(node.members for node in cluster.members.values()))
     offline = []

@@ -10,14 +10,15 @@ from dataclasses import dataclass, field
 
 from pve_corosync.tools.storage import Pool, Volume
 
-#: the disks of one guest on one node.
+#: ``{volume ID: its replication state}`` of the disks of one guest on one node.
 Copies = dict[str, Volume]
 
 
 def supersedes(copies: Copies, others: Copies) -> bool:
-    """Return whether some copies are known to have all the data of some others.
+    """Return whether ``copies`` is known to contain all the data that ``others`` contains.
 
-    Only replication dates a copy. One that was written to since, or never replicated, may have any age.
+    The age of a copy is known only from its last replication. A copy that was written to since then, or was
+    never replicated, may have any age.
     """
 
     def has_data_of(own: Volume | None, other: Volume) -> bool:
@@ -40,17 +41,19 @@ class DiskLoss:
 
     guest: str
     node: str
-    disks: list[str]  #: all that it has on local storages
-    missing: list[str]  #: those that its node cannot use
-    shared: list[str]  #: its disks on shared storages
-    copies: dict[str, Copies]  #: of each node that has any, also its own
-    unreadable: list[str]  #: the storages of its node that may have missing disks
-    #: the other nodes that may have a copy, with the storages that they cannot read; none without an answer.
+    disks: list[str]  #: all disks of the guest on local storages
+    missing: list[str]  #: the local disks that the guest's node lacks, or must not use
+    shared: list[str]  #: the guest's disks on shared storages
+    copies: dict[str, Copies]  #: the guest's disks on each node that has any, the guest's node included
+    unreadable: list[str]  #: the storages of the guest's node that may still hold missing disks
+    #: ``{node: storages that it cannot read}`` of the other nodes that may have an unreported copy. The list
+    #: is empty if the node has answered with an error, or has too old a release.
     unasked: dict[str, list[str]]
-    holder: str | None  #: the other node to recover from
+    holder: str | None  #: the node from whose copies the guest would be recovered; None if there is none
     pools: dict[str, Pool]
     now: float = field(compare=False)
-    #: the holder's disks whose first copy may have got only as far as one of the guest's own snapshots.
+    #: the holder's disks whose first replication may have been cut off. Such a copy may end at an old
+    #: snapshot of the guest.
     unfinished: list[str] = field(compare=False)
     chosen: str | None = field(default=None, compare=False)  #: the holder, if the operator has named it
 
@@ -60,31 +63,34 @@ class DiskLoss:
 
     @property
     def lacking(self) -> list[str]:
-        """The disks that the holder does not have."""
+        """The guest's disks of which the node to recover from (``holder``) has no copy."""
         return [disk for disk in self.disks if disk not in self.held]
 
     @property
     def surviving(self) -> list[str]:
-        """The disks on the guest's node, unless they are only replicas of the holder's."""
+        """The disks that are left on the guest's node.
+
+        The list is empty if the node to recover from has all of the guest's disks, with all of their data.
+        """
         own = self.copies.get(self.node, {})
         return [] if not self.lacking and supersedes(self.held, own) else [*own]
 
     @property
     def rivals(self) -> list[str]:
-        """The third nodes whose copies may have data that the holder lacks."""
+        """The further nodes whose copies may have data that the node to recover from (``holder``) lacks."""
         third = {name: row for name, row in self.copies.items() if name not in (self.node, self.holder)}
         return [name for name, row in third.items() if not supersedes(self.held, row)]
 
     def has_copy(self, disks: list[str]) -> bool:
-        """Return whether any node has reported any of some disks."""
+        """Return whether any node has reported a copy of at least one of these disks."""
         return any(disk in row for row in self.copies.values() for disk in disks)
 
 
 @dataclass(frozen=True)
 class DivergedCopies:
-    """The disks that have no common snapshot on a guest's node and on the target of its job."""
+    """The disks that have no common snapshot on a guest's node and on its replication target."""
 
     own: Copies
     on_target: Copies
-    datasets: list[str]  #: their names in ZFS
+    datasets: list[str]  #: the ZFS datasets of these disks
     now: float

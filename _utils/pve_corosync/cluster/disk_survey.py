@@ -1,6 +1,6 @@
-"""Where the disks of guests exist, how old each copy is, and where that could not be read. Pure.
+"""The nodes that have copies of the guests' disks, the age of each copy, and the unreadable storages. Pure.
 
-Status, the checklist, a rebuild and a recovery all take their answer from here.
+Status, the checklist, a rebuild and a recovery all use this module to find a guest's disks.
 """
 
 from __future__ import annotations
@@ -30,7 +30,8 @@ class GuestSurvey:
     #: the ZFS pools that are attached to a node and not imported; asked only of a node that lacks one.
     importable: dict[str, list[str]] = field(default_factory=dict)
     now: float = 0.0
-    #: the nodes with 0.8.0 that lack a pool or have an empty folder: they see neither imports nor mounts.
+    #: the nodes with release 0.8.0 that lack a pool or have an empty directory storage. That release does not
+    #: report whether a pool could be imported, or whether a directory is mounted.
     outdated: list[str] = field(default_factory=list)
     #: the answers of some nodes to ``pve_guests.check_needs``.
     provided: dict[str, dict[str, bool | None]] = field(default_factory=dict)
@@ -42,17 +43,20 @@ class GuestSurvey:
         }
 
     def find_copies(self, vmid: str, node: str) -> Copies:
-        """Return a guest's disks on a node as they are at rest: a receive changes nothing until it ends."""
+        """Return a guest's disks on a node, with the replication state of each.
+
+        A running ``zfs receive`` is ignored, because it changes nothing until it ends.
+        """
         rows = self._find_volumes(self.inventory["guests"][vmid]["disks"], node).items()
         return {disk: Volume(synced=row["synced"], is_written=row["is_written"]) for disk, row in rows}
 
     def list_receiving(self, vmid: str, node: str) -> list[str]:
-        """Return a guest's disks on a node of which ZFS has part of an increment."""
+        """Return a guest's disks on a node for which ZFS has received only part of a replication stream."""
         rows = self._find_volumes(self.inventory["guests"][vmid]["disks"], node).items()
         return [disk for disk, row in rows if row.get("is_receiving")]
 
     def find_diverged(self, disks: list[str], node: str, target: str) -> DivergedCopies | None:
-        """Return the copies of some disks on two nodes; None unless both have reported all."""
+        """Return the copies of some disks on two nodes; None unless both nodes have reported every disk."""
         own = self._find_volumes(disks, node)
         on_target = self._find_volumes(disks, target)
         if not own.keys() == on_target.keys() == {*disks} or self.errors.keys() & {node, target}:
@@ -62,9 +66,9 @@ class GuestSurvey:
         return DivergedCopies(own, on_target, datasets, self.now)
 
     def find_loss(self, vmid: str, chosen: str | None = None) -> DiskLoss | None:
-        """Return what a guest has lost; None if its node can use all its disks.
+        """Return a guest's missing disks and their copies; None if the guest's node can use all its disks.
 
-        :param chosen: the node to recover from, in place of the one with the best copies.
+        :param chosen: The node to recover from. The default is the node with the best copies.
         """
         guest = self.inventory["guests"][vmid]
         node = guest["node"]
@@ -100,12 +104,12 @@ class GuestSurvey:
         )
 
     def list_losses(self, node: str) -> list[DiskLoss]:
-        """Return the losses of a node's own guests."""
+        """Return a :class:`DiskLoss` for each guest of a node that lacks disks."""
         owned = [vmid for vmid, guest in sorted(self.inventory["guests"].items()) if guest["node"] == node]
         return [loss for loss in map(self.find_loss, owned) if loss]
 
     def describe_missing(self, node: str) -> dict[str, dict[str, Any]]:
-        """Return the losses of a node's own guests as ``pve_guests.missing_disks`` does."""
+        """Return the guests of a node that lack disks, in the format of ``pve_guests.missing_disks``."""
         return {
             loss.guest: {
                 "folder": self.inventory["guests"][loss.guest]["folder"],
@@ -131,8 +135,9 @@ class GuestSurvey:
     def _list_unfinished(self, vmid: str, node: str) -> list[str]:
         """Return a guest's disks on a node whose first replication may have been cut off.
 
-        Once the receive has ended, the only sign is a copy without a replication's snapshot on a node of a
-        job. A disk in use with ``replicate=0`` has none either, but the guest's other disks have.
+        Once ``zfs receive`` has ended, the only sign is a copy that has no replication snapshot, on a node of
+        one of the guest's replication jobs. A disk with ``replicate=0`` has no such snapshot either. That
+        disk is not listed if it was written to, and another disk of the guest has a replication snapshot.
         """
         copies = self.find_copies(vmid, node)
         on_zfs = [disk for disk in copies if self.inventory["pools"][get_storage(disk)]["type"] == "zfspool"]
@@ -146,7 +151,7 @@ class GuestSurvey:
         return sorted(set(map(get_storage, self.inventory["guests"][vmid]["disks"])))
 
     def _may_hide_own(self, node: str, storage: str) -> bool:
-        """Return whether a storage may have disks that their guest's node has not reported."""
+        """Return whether a storage on the guest's node may hold disks that the node has not reported."""
         pool = self.inventory["pools"][storage]
         volumes = self.volumes.get(node, {}).get(storage)
         if not is_allowed(pool, node):
@@ -156,10 +161,11 @@ class GuestSurvey:
     def _may_hide_copy(self, vmid: str, node: str, storage: str, is_unseen: bool) -> bool:
         """Return whether another node may have copies of a guest's disks that it has not reported.
 
-        The jobs do not show all such nodes: they forget one from which HA has recovered the guest.
+        The replication jobs do not name all such nodes. They forget a node once HA has recovered the guest
+        from it.
 
-        :param is_unseen: no node has reported a disk on that storage. Folders have no replicas, so an empty
-            one is in doubt only then.
+        :param is_unseen: Whether a missing disk of this storage was found on no node. Directory storages have
+            no replicas, so only then does an empty directory count as possibly unmounted.
         """
         pool = self.inventory["pools"][storage]
         if self._can_import(node, pool):
@@ -173,7 +179,10 @@ class GuestSurvey:
         return pool["type"] != "zfspool" or self.is_in_job(vmid, node) or node in self.outdated
 
     def _may_be_unmounted(self, node: str, pool: Pool) -> bool:
-        """Without ``is_mountpoint``, Proxmox VE creates the folder of a file system that is not mounted."""
+        """Return whether a directory storage may look empty only because its file system is not mounted.
+
+        Without ``is_mountpoint``, Proxmox VE creates the directory even if nothing is mounted there.
+        """
         is_checked = "mountpoint" in pool and node not in self.outdated
         return pool["type"] == "dir" and pool["place"] != INSTALLED_FOLDER and not is_checked
 
@@ -182,7 +191,10 @@ class GuestSurvey:
 
 
 def _choose_holder(copies: Mapping[str, Copies]) -> str | None:
-    """Return the node with the most disks; of these, the one that supersedes the most others."""
+    """Return the node to recover a guest from: the node that has copies of the most disks.
+
+    In a tie, the node wins whose copies contain all the data of the most other nodes.
+    """
 
     def rank(node: str) -> tuple[int, int, bool, int]:
         own = copies[node]

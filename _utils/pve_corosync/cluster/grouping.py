@@ -1,4 +1,4 @@
-"""Which machines are one cluster, by their facts alone: there is no pillar yet. Pure."""
+"""Group machines into clusters by their facts alone, for use before a pillar exists. Pure."""
 
 from __future__ import annotations
 
@@ -7,9 +7,12 @@ from pve_corosync.cluster.node import Node
 
 
 def group_minions(nodes: dict[str, Node]) -> list[list[str]]:
-    """Return the minions of each cluster. A node name that occurs twice counts only with address and key.
+    """Return the minion ids of each cluster.
 
-    :param nodes: by minion.
+    A machine can be assigned to a cluster that misses a member of its name. If two machines have the same
+    node name, that is not done: both an address and the Corosync key must then match.
+
+    :param nodes: ``{minion id: node}``.
     """
     has_twins = len({node.name for node in nodes.values()}) < len(nodes)
 
@@ -24,9 +27,10 @@ def group_minions(nodes: dict[str, Node]) -> list[list[str]]:
 
 
 def is_stopped_clone(node: Node, group: list[Node]) -> bool:
-    """Return whether a machine's Corosync is stopped while its peers are connected to a node of its name.
+    """Return whether a machine is a stopped clone of a running member.
 
-    A clone has the member's files and key, so only the links tell the two apart.
+    That is so if the machine's Corosync is stopped, while a node of ``group`` is connected to a member of the
+    same name. A clone has the member's files and key, so only the links tell the two apart.
     """
     return node.is_stopped and any(_is_connected(viewer, node) for viewer in group)
 
@@ -36,12 +40,12 @@ def get_cluster_name(node: Node) -> str | None:
 
 
 def _list_addresses(viewer: Node, name: str) -> set[str]:
-    """Return the addresses of a node's links, as the viewer's daemon has them, or else its file."""
+    """Return the link addresses of the node ``name``, from ``viewer``'s daemon or else its corosync.conf."""
     return {link[name] for link in (viewer.running or viewer.configured).values() if name in link}
 
 
 def _is_connected(viewer: Node, node: Node) -> bool:
-    """Return whether the viewer has a link up to the member of this node's name."""
+    """Return whether ``viewer`` has a connected link to a member with the name of ``node``."""
     return any(viewer.links.get(node.name, {}).values())
 
 
@@ -51,12 +55,19 @@ def _knows(viewer: Node, node: Node) -> bool:
 
 
 def _share_key(one: Node, two: Node) -> bool:
-    """Return whether no key tells two nodes apart. One that was replaced on the disk is not in use yet."""
+    """Return whether two nodes may use the same Corosync key. An unknown key counts as the same.
+
+    Different key files do not matter if the nodes are in one membership, because a key that was replaced on
+    the disk is not in use yet.
+    """
     return len({one.key, two.key} - {None}) < 2 or (one.runs and one.ring_id == two.ring_id)
 
 
 def _is_missing(viewer: Node, node: Node) -> bool:
-    """Return whether the viewer lacks a member of this node's name, and the node has its key or address."""
+    """Return whether ``node`` may be a member that ``viewer`` has in its nodelist, but is not connected to.
+
+    The name must match, and also the Corosync key or an address.
+    """
     listed = _list_addresses(viewer, node.name)
     if not listed or _is_connected(viewer, node):
         return False

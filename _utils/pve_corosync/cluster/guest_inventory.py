@@ -23,20 +23,21 @@ FILES = (STORAGE, REPLICATION, DATACENTER, *ha_services.FILES)
 class JobRecord(TypedDict):
     """A replication job."""
 
-    nodes: list[str]  #: its target, and its last source
-    deletes_replica: bool  #: it was deleted, and the scheduler on the guest's node has yet to carry that out
+    nodes: list[str]  #: the job's target node, and its last source node
+    #: the job was deleted, and the scheduler on the guest's node has yet to remove the replica
+    deletes_replica: bool
 
 
 # A node with 0.8.0 does not report the keys of the classes with ``total=False``.
 class _Restriction(TypedDict, total=False):
-    rule: str  #: the name of its node affinity rule
-    is_strict: bool  #: its group or rule allows only the nodes that it prefers
-    # Nor does 0.9.0 report the rest; see ``ha_rules.Affinity``.
+    rule: str  #: the name of the service's node affinity rule
+    is_strict: bool  #: the service's group or rule allows only its preferred nodes
+    # A node with 0.9.0 does not report the following keys. ``ha_rules.Affinity`` explains them.
     avoided: list[str]
     is_balanced: bool
     partner_rules: list[str]
-    together_on: list[str]  #: the node of each active service that it is kept together with
-    separate_on: list[str]  #: the nodes of those that it is kept separate from
+    together_on: list[str]  #: the node of each active service that a rule keeps together with this service
+    separate_on: list[str]  #: the nodes of the services that a rule keeps apart from this service
     unknown: list[str]
 
 
@@ -45,15 +46,17 @@ class ServiceRecord(_Restriction):
 
     name: str  #: as ``vm:100``
     requested: str  #: the state in ``resources.cfg``
-    state: str  #: the manager's state, ``starting`` until the guest runs; "" if it does not manage it
-    origin: str  #: the node that it has left for maintenance
+    #: the state in the HA manager's status, but ``starting`` until the guest runs; "" if the status lacks it
+    state: str
+    origin: str  #: the node that the service has left for maintenance
     group: str
-    priorities: dict[str, float]  #: of the nodes that its group or rule prefers
+    #: ``{node: priority}`` of the nodes that the service's group or rule prefers
+    priorities: dict[str, float]
     failback: bool
 
 
 class _Needs(TypedDict, total=False):
-    shared: list[str]  #: its volumes on shared storages
+    shared: list[str]  #: the guest's volumes on shared storages
     bridges: list[str]
     host_paths: list[str]
 
@@ -62,7 +65,7 @@ class GuestRecord(_Needs):
     """A VM or a container."""
 
     node: str
-    folder: str  #: of its configuration, a key of ``tools.guests.KINDS``
+    folder: str  #: the folder of the guest's configuration file; a key of ``tools.guests.KINDS``
     disks: list[str]  #: the volumes on storages that are not shared
     jobs: dict[str, JobRecord]
     ha: ServiceRecord | None
@@ -79,8 +82,8 @@ class Inventory(_Surroundings):
     """The answer of ``pve_guests.describe``."""
 
     guests: dict[str, GuestRecord]
-    pools: dict[str, storage.Pool]  #: of the local storages that these guests use
-    is_disarmed: bool  #: HA carries out no request
+    pools: dict[str, storage.Pool]  #: the local storages that these guests use, by name
+    is_disarmed: bool  #: HA is disarmed, and so carries out no request
 
 
 SERVICE_SCHEMA = {
@@ -110,8 +113,9 @@ SCHEMA = {
 def build_inventory(configs: Mapping[tuple[str, str, str], str], texts: Mapping[str, str]) -> Inventory:
     """Return the inventory of some guests.
 
-    :param configs: ``{(node, folder, VMID): configuration}``. :param texts: the contents of :data:`FILES`.
-    :raises ValueError: the status of HA's manager is not JSON.
+    :param configs: ``{(node, folder, VMID): text of the guest's configuration}``.
+    :param texts: The contents of :data:`FILES`.
+    :raises ValueError: The status of HA's manager is not JSON.
     """
     local = storage.parse_pools(texts[STORAGE])
     shared = storage.parse_pools(texts[STORAGE], shared=True)
@@ -148,7 +152,7 @@ def build_inventory(configs: Mapping[tuple[str, str, str], str], texts: Mapping[
 
 
 def count_gaps(inventory: Inventory) -> int:
-    """Return how much an inventory lacks because its node has an older release."""
+    """Return how many guest and HA records lack keys, because a node with an older release made them."""
     rows = inventory["guests"].values()
     without_needs = sum(row.get("host_paths") is None for row in rows)
     return without_needs + sum(row["ha"].get("unknown") is None for row in rows if row["ha"])
@@ -201,7 +205,10 @@ def _parse_services(
 
 
 def _list_used_nodes(status: Mapping[str, Any], service: str) -> list[str]:
-    """Return the node of an active service, and then its target (``get_used_service_nodes``, Usage.pm)."""
+    """Return the node of an HA service unless it is stopped, followed by its target if it is moving.
+
+    This follows ``get_used_service_nodes`` in pve-ha-manager's Usage.pm.
+    """
     row = status.get(service, {})
     state = row.get("state", "stopped")
     nodes = []

@@ -1,4 +1,4 @@
-"""What a guest takes from its node besides local disks and bridges, and how a node confirms it. Pure."""
+"""The host paths and shared storages that a guest needs on its node, and how to check for them. Pure."""
 
 from __future__ import annotations
 
@@ -6,12 +6,16 @@ from pve_corosync.cluster.guest_inventory import Inventory, get_storage
 from pve_corosync.messages import format_message
 from pve_corosync.tools.storage import MOUNTS, SELF_CONNECTING_TYPES, Pool
 
-#: what a node has below these folders comes with its join.
+#: a node gets the content of these folders only when it joins the cluster, so paths there are not checked.
 _CLUSTER_FOLDERS = (MOUNTS, "/etc/pve/")
 
 
 def list_needs(inventory: Inventory, vmid: str) -> dict[str, str]:
-    """Return ``{a path or a shared storage: what to ask pve_guests.check_needs}``; "" if nothing shows it."""
+    """Return the host paths and shared storages that a guest needs on its node.
+
+    :returns: ``{path or storage: the path or volume group to pass to pve_guests.check_needs}``. The value is
+        "" if the need cannot be checked.
+    """
     guest = inventory["guests"][vmid]
     paths = guest.get("host_paths")
     if paths is None:
@@ -25,7 +29,10 @@ def list_needs(inventory: Inventory, vmid: str) -> dict[str, str]:
 
 
 def _locate_volume(volume: str, pool: Pool) -> str:
-    """Return the file or the volume group of a shared volume, if the administrator has to attach it."""
+    """Return the file or the LVM volume group of a volume on a shared storage; "" for other storage types.
+
+    Only directories and LVM without a base storage count, because the administrator has to attach these.
+    """
     if pool["type"] == "dir":
         return f"{pool['place']}/{pool.get('images', 'images')}/{volume.partition(':')[2]}"
     return pool["place"] if pool["type"] == "lvm" and pool.get("has_base") is False else ""

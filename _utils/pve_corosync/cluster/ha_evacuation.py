@@ -1,7 +1,7 @@
-"""Whether HA is emptying a node, judged by watching it. Pure.
+"""Track whether HA makes progress in moving the guests off a node in maintenance mode. Pure.
 
-HA never gives up (pve-ha-manager Manager.pm): it repeats a failed migration at once, under a new uid, and it
-leaves a guest where it is, silently, if its rules allow no other node.
+HA never reports that it gives up (pve-ha-manager Manager.pm). It repeats a failed migration at once, under a
+new uid. If the rules allow no other node, it silently leaves the guest where it is.
 """
 
 from __future__ import annotations
@@ -12,9 +12,11 @@ from typing import Any
 
 from pve_corosync.cluster.ha_services import MOVING
 
-#: failed migrations of one guest after which waiting is useless. A container is down meanwhile.
+#: the number of failed migrations of one guest after which waiting is useless. A container gets only one,
+#: because it is down during each attempt.
 MAX_FAILURES = {"vm": 3, "ct": 1}
-#: seconds in maintenance mode without any move. HA decides in the first of these six rounds.
+#: seconds in maintenance mode without any move, after which the evacuation counts as stalled. These are six
+#: rounds of the HA manager, which decides in the first.
 STALL_S = 60
 
 
@@ -24,7 +26,7 @@ def is_in_maintenance(report: Mapping[str, Any]) -> bool:
 
 
 class Evacuation:
-    """The progress of one node, from successive answers of ``ha_manager.at_reboot``."""
+    """The progress of HA in emptying one node, from successive answers of ``ha_manager.at_reboot``."""
 
     def __init__(self, now: float) -> None:
         self.started_at = now

@@ -1,8 +1,8 @@
 """Where HA will move a guest, what the guest lacks there, and the commands that keep it in place. Pure.
 
-HA chooses by its rules and by load, and never asks whether a guest can run on a node. It moves a service
-before it starts it. It stops a container before each attempt, and orders the next attempt at once
-(pve-ha-manager, ``select_service_node`` in ``Manager.pm``, and ``Resources/PVECT.pm``).
+HA chooses a node by its rules and by load, and never checks whether the guest can run there. It moves a
+service before it starts the service. It stops a container before each attempt to move it, and orders the next
+attempt at once (pve-ha-manager, ``select_service_node`` in ``Manager.pm``, and ``Resources/PVECT.pm``).
 """
 
 from __future__ import annotations
@@ -27,22 +27,23 @@ class HaMove:
     """A move that HA will try, and what the guest lacks on its target."""
 
     target: str
-    is_for_load: bool  #: no rule demands it, but HA balances the load
-    storages: list[str]  #: that the target lacks, or must not use
+    is_for_load: bool  #: no rule demands the move, but HA's load balancer may make it
+    storages: list[str]  #: the guest's storages that the target lacks, or must not use
     bridges: list[str]
-    subnets: list[str]  #: of the servers of its storages, in which the target has no address
+    subnets: list[str]  #: the subnets of the guest's storage servers in which the target has no address
     absent: list[str]  #: the folders, devices and shared storages that the target was seen to lack
-    unchecked: list[str]  #: what the target must provide, and no check has confirmed
-    unreplicated: list[str]  #: the disks that the move has to send whole
+    #: the paths and shared storages that the guest needs, and that could not be checked on the target
+    unchecked: list[str]
+    unreplicated: list[str]  #: the disks without a replica on the target, which the move must copy in full
 
     @property
     def is_blocked(self) -> bool:
-        """Whether the guest is known not to run on the target."""
+        """Whether the guest cannot run on the target, because the target is known to lack something."""
         return bool(self.storages or self.bridges or self.subnets or self.absent)
 
     @property
     def is_quick(self) -> bool:
-        """Whether the move is known to cost no more than a restart."""
+        """Whether the target is known to have all that the guest needs, with a replica of each local disk."""
         return not (self.is_blocked or self.unchecked or self.unreplicated)
 
     def describe_obstacles(self, inventory: Inventory) -> str:
@@ -63,9 +64,9 @@ class HaMove:
 def predict_moves(
     survey: GuestSurvey, cluster: Cluster, vmid: str, source: str, online: Collection[str]
 ) -> list[HaMove]:
-    """Return the moves among which HA chooses for a guest that is to run on a node; none if it stays there.
+    """Return the moves that HA may choose for a guest that runs on ``source``; none if the guest stays.
 
-    :param online: the nodes with quorum, without those in maintenance mode.
+    :param online: The nodes with quorum, without those in maintenance mode.
     """
     inventory = survey.inventory
     service = inventory["guests"][vmid]["ha"]
@@ -93,13 +94,13 @@ def predict_moves(
 
 
 def list_unknown(service: ServiceRecord) -> list[str]:
-    """Return the options and rules by which HA may act otherwise than :func:`predict_moves` says."""
+    """Return a service's HA options and rules that are not understood, and may make a prediction wrong."""
     unknown = service.get("unknown")
     return [format_message("ha-unknown/older")] if unknown is None else [*unknown]
 
 
 def describe_certainty(service: ServiceRecord) -> str:
-    """Return the verb for a predicted move."""
+    """Return the verb with which a message calls a predicted move certain, or only possible."""
     return format_message("ha-move/possible" if list_unknown(service) else "ha-move/certain")
 
 
@@ -129,7 +130,7 @@ def _inspect_target(survey: GuestSurvey, source: Node, target: Node, vmid: str, 
 
 
 def _list_lacking_subnets(source: Node, target: Node, storages: Collection[str]) -> list[str]:
-    """Return the subnets that only the source shares with the servers of some storages."""
+    """Return the subnets of the storages' servers in which ``source`` has an address, but not ``target``."""
     servers: list[str] = []
     for name, row in (source.servers.get("storages") or {}).items():
         if name in storages:
@@ -144,10 +145,11 @@ def format_request(service: ServiceRecord, state: str) -> str:
 
 
 def format_hold(inventory: Inventory, service: ServiceRecord, source: str) -> tuple[str, str]:
-    """Return the command that keeps a running guest on its node, and the one that releases it.
+    """Return the command that keeps HA from moving a running guest, and the command that undoes this.
 
-    Turning failback off keeps HA's protection. It binds neither the balancer nor a guest on a node that its
-    rules forbid, and in Proxmox VE 8 only a group has that option.
+    Turning failback off is preferred, because the guest keeps HA's protection. But that does not stop the
+    load balancer, or a move off a node that the guest's rules forbid. In Proxmox VE 8, only a group has the
+    option. In these cases, and if a rule is not understood, the service is set to ``ignored``.
     """
     has_option = service["priorities"] or service.get("rule") or service.get("partner_rules")
     is_forbidden = _is_outside(service, source) or _is_separated(service, source)
@@ -157,13 +159,14 @@ def format_hold(inventory: Inventory, service: ServiceRecord, source: str) -> tu
 
 
 def plan_start(service: ServiceRecord, holder: str, recover: str, start: str) -> tuple[list[str], list[str]]:
-    """Return the commands that recover and start a guest on a node, and the options that undo them.
+    """Return the commands that recover a guest and start it on ``holder``, and the options that undo them.
 
     A service without its disks can reach the state ``error`` at any time. ``ha-manager set`` then refuses
-    every change that does not also disable it (``check_service_state`` in ``API2/HA/Resources.pm``).
+    every change that does not also disable the service (``check_service_state`` in ``API2/HA/Resources.pm``).
 
-    :param recover: the command of the recovery.
-    :param start: the command that starts the guest without HA, if its rules are not understood.
+    :param holder: The node that has the copies of the guest's disks.
+    :param recover: The command that recovers the guest.
+    :param start: The command that starts the guest without HA. It is used if an HA rule is not understood.
     """
     if list_unknown(service):
         commands = [format_request(service, "disabled"), recover, format_request(service, "ignored"), start]
@@ -179,7 +182,8 @@ def plan_start(service: ServiceRecord, holder: str, recover: str, start: str) ->
     if is_outside:
         commands.append(_format_rule_change("node-affinity", service.get("rule", ""), "--strict", "0"))
         undo.append("--strict 1")
-    # if only this guest were held, HA would move its partners instead
+    # Disable the resource affinity rules. If only this guest were kept in place, HA would move the other
+    # guests of these rules instead.
     if holder in service.get("separate_on", ()) or {*service.get("together_on", ())} - {holder}:
         for rule in service.get("partner_rules", ()):
             commands.append(_format_rule_change("resource-affinity", rule, "--disable", "1"))

@@ -1,7 +1,7 @@
-"""What HA's groups, rules and options say of the place of each service. Pure.
+"""The nodes on which HA may place each service, according to its groups, rules and options. Pure.
 
-This follows pve-ha-manager 5.2.5 (``Groups.pm``, ``Rules.pm`` and ``Rules/``). A later option can reverse the
-meaning of a rule, so whatever is not listed here is reported as unknown.
+This follows pve-ha-manager 5.2.5 (``Groups.pm``, ``Rules.pm`` and ``Rules/``). An option of a later version
+can reverse the meaning of a rule, so any option or rule type that is not listed here is reported as unknown.
 """
 
 from __future__ import annotations
@@ -37,19 +37,19 @@ _KNOWN_SCHEDULER_OPTION = re.compile(
 
 @dataclass(frozen=True)
 class Affinity:
-    """What HA's configuration says of the place of one service."""
+    """The settings of HA that decide on which node one service runs."""
 
     group: str
-    rule: str  #: its node affinity rule
-    priorities: dict[str, float]  #: of the nodes that these prefer
-    avoided: list[str]  #: the nodes of a negative rule, which prefers all others
+    rule: str  #: the name of the service's node affinity rule
+    priorities: dict[str, float]  #: ``{node: priority}`` of the nodes that the group or rule prefers
+    avoided: list[str]  #: the nodes that a negative node affinity rule names; it prefers all other nodes
     is_strict: bool  #: only the preferred nodes are allowed
     failback: bool
-    is_balanced: bool  #: the load balancer may move it
-    partner_rules: list[str]  #: its resource affinity rules
-    together: list[str]  #: the services that are kept on its node
-    separate: list[str]  #: those that are kept off it
-    unknown: list[str]  #: the options and rules whose effect on it is not known
+    is_balanced: bool  #: the load balancer may move the service
+    partner_rules: list[str]  #: the names of the service's resource affinity rules
+    together: list[str]  #: the services that must run on the same node as this service
+    separate: list[str]  #: the services that must run on another node than this service
+    unknown: list[str]  #: the options and rules whose effect on the service is not known
 
     def may_use(self, node: str) -> bool:
         is_preferred = get_priority(self.priorities, self.avoided, node) != UNLISTED
@@ -60,7 +60,7 @@ class Affinity:
 class Scheduler:
     """The option ``crs`` of ``datacenter.cfg``."""
 
-    is_balancing: bool  #: it moves running services by load
+    is_balancing: bool  #: HA moves running services to balance the load
     balances_on_start: bool
     unknown: list[str]
 
@@ -100,7 +100,8 @@ class _RuleIndex:
 
     def __init__(self, sections: Iterable[_Section]) -> None:
         self._rules = [rule for rule in sections if not rule.is_on("disable")]
-        # a rule of an unknown type may select its services in another way
+        # A rule without ``resources`` may apply to any service, because a rule of an unknown type may select
+        # its services in another way.
         self._general = {number for number, rule in enumerate(self._rules) if not rule.services}
         self._numbers: dict[str, list[int]] = {}
         for number, rule in enumerate(self._rules):
@@ -117,7 +118,7 @@ class _RuleIndex:
         return [self._rules[number] for number in sorted(numbers)]
 
     def add_companions(self, services: set[str]) -> set[str]:
-        """Return some services with all that are kept together with them, also through a chain of rules."""
+        """Return the services plus all that positive resource affinity rules tie to them, even indirectly."""
         bundle, added = set(services), services
         while added:
             rules = [rule for rule in self.list_applying(added) if rule.type == "resource-affinity"]
@@ -127,7 +128,10 @@ class _RuleIndex:
 
 
 def get_priority(priorities: Mapping[str, float], avoided: list[str] | None, node: str) -> float:
-    """Return a node's priority for a service, from these fields of its :class:`Affinity`."""
+    """Return a node's priority for a service; :data:`UNLISTED` if the service does not prefer the node.
+
+    ``priorities`` and ``avoided`` are the fields of the service's :class:`Affinity`.
+    """
     if avoided:
         return UNLISTED if node in avoided else 0
     return priorities.get(node, UNLISTED)
@@ -143,7 +147,10 @@ def parse_affinities(texts: Mapping[str, str | None]) -> dict[str, Affinity]:
 
 
 def parse_scheduler(datacenter_cfg: str) -> Scheduler:
-    """Return the scheduler. The basic one has no balancer (``load_balance`` in ``Manager.pm``)."""
+    """Return the settings of HA's scheduler in ``datacenter.cfg``.
+
+    The scheduler ``basic`` never balances the load (``load_balance`` in ``Manager.pm``).
+    """
     entries = split_list(",".join(re.findall(r"(?m)^crs:(.*)", datacenter_cfg)))
     options = {key: value for key, _, value in (entry.partition("=") for entry in entries)}
     unknown = [entry for entry in entries if not _KNOWN_SCHEDULER_OPTION.fullmatch(entry)]
@@ -158,7 +165,11 @@ def parse_scheduler(datacenter_cfg: str) -> Scheduler:
 def _build_affinity(
     name: str, resources: Mapping[str, _Section], groups: Mapping[str, _Section], rules: _RuleIndex
 ) -> Affinity:
-    """Services that are kept together share their node rule, and what they are kept separate from."""
+    """Return the affinity of the service ``name``.
+
+    Services that are kept together share their node affinity rule. A service that must stay apart from one of
+    them must stay apart from all.
+    """
     resource = resources.get(name, _NO_SECTION)
     group = groups.get(f"group:{resource.options.get('group')}")
     bundle = rules.add_companions({name})
@@ -169,7 +180,7 @@ def _build_affinity(
     place = group or next(iter(node_rules), _NO_SECTION)
     nodes = _parse_priorities(place.options.get("nodes", ""))
     unknown = [text for section in (resource, group, *applying) if section for text in section.list_unknown()]
-    if (  # HA drops rules that fail its checks
+    if (  # HA drops rules that conflict, so their effect is unknown
         len(node_rules) > 1
         or (partner_rules and len(set(nodes.values())) > 1)
         or any(len(services & bundle) > 1 for services in separating)

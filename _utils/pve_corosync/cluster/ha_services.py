@@ -1,10 +1,13 @@
 """The placement and migration of HA services, read from the HA manager's files in /etc/pve.
 
-Facts (pve-ha-manager Manager.pm, LRM.pm, NodeStatus.pm): a service that leaves a node for maintenance records
-it as its ``maintenance_node``. HA decides whether to move it back in the round in which that node is
-``online`` again; if it does not, the mark remains. A service is listed under its source node until it has
-arrived. While HA is disarmed nothing moves, and in mode ``freeze`` each service has the state ``freeze``
-until HA is armed again.
+HA behaves as follows (pve-ha-manager Manager.pm, LRM.pm, NodeStatus.pm):
+
+- A service that leaves a node for maintenance records that node as its ``maintenance_node``.
+- HA decides whether to move the service back in the round in which that node is ``online`` again. If the
+  service stays away, its ``maintenance_node`` remains set.
+- A moving service is listed under its source node until it has arrived.
+- While HA is disarmed, nothing moves. In mode ``freeze``, each service has the state ``freeze`` until HA is
+  armed again.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ from pve_corosync.texts import split_lines
 from pve_corosync.tools.section_config import parse_sections
 
 MANAGER = "ha/manager_status"
-#: the commands that the manager processes in its next round.
+#: the file with the commands that the HA manager processes in its next round.
 QUEUE = "ha/crm_commands"
 FILES = (QUEUE, MANAGER, RESOURCES, RULES, GROUPS)
 
@@ -45,8 +48,8 @@ class Service:
     name: str  #: as ``vm:100``
     state: str  #: the manager's state; ``starting`` until the service is seen running
     node: str
-    target: str  #: the node to which it is moving
-    origin: str  #: the node that it left for maintenance
+    target: str  #: the node to which the service is moving
+    origin: str  #: the node that the service has left for maintenance
     uid: str  #: the ID of the manager's request to the node; new for each migration attempt
 
 
@@ -60,9 +63,11 @@ class Services:
     nodes: Mapping[str, str]  #: ``{node: online, maintenance, unknown, …}``
     in_maintenance: frozenset[str]  #: nodes for which an operator requested maintenance mode
     master: str  #: the node of the manager
-    written: float | None  #: when it last wrote its status
-    queued: tuple[str, ...]  #: commands that it has not processed yet
-    bound: frozenset[str]  #: services that a strict rule or a restricted group may bind
+    written: float | None  #: when the manager last wrote its status
+    queued: tuple[str, ...]  #: the commands that the manager has not processed yet
+    #: the services that may be limited to certain nodes: by a strict rule, a restricted group, or an option
+    #: that is not understood
+    bound: frozenset[str]
 
     @classmethod
     def read(cls, texts: Mapping[str, str | None], now: float) -> Services:
@@ -102,7 +107,7 @@ class Services:
         )
 
     def describe_node(self, node: str) -> dict[str, Any]:
-        """Return the part of ``ha_manager.at_reboot`` that the manager's files answer."""
+        """Return those keys of the result of ``ha_manager.at_reboot`` that come from the manager's files."""
         return {
             "maintenance": node in self.in_maintenance,
             "state": self.nodes.get(node, ""),
@@ -131,7 +136,10 @@ class Services:
         return sorted(name for name, state in self.nodes.items() if state == "online" and name != node)
 
     def list_stuck(self, node: str) -> list[str]:
-        """Return the services on a node if HA cannot move them: it is inactive, disarmed or has no target."""
+        """Return all services on a node if HA cannot move them; otherwise an empty list.
+
+        HA cannot move them if no manager is running, HA is disarmed, or no other node is online.
+        """
         can_move = self.active and not self.disarmed and self.list_targets(node)
         return [] if can_move else list(self.list_on_node(node))
 
@@ -162,9 +170,11 @@ class Services:
         return pending
 
     def needs_watchdog(self, node: str) -> bool:
-        """Return whether a node with quorum will open its watchdog, which takes up to 20 s after HA is armed.
+        """Return whether HA will open the watchdog of a node that has quorum.
 
-        The manager's node opens it for any service. A frozen service starts only under an active manager.
+        That can take up to 20 s after HA is armed. The manager's node opens its watchdog if any node has an
+        active service. A frozen service counts only while a manager is running, because only then does it
+        start.
         """
         if self.disarmed:
             return False

@@ -1,7 +1,8 @@
-"""When a node's note that a run has released HA still counts. Pure.
+"""Whether a node's undo record for HA is still valid. Pure.
 
-HA's status does not say who has disarmed it. A note that outlived its purpose would make the next run arm an
-HA that an operator has released for work on the network.
+A run that takes HA out of service stores an *undo record* (``node.undo``) on the nodes. The record lists the
+calls that put HA back in service, in case the run dies. HA's status does not show who has disarmed it. So an
+outdated record would make the next run arm HA, although an operator has disarmed it for work on the network.
 """
 
 from __future__ import annotations
@@ -13,18 +14,20 @@ if TYPE_CHECKING:
     from pve_corosync.cluster.node import Node
 
 ARM = "ha_manager.arm"
-#: the unit that each of the other entries starts.
+#: ``{function in an undo record: the systemd unit that it starts}``.
 UNITS = {"ha_manager.start_lrm": "pve-ha-lrm", "ha_manager.start_crm": "pve-ha-crm"}
 #: the mode in which a run disarms HA.
 OWN_MODE = "freeze"
-#: seconds from the note until HA is released at the latest; until then, an HA in service proves nothing.
+#: the longest time, in seconds, from writing an undo record until the run has taken HA out of service. Until
+#: then, an armed HA does not show that the record is obsolete.
 RELEASE_S = 900
-#: seconds after which HA may have been armed and released again, with nobody there to see it.
+#: seconds after which an undo record is ignored. By then, an operator may have armed HA and disarmed it again
+#: unnoticed.
 TRUSTED_S = 86400
 
 
 def is_undo_pending(node: Node) -> bool:
-    """Return whether a node has a note by which a run may put HA back in service."""
+    """Return whether a node has a valid undo record, so that a run may put HA back in service."""
     if not node.undo or _measure_age(node) > TRUSTED_S:
         return False
     is_operators_mode = (node.disarmed or {}).get("mode") not in (None, OWN_MODE)
@@ -32,12 +35,18 @@ def is_undo_pending(node: Node) -> bool:
 
 
 def may_be_fulfilled(node: Node) -> bool:
-    """Return whether a node has a note whose run has had the time to release HA."""
+    """Return whether a node's undo record is old enough for a check of whether HA is back in service.
+
+    The record's run must have had the time to take HA out of service, and no run may hold the node's lock.
+    """
     return bool(node.undo) and not node.busy and _measure_age(node) > RELEASE_S
 
 
 def is_undo_fulfilled(node: Node, active_units: Collection[str]) -> bool:
-    """Return whether a node sees all that its note asks for. For their own units, the others keep theirs."""
+    """Return whether all that a node's undo record asks for is done: HA is armed, and its units run.
+
+    The units of other nodes are not checked, because those nodes keep their own records.
+    """
     is_armed = node.quorate and "written" in node.ha and not node.disarmed
     return all(
         is_armed
@@ -48,5 +57,5 @@ def is_undo_fulfilled(node: Node, active_units: Collection[str]) -> bool:
 
 
 def _measure_age(node: Node) -> float:
-    """Return the age of the note by the node's own clock, which may have been set back."""
+    """Return the age of the undo record in seconds, by the node's own clock, which may have been set back."""
     return abs(node.time - node.undo["since"]) if node.time else 0.0

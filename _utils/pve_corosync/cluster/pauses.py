@@ -1,4 +1,4 @@
-"""Nodes whose Corosync stands still at times, as when they swap, and what that explains. Pure."""
+"""Pauses in which a node's Corosync did not run, as when it swaps, and the faults that they explain. Pure."""
 
 from __future__ import annotations
 
@@ -9,16 +9,19 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.tools.pause_record import KEPT
 
-#: token timeouts after a pause until links and membership are back: the token's own, and the consensus.
+#: the time from a pause until links and membership are back, in token timeouts: 1 for the token timeout
+#: itself, and 1.2 for the consensus timeout.
 RECOVERY_TOKENS = 2.2
-#: so many seconds after a pause, a daemon that does not answer or has paused before is still at it.
+#: for so many seconds after a pause, a daemon counts as still pausing if it does not answer, or has paused
+#: more than once.
 RECENT_S = 45
-#: seconds after a pause within which its late answers have arrived, and the beacon has noted them.
+#: seconds after a pause by which the daemon's delayed answers to pings have arrived, and the beacon has
+#: recorded them.
 ANSWER_S = 2.0
 
 
 def has_just_paused(node: Node) -> bool:
-    """Return whether a pause of a node explains that its links are down, or that writes hang now."""
+    """Return whether a node's Corosync has paused recently enough to explain down links or hanging writes."""
     token_ms = node.runtime.get("token")
     if node.is_unresponsive or not token_ms:
         return _has_paused_within(node, RECENT_S)
@@ -26,7 +29,10 @@ def has_just_paused(node: Node) -> bool:
 
 
 def has_run_within(node: Node, seconds: float) -> bool:
-    """Return whether a pause has ended within some seconds, and the daemon has had time to answer since."""
+    """Return whether a node's Corosync has resumed from a pause within the last ``seconds``.
+
+    The pause must have ended at least :data:`ANSWER_S` ago, so that the daemon has had time to answer pings.
+    """
     return any(ANSWER_S <= pause["ago"] < seconds for pause in node.pauses)
 
 
@@ -39,7 +45,10 @@ def list_just_paused(cluster: Cluster) -> list[str]:
 
 
 def count_pauses(nodes: Iterable[Node]) -> float:
-    """Return how many recent failures of a link the pauses of its ends explain; all, if a record is full."""
+    """Return the number of recent Corosync pauses on these nodes. Each pause explains one failure of a link.
+
+    The result is infinite if a node's list of pauses is full, because older pauses may then be missing.
+    """
     return sum(len(node.pauses) if len(node.pauses) < KEPT else math.inf for node in nodes)
 
 

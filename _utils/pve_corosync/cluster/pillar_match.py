@@ -1,7 +1,8 @@
 """Whether a valid pillar describes these machines and their cluster. Pure.
 
-A value is a mismatch only if a node reports something that contradicts it. So a node that does not answer, a
-reinstalled one, a lost card and an address that was added for a move are none.
+A value of the pillar is a mismatch only if a node reports something that contradicts it. So these are no
+mismatches: a node that does not answer, a reinstalled node, a lost network card, and an address that was
+added for a planned move.
 """
 
 from __future__ import annotations
@@ -26,24 +27,24 @@ Addresses = dict[str, str]
 
 
 class Kind(enum.Enum):
-    """What a node contradicts. The values are in the finding's data, and name its message."""
+    """The kind of a mismatch. The value is stored in the finding's data, and selects its message."""
 
-    CLUSTER = "cluster"  #: it belongs to a cluster of another name
-    STRANGER = "stranger"  #: it belongs to no cluster, and is no node of the pillar
-    MINION = "minion"  #: it answers for a node of the pillar, and is another one
-    UNLISTED = "unlisted"  #: it belongs to a cluster of this name, and the pillar lacks it
-    ADDRESS = "address"  #: it has another address on a network
+    CLUSTER = "cluster"  #: the machine belongs to a cluster of another name
+    STRANGER = "stranger"  #: the machine belongs to no cluster, and is no node of the pillar
+    MINION = "minion"  #: the minion that the pillar gives for one node is another node
+    UNLISTED = "unlisted"  #: the node belongs to a cluster of this name, but the pillar lacks the node
+    ADDRESS = "address"  #: the node has another address on a network than the pillar says
 
 
 @dataclass(frozen=True)
 class Mismatch:
-    """A value of the pillar that cannot be true of a node."""
+    """A value of the pillar that a node's facts contradict."""
 
     kind: Kind
     node: str
-    key: str  #: as ``corosync:cluster_name``
+    key: str  #: the pillar key, such as ``corosync:cluster_name``
     value: str
-    actual: str  #: what the node has
+    actual: str  #: the value that the node reports
 
     @classmethod
     def from_address(cls, wrong: WrongAddress) -> Mismatch:
@@ -63,7 +64,7 @@ class Mismatch:
 def find_mismatches(cluster: Cluster) -> list[Mismatch]:
     """Return the values of the pillar that the answering nodes contradict; skipped nodes do not count.
 
-    :param cluster: seen from any layout of the pillar.
+    :param cluster: The cluster, with any layout of the pillar as its ``layout``.
     """
     identities = (_check_identity(cluster.layout, node) for node in cluster.nodes.values())
     wrong = [*cluster.layout.wrong_addresses, *find_wrong_addresses(cluster.layout, cluster)]
@@ -72,24 +73,30 @@ def find_mismatches(cluster: Cluster) -> list[Mismatch]:
 
 
 def describes_members(layout: Layout, observed: Cluster) -> bool:
-    """Return whether a pillar has this cluster, with all the members that any one node runs with."""
+    """Return whether a layout of the pillar describes the observed cluster and its members.
+
+    No node may contradict the cluster's name or its own identity. If Corosync runs anywhere, the layout must
+    also have all nodes of the nodelist of at least one daemon.
+    """
     nodes = observed.answered.values()
     unlisted = [len(node.nodelist.keys() - layout.nodes.keys()) for node in nodes if node.runs]
     return not min(unlisted, default=0) and not any(_check_identity(layout, node) for node in nodes)
 
 
 def find_wrong_addresses(layout: Layout, observed: Cluster) -> list[WrongAddress]:
-    """Return the pillar's addresses in whose place a member has another one.
+    """Return the pillar's addresses that are wrong, each with the address that the member has instead.
 
-    :param layout: best the one that runs. In a cluster of two, it decides whose networks are swapped.
+    :param layout: Preferably the active layout. If two networks are swapped on one node of a cluster of two,
+        this layout decides which node's addresses count as wrong.
     """
     return [*_AddressCheck(layout, observed).find_all()]
 
 
 def find_foreign_addresses(layout: Layout, node: Node) -> list[WrongAddress]:
-    """Return the pillar's addresses of one member that it lacks, and in whose place it has another one.
+    """Return the pillar's addresses for a member that the member lacks, each with its likely real address.
 
-    Rented servers share no subnet, so any public address that the pillar lacks may be the one that was meant.
+    Rented servers share no subnet. So if a public address of the pillar is missing on the node, any public
+    address of the node that the pillar does not list may be the intended address.
     """
     if not _is_member(node) or _check_identity(layout, node):
         return []
@@ -148,7 +155,8 @@ class _AddressCheck:
             lacking = [row for row in suspects if row[0].lacks(addresses[row[0].name])]
             if len(addresses) == 2 and (lacking or len(nodes) < 2):
                 suspects = lacking
-            elif len(addresses) == len(suspects) == 2:  # two addresses do not fit, and only one is wrong
+            # the two nodes' addresses do not match, but only one of them is wrong
+            elif len(addresses) == len(suspects) == 2:
                 suspects = [min(reversed(suspects), key=lambda row: self._count_agreements(row[0]))]
             for node, candidates in suspects:
                 value = addresses[node.name]
@@ -156,7 +164,7 @@ class _AddressCheck:
 
     @cached_property
     def in_use(self) -> list[Addresses]:
-        """The addresses of each link and of the names, as any node has them."""
+        """``{node: address}`` of each link and of the node names, in every variant that a node reports."""
         maps: list[Addresses] = []
         for node in self.observed.answered.values():
             hosts = {name: listed[0] for name in node.names if (listed := node.resolved(name))}
@@ -168,13 +176,17 @@ class _AddressCheck:
         return _is_member(node) and not _check_identity(self.layout, node)
 
     def _list_substitutes(self, node: Node, network: str) -> list[str]:
-        """Return the addresses that a node may have in place of the pillar's; none if that may be right."""
+        """Return the node's addresses that the pillar may have meant on a network.
+
+        The list is empty if the pillar's address may be right.
+        """
         addresses = self.layout.networks[network]
         value = addresses[node.name]
         peers = {name: address for name, address in addresses.items() if name != node.name}
         if value in node.own:
             return list_addresses_near(node, peers.values()) if self._is_misplaced(node, value, peers) else []
-        if any(row.get(node.name) == value for row in self.in_use):  # it has lost the card
+        # the address is right, but the node has lost its card
+        if any(row.get(node.name) == value for row in self.in_use):
             return []
         used = [row.get(node.name, "") for row in self.in_use if row.items() & peers.items()]
         candidates = [*used, *peers.values(), *list_addresses_near(node, addresses.values())]
@@ -183,7 +195,13 @@ class _AddressCheck:
         return [address for address in free if ip.family(address) == ip.family(value)]
 
     def _is_misplaced(self, node: Node, value: str, peers: Addresses) -> bool:
-        """Return whether an address of a node belongs to another network of the pillar than its peers'."""
+        """Return whether the pillar lists a node's address under the wrong network.
+
+        That is so if the address's subnet has none of ``peers``, but has another node's address on another
+        network, and no running link joins the address with ``peers``.
+
+        :param peers: The other nodes' addresses on the network under which the pillar lists ``value``.
+        """
         subnet = node.own[value][1]
         if any(ip.is_in(address, subnet) for address in peers.values()):
             return False
@@ -194,7 +212,7 @@ class _AddressCheck:
         return not any(row.get(node.name) == value and row.items() & peers.items() for row in links)
 
     def _count_agreements(self, node: Node) -> tuple[int, bool]:
-        """Return on how many links a node has the pillar's address, and whether its name has."""
+        """Return on how many links a node uses the pillar's address, and whether its node name does too."""
         layout, name = self.layout, node.name
         pairs = [(node.running.get(number, {}), link.addresses) for number, link in layout.links.items()]
         links = sum(used.get(name) == wanted.get(name) for used, wanted in pairs)

@@ -23,7 +23,7 @@ class Loss:
     """The remainder of a membership after a node leaves."""
 
     others: tuple[str, ...] = ()  #: the other members, which have quorum now
-    votes: int = 0  #: their votes, according to the node that reports the smallest margin
+    votes: int = 0  #: the votes that remain, according to the node that reports the smallest margin
     needed: int = 0  #: the votes needed for quorum
 
     @property
@@ -34,7 +34,7 @@ class Loss:
 def predict_loss(cluster: Cluster, *nodes: Node) -> Loss | None:
     """Return the effect on the other nodes' quorum if these nodes leave, or None if it is unknown.
 
-    :param cluster: the cluster with its active layout.
+    :param cluster: The cluster with its active layout.
     """
     leaving = {node.nodeid or cluster.layout.nodes[node.name].nodeid for node in nodes}
     reports = [peer for peer in cluster.answered.values() if peer.quorate and leaving & peer.members]
@@ -57,7 +57,8 @@ def predict_loss(cluster: Cluster, *nodes: Node) -> Loss | None:
 def has_working_quorum(cluster: Cluster, skip: Collection[str] = ()) -> bool:
     """Return whether all nodes but the skipped ones report quorum, and nothing stalls their writes.
 
-    That is still so in the seconds by which quorum outlasts a cut.
+    The result can still be True just after a network has failed, because Corosync needs some seconds to
+    notice that quorum is lost.
     """
     nodes = [cluster.node(name) for name in (*cluster.answered, *cluster.without_facts) if name not in skip]
     if not all(node.quorate and node.writable for node in nodes):
@@ -67,6 +68,6 @@ def has_working_quorum(cluster: Cluster, skip: Collection[str] = ()) -> bool:
 
 
 def has_regained_quorum(before: Cluster, now: Cluster) -> bool:
-    """Tell whether a node had no quorum before, and all that answer have it now."""
+    """Return whether some node had no quorum before, and all nodes that answer have quorum now."""
     lost = any(node.lost_quorum for node in before.answered.values())
     return lost and bool(now.answered) and all(node.quorate for node in now.answered.values())

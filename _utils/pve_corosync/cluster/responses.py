@@ -17,10 +17,10 @@ from pve_corosync.tools import salt_errors
 
 
 def decode_error(answer: dict[str, Any]) -> NodeError | None:
-    """Return the error in a minion's answer, without control characters; None if it has none.
+    """Return the error in a minion's answer, without control characters; None if there is no error.
 
-    :param answer: ``{"return", "retcode", "success"}`` of a job's return event. An event that the master
-        makes in place of a late answer has the ``code`` ``slow`` if the machine is up.
+    :param answer: ``{"return", "retcode", "success"}`` of a job's return event. If a minion is late although
+        its machine is up, the master makes up an event whose ``code`` is ``slow``.
     """
     value = answer.get("return")
     if isinstance(value, dict):
@@ -37,7 +37,7 @@ def decode_error(answer: dict[str, Any]) -> NodeError | None:
         return NodeError(text, "no-code")
     if compat.is_upgrade_error(text):
         return NodeError(compat.UPGRADE_ERROR, "upgrade")
-    if kind == "import-failed":  # its process has files of two releases
+    if kind == "import-failed":  # the minion's process has mixed the modules of two releases
         return NodeError(format_message("answer/two-releases", error=text))
     return NodeError(text.splitlines()[0] if kind == "bad-arguments" else text)
 
@@ -56,15 +56,16 @@ def decode_cluster(
     skip: Collection[str] = (),
     is_admitted: bool = False,
 ) -> tuple[Cluster, list[Finding]]:
-    """Return the cluster that answered, and findings on the answers themselves.
+    """Return the cluster that the nodes' answers describe, and findings on the answers themselves.
 
-    :param minions: ``{node: minion id}``, all nodes of the cluster.
+    :param minions: ``{node: minion id}`` of all nodes of the cluster.
     :param answers: ``{node: return event}`` of ``corosync.facts``.
-    :param accepted: minion ids with an accepted key; None if that is not known.
-    :param code: the digest of this project's code here, ``{"core", "modules"}`` as ``node.files.code``
-        returns it; a part that is None is not compared.
-    :param skip: nodes that the work goes on without.
-    :param is_admitted: the run has passed the comparison of the code before.
+    :param accepted: The minion ids with an accepted key; None if these are not known.
+    :param code: The digests of this project's code on the master, ``{"core", "modules"}`` as
+        ``node.files.code`` returns them. A digest that is None is not compared.
+    :param skip: The skipped nodes, whose code is not compared.
+    :param is_admitted: Whether the run has already passed the comparison of the code. Code that differs is
+        then only a warning.
     """
     nodes = dict[str, Node]()
     silent = []
@@ -99,7 +100,11 @@ def decode_cluster(
 
 
 def _to_refusal(error: NodeError) -> NodeError:
-    """Reduce an error to its last line. Only that line shows missing code: a traceback may quote anything."""
+    """Return a node's error, reduced to its last line.
+
+    The error keeps the code ``no-code`` only if that last line says that this project's code is missing or
+    damaged. The earlier lines of a traceback may quote anything.
+    """
     message = shorten_error(error.text)
     if error.code == "no-code" and salt_errors.classify_error(message) not in ("unavailable", "damaged"):
         return NodeError(message)
@@ -107,6 +112,6 @@ def _to_refusal(error: NodeError) -> NodeError:
 
 
 def shorten_error(text: object) -> str:
-    """Return an error's last non-empty line, without control characters: of a traceback, its message."""
+    """Return an error's last non-empty line (a traceback's message), without control characters."""
     lines = [line.strip() for line in clean(str(text)).splitlines() if line.strip()]
     return lines[-1] if lines else format_message("answer/no-text")

@@ -1,4 +1,4 @@
-"""The locks that other runs hold, dead or alive. Pure."""
+"""The locks that other runs hold, whether these runs are still active or have died. Pure."""
 
 from __future__ import annotations
 
@@ -15,9 +15,11 @@ from pve_corosync.findings import Finding, found
 def drop_dead_locks(
     cluster: Cluster, finished_runs: Collection[str]
 ) -> tuple[Cluster, dict[str, str], list[Finding]]:
-    """Return the cluster without the locks of dead runs, ``{node: run}`` of those, and a finding on each run.
+    """Remove the locks of dead runs from the nodes' facts.
 
-    :param finished_runs: names of runs that are no longer alive.
+    :param finished_runs: The IDs of the runs that are no longer active.
+    :returns: The cluster without these locks, ``{node: run ID}`` of the locks, and a finding on each dead
+        run.
     """
     nodes = cluster.answered
     findings = []
@@ -31,9 +33,10 @@ def drop_dead_locks(
 
 
 def is_stranded(node: Node) -> bool:
-    """Return whether a node's own run holds it, and has lost the quorum that it needs. It counts as dead.
+    """Return whether a node without quorum is locked by a run that was started on that very node.
 
-    Local steps and rollbacks need no quorum; their IDs have a suffix.
+    Such a run needs quorum, so it counts as dead. Local steps and rollbacks need no quorum. Their run IDs
+    have a suffix, and so do not match here.
     """
     own_run = rf"\d{{8}}T\d{{6}}-{re.escape(node.called)}"
     return node.lost_quorum and bool(re.fullmatch(own_run, node.busy.get("txn") or ""))

@@ -1,8 +1,8 @@
-"""Whether a transfer hangs on its network, and whether an import still has a sender. Pure.
+"""Whether a transfer hangs on its network, and whether a disk import still has a sender. Pure.
 
-Only TCP knows: ``zfs send`` keeps logging while nothing moves. Silence alone proves nothing either, because a
-slow disk at one end silences the connection too. But then both ends still have it, and neither repeats a
-packet.
+Only the state of the TCP connection shows a hang, because ``zfs send`` keeps logging while no data moves. A
+silent connection is no proof either, because a slow disk at one end has the same effect. But with a slow
+disk, both ends still have the connection, and neither end retransmits a packet.
 """
 
 from __future__ import annotations
@@ -15,19 +15,23 @@ from pve_corosync.tools.process_list import ListedProcess
 from pve_corosync.tools.tasks import COPY_VOLUME, identify_worker
 from pve_corosync.tools.transfers import Transfer, identify_transfer
 
-#: seconds without a packet from the peer, and repeats without an answer, before a transfer counts as stalled.
+#: a transfer counts as stalled after so many seconds without a packet from the peer, and so many unanswered
+#: retransmissions.
 STALL_S = 10.0
 MIN_RETRIES = 3
-#: seconds by which two nodes may disagree on an age: ``ps`` rounds down, and clocks drift.
+#: seconds by which two nodes may disagree on the age of a process: ``ps`` rounds down, and clocks drift.
 AGE_MARGIN_S = 2.0
 
-#: ``unanswered``: packets do not get through. ``orphaned``: the other end is gone, so it can never go on.
+#: ``unanswered``: packets do not get through. ``orphaned``: the other end is gone, so the transfer can never
+#: continue.
 Cause = Literal["unanswered", "orphaned"]
 
 
 class _Stall(Transfer):
-    peer: str  #: the node at the other end, or ""; for a replication's receive the one that has the guest now
-    address: str  #: the one on which it waits
+    #: the node at the other end, or "". On the receiving side of a replication, it is the node that has the
+    #: guest now.
+    peer: str
+    address: str  #: the address of the other end, for which the transfer waits
     seconds: int
     cause: Cause
 
@@ -35,11 +39,14 @@ class _Stall(Transfer):
 class Stall(_Stall, total=False):
     """A transfer that hangs."""
 
-    can_stop: bool  #: of a migration: its source still has the guest, so stopping the task is safe
+    can_stop: bool  #: for a migration: the source node still has the guest, so stopping the task is safe
 
 
 def is_orphaned_import(stall: Stall) -> bool:
-    """Return whether an import can only fail, and then rolls back or destroys whatever has its name."""
+    """Return whether a hanging transfer is a disk import whose sender is gone.
+
+    Such an import can only fail. It then rolls back or destroys whatever volume has the name of its target.
+    """
     return stall["kind"] == "receive" and stall["cause"] == "orphaned"
 
 
@@ -48,7 +55,11 @@ def is_unanswered(connection: Connection) -> bool:
 
 
 def compare_ends(own: Sequence[Connection], of_peer: Sequence[Connection]) -> Cause | None:
-    """Return why a transfer's silent connections hang, given all of the peer's; None if they merely wait."""
+    """Return why a transfer's silent connections hang; None if they merely wait for data.
+
+    :param own: The transfer's silent TCP connections on this node.
+    :param of_peer: All TCP connections of the node at the other end.
+    """
     by_ports = {(other.peer_port, other.port): other for other in of_peer}
     ends = [by_ports.get((connection.port, connection.peer_port)) for connection in own]
     if not all(ends):
@@ -57,12 +68,14 @@ def compare_ends(own: Sequence[Connection], of_peer: Sequence[Connection]) -> Ca
 
 
 def has_sender(of_source: Sequence[ListedProcess], receive: Transfer, snapshot: str, age: float) -> bool:
-    """Return whether the source of an import still has the work that has started it.
+    """Return whether the replication, migration or copy that started an import still runs on its source.
 
-    Each attempt of a job has a snapshot of its own, which its ssh names. A migration's ssh can outlive its
-    task, so only the task counts.
+    Each attempt of a replication job has its own snapshot, whose name is in the command line of the attempt's
+    ssh. The ssh of a migration can outlive its task, so there only the task counts.
 
-    :param snapshot: the one that the import receives. :param age: of the import, in seconds.
+    :param of_source: The processes of the source node.
+    :param snapshot: The snapshot that the import receives.
+    :param age: The age of the import, in seconds.
     """
     if receive["job"]:
         return any(snapshot in process.command for process in of_source)
@@ -72,9 +85,12 @@ def has_sender(of_source: Sequence[ListedProcess], receive: Transfer, snapshot: 
 
 
 def list_migrations(of_source: Sequence[ListedProcess], guest: str, age: float) -> list[Transfer]:
-    """Return the migrations that may have started a process on their target. A younger one is a repeat.
+    """Return the migrations on a source node that are old enough to have started a process on the target.
 
-    :param guest: a VMID, or "" for any. :param age: of that process, in seconds.
+    A migration that is younger than the process is a later attempt.
+
+    :param guest: A VMID, or "" for any guest.
+    :param age: The age of the process on the target, in seconds.
     """
     older = _select_older(of_source, age)
     found = filter(None, (identify_transfer(process.pid, [process.command]) for process in older))

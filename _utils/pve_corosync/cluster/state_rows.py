@@ -12,16 +12,19 @@ from pve_corosync.cluster.node import Node
 
 
 def has_unhealthy_node(state: list[dict], skip: Collection[str] = ()) -> bool:
-    """Tell by :func:`list_node_states` whether a node does not answer, has no quorum, or no writable
-    /etc/pve."""
+    """Return whether any node that is not skipped is unreachable, lacks quorum or cannot write to /etc/pve.
+
+    :param state: The result of :func:`list_node_states`.
+    """
     rows = [row for row in state if row["node"] not in skip]
     return not all(row["answers"] and row["quorate"] and row["writable"] for row in rows)
 
 
 def list_node_states(cluster: Cluster, has_stalled: bool = False) -> list[dict]:
-    """Return one row a node that says what the cluster is in now; None is what could not be read.
+    """Return one row for each node, with its current state. A value that is not known is None.
 
-    :param has_stalled: writes were disturbed a moment ago, so only a timed one shows that they pass.
+    :param has_stalled: Whether writes were disturbed a moment ago. A node then counts as writable only if a
+        test write has succeeded there.
     """
     refusals = cluster.refusals
     disturbed = set[str]().union(*quality.list_disturbing_paths(cluster))
@@ -43,7 +46,8 @@ def list_node_states(cluster: Cluster, has_stalled: bool = False) -> list[dict]:
             "local": node.copies["local"].version,
             "cluster_file": node.copies["cluster_file"].version,
         }
-        # the token passes through every member, so the writes of all are in doubt with those of one
+        # Corosync's token passes through every member. So if the writes of one member are in doubt, those of
+        # the whole membership are.
         fellows = writes.list_fellows(cluster, node)
         if row["writable"] and node.write_hangs:
             row |= {"writable": False, "stalls": True}
@@ -54,7 +58,8 @@ def list_node_states(cluster: Cluster, has_stalled: bool = False) -> list[dict]:
                 any(other.write_hangs for other in fellows),
                 any(other.name in disturbed for other in fellows),
             )
-            is_cut = any(map(writes.list_unheard_members, fellows))  # quorum outlasts that by some seconds
+            # Corosync still reports quorum for some seconds after a member is cut off.
+            is_cut = any(map(writes.list_unheard_members, fellows))
             # On a bad network, the write that stalls the others can still succeed on its own node.
             has_reason = has_stalled or has_paused or is_cut or any(signs)
             is_in_doubt = has_reason if node.write_hangs is None else all(signs)
@@ -75,13 +80,20 @@ def build_link_matrix(cluster: Cluster) -> dict[str, dict[str, dict[int, str]] |
 def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
     """Return ``{node: {network: state}}`` of the nodes that answer and the pillar's networks.
 
-    The state is ``up`` or ``DOWN`` if links use the network, ``ready`` if they could, ``NO ADDRESS`` if the
-    node lacks its own there, ``?`` if it did not report its addresses, ``-`` if the pillar has none.
-    Without a link it is ``DOWN`` if it reaches no other node, ``NO PORT`` on a bridge without one, or
-    ``IN VRF``. With or without a link it is ``UNSTABLE`` if the node loses packets there, and ``?`` if only
-    hanging writes suggest that. An absent node has a row only if its peers see a network down toward it.
+    The states are:
 
-    :param cluster: seen from a layout.
+    - ``up``: links use the network, and work.
+    - ``DOWN``: the links on the network are down. Without a link: the node reaches no other node there.
+    - ``ready``: no link uses the network, but a link could.
+    - ``UNSTABLE``: the node loses packets there, with or without a link.
+    - ``NO ADDRESS``: the node lacks the address that the pillar gives it.
+    - ``NO PORT``, ``IN VRF``: the address is on a bridge without a port, or in a VRF.
+    - ``-``: the pillar gives the node no address on the network.
+    - ``?``: not known, as when the node did not report its addresses, or only hanging writes suggest a fault.
+
+    A node that is skipped or does not answer has a row only if its peers see a network down toward it.
+
+    :param cluster: The cluster, with any layout of the pillar as its ``layout``.
     """
     view = reach.view_networks(cluster)
     states: dict[str, dict[str, str]] = {name: {} for name in cluster.members}
@@ -96,7 +108,9 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
                 paths = [view.get_ends(network, pair) for pair in view.unstable[network]]
                 state = "?" if all(quality.is_only_suspected(cluster, ends) for ends in paths) else "UNSTABLE"
             elif excused and not any(name in pair for pair in view.cut.get(network, ())):
-                state = "up" if excused == {reach.NetworkState.UP} else "?"  # a pause has taken the link down
+                # The link is down only because Corosync has paused, or because knet is still counting its
+                # pongs.
+                state = "up" if excused == {reach.NetworkState.UP} else "?"
             elif numbers:
                 state = _judge_links(cluster, node, numbers)
             elif not address:
@@ -119,14 +133,24 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
 
 
 def _has_only_lost_echoes(cluster: Cluster, node: Node, addresses: dict[str, str]) -> bool:
-    """Return whether a node was left out of an exchange that found a network stable, as a skipped one is."""
+    """Return whether a node's lost ICMP echoes on a network are no sign of a fault.
+
+    That is so if the node was left out of the UDP test, as a skipped node is, and the test between other
+    nodes has found the network stable.
+    """
     if any(map(node.has_exchanged, addresses.values())):
         return False
     return any(quality.loses_only_echoes(cluster, other, addresses) for other in cluster.members.values())
 
 
 def _judge_links(cluster: Cluster, node: Node, numbers: set[int]) -> str:
-    """Return ``DOWN`` if links are down on a node, and not merely on a peer that no node reaches."""
+    """Return the state of a node's links on one network: ``up``, ``DOWN`` or ``?``.
+
+    Links that are down only toward a peer that no node reaches count as ``up``, unless they are down toward
+    all peers.
+
+    :param numbers: The numbers of the node's links on that network.
+    """
     peers = [peer for peer in node.links if cluster.may_run(peer)]
     if not peers:
         return "?" if len(node.nodelist) > 1 else "up"
@@ -141,7 +165,7 @@ def _judge_links(cluster: Cluster, node: Node, numbers: set[int]) -> str:
 def list_down_networks(cluster: Cluster) -> list[str]:
     """Return the networks that are down between nodes that answer, and in use or left by a failover.
 
-    :param cluster: seen from a layout.
+    :param cluster: The cluster, with any layout of the pillar as its ``layout``.
     """
     view = reach.view_networks(cluster)
     return sorted({*view.failed, *filter(view.is_down, view.left)})

@@ -14,25 +14,25 @@ from pve_corosync.texts import clean
 
 #: the code of a step whose test writes did not get through.
 WRITES_STALLED = "writes-stalled"
-#: the code of a step that was given up because its carrier failed.
+#: the code of a step that was given up, because the network on which Corosync was sending has failed.
 CARRIER_FAILED = "carrier-failed"
 
 
 class ObservedState(TypedDict, total=False):
     """The state of a node at the end of a step or a wait. A key is absent if it was not checked."""
 
-    version: int | None  #: of the running daemon
+    version: int | None  #: the ``config_version`` of the running daemon
     connected: dict[int, dict[str, bool]]  #: ``{link: {peer: connected}}``
     quorate: bool | None
     ring_id: str | None
     writable: bool | None
-    file_version: int | None  #: of the local file
+    file_version: int | None  #: the ``config_version`` of the local corosync.conf
 
 
 class _OptionalKeys(TypedDict, total=False):
-    code: str  #: the cause of ``error``, if it matters; ``corosync.step`` lists them
+    code: str  #: the cause of ``error`` as a code, if callers act on it; ``corosync.step`` lists the codes
     delivery_s: float  #: added by the caller: the elapsed time minus the work on the node
-    # only from a node that executed the step:
+    # The following keys exist only if the node has executed the step itself.
     txn: str
     started: float  #: in seconds since the epoch
     without_quorum_s: float
@@ -42,12 +42,12 @@ class _OptionalKeys(TypedDict, total=False):
 
 
 class StepOutcome(_OptionalKeys):
-    """The outcome of one step on one node, as the node reports it or as its facts prove it."""
+    """The outcome of one step on one node, either reported by the node or derived from its facts."""
 
     node: str
     number: int
     act: str
-    phase: str  #: of a restart, ``files`` or ``restart``; otherwise ""
+    phase: str  #: ``files`` or ``restart`` in a step that restarts Corosync; otherwise ""
     ok: bool
     error: str
     seen: ObservedState
@@ -74,7 +74,8 @@ class StillRunning(TypedDict):
 def make_outcome(node: str, number: int, act: str, phase: str, txn: str | None = None) -> StepOutcome:
     """Return a blank outcome, for the caller to fill.
 
-    :param txn: the run, if the node executes the step itself; None for an outcome that facts prove.
+    :param txn: The ID of the run, if the node executes the step itself. None for an outcome that is derived
+        from the node's facts.
     """
     outcome: StepOutcome = {
         "node": node,
@@ -100,7 +101,7 @@ def make_outcome(node: str, number: int, act: str, phase: str, txn: str | None =
 
 
 def decode_outcome(value: object) -> StepOutcome | None:
-    """Return a response or a journal's entry as an outcome with all required keys; None if it is not one."""
+    """Return a response or a journal entry as an outcome with all required keys; None if it is no outcome."""
     record = response_schemas.checked(value, response_schemas.OUTCOME)[0]
     if record is None:
         return None

@@ -1,8 +1,8 @@
 """Whether the nodes have the master's code and pillar. Pure.
 
-A minion keeps its pillar until it is refreshed, and goes by it in all that it does by itself: highstate,
-beacon, a change without a master. The master compiles the pillar of one node only, since that costs it up to
-a second each; so every node reports the digest of what it has.
+A minion keeps its pillar until the next refresh. It uses that copy for highstate, for the beacon and for a
+change without a master. The master compiles the pillar of only one node, because each takes up to a second.
+So every node reports a digest of its copy for comparison.
 """
 
 from __future__ import annotations
@@ -26,10 +26,11 @@ def check_code(
     skip: Collection[str] = (),
     is_admitted: bool = False,
 ) -> list[Finding]:
-    """Return the findings on code that differs from the master's.
+    """Return the findings on nodes whose copy of this project's code differs from the master's.
 
-    They keep a run from starting, but never from ending, and an outage cannot wait for a sync. Each release
-    works with the others (tests/compat).
+    Such a finding is an error that keeps a run from starting. It is only a warning in a run that has already
+    started, and in an outage, which cannot wait for a sync. Each release works with the others
+    (tests/compat).
 
     ``cluster.responses.decode_cluster`` explains the arguments.
     """
@@ -69,11 +70,13 @@ def _format_digest(code: dict) -> str:
 def check_pillar(
     minions: dict[str, str], nodes: dict[str, Node], pillar: object, skip: Collection[str] = ()
 ) -> list[Finding]:
-    """Return the finding on nodes that have another pillar; one that reports no digest is not compared.
+    """Return a finding on the nodes whose pillar differs from the master's.
 
-    A warning: a run goes by the master's pillar alone.
+    The finding is only a warning, because a run uses the master's pillar alone. A node that reports no digest
+    of its pillar is not compared.
 
-    :param pillar: the key `corosync` that the master works with. :param nodes: as for :func:`check_code`.
+    :param nodes: ``{name: node}`` of the nodes that have answered.
+    :param pillar: The value of the pillar key ``corosync`` that the master uses.
     """
     master_digest = compute_digest(pillar)
     digests = {name: node.pillar for name, node in nodes.items() if name not in skip}

@@ -1,7 +1,8 @@
-"""Which work on a node a move of the node names waits for. Pure.
+"""The tasks on a node for which a move of the node names waits. Pure.
 
 The move restarts pve-cluster, and ``/etc/pve`` is missing for some seconds. No task repeats a write that
-fails then (``cfs_write_file`` in PVE/Cluster.pm), so a planned move waits for all but the consoles:
+fails then (``cfs_write_file`` in PVE/Cluster.pm). So a planned move waits for all tasks except console
+sessions. A failed write has these effects:
 
 - A live migration leaves its VM paused and locked on both nodes (``phase3_cleanup`` in PVE/QemuMigrate.pm).
 - A backup or a snapshot leaves its guest locked (``exec_backup_task`` in PVE/VZDump.pm).
@@ -9,7 +10,7 @@ fails then (``cfs_write_file`` in PVE/Cluster.pm), so a planned move waits for a
 - The start of a node's guests dies, and the remaining ones stay off (``startall`` in PVE/API2/Nodes.pm).
 - The scripts of Proxmox VE's packages write there too, and restart the same services.
 
-Any other move names the tasks that it has not waited for.
+A move off a failed network waits only for ``startall``, and reports the tasks that it has not waited for.
 """
 
 from __future__ import annotations
@@ -27,30 +28,32 @@ from pve_corosync.findings import TASK_AT_RISK, Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.tools.tasks import MOVE_DISK, START_ALL, read_guest, read_node_and_type
 
-#: the kinds of work besides ``START_ALL``. A master of 0.11.0 accepts no others than that and the first.
+#: the kinds of awaited work besides ``START_ALL``. A master of 0.11.0 accepts only ``START_ALL`` and
+#: ``MIGRATION``.
 MIGRATION, OTHER_TASK, PACKAGES = "migration", "task", "packages"
-#: the code of the finding at the end of the wait; in ``force`` it skips the wait.
+#: the code of the finding on tasks that still run when the wait ends. Passing it in ``force`` skips the wait.
 TASKS_RUNNING = "tasks-running"
 #: seconds between two checks.
 POLL_S = 3.0
-#: seconds for which the fault of a failover counts, although no test shows it now: loss comes and goes.
+#: seconds after a failover for which the network that it left still counts as failed, even if no test shows a
+#: fault now. Packet loss comes and goes.
 FAULT_S = 600
 
 
 class AwaitedTask(TypedDict):
-    kind: str  #: one of :func:`choose_kinds`
+    kind: str  #: one of the kinds that :func:`choose_kinds` returns
     guest: str  #: the VMID, if the task names one
     task: str  #: the UPID; for :data:`PACKAGES` the program
 
 
-#: the work of the nodes that have any.
+#: ``{node: its running tasks}``, without the idle nodes.
 Work = Mapping[str, Sequence[AwaitedTask]]
 
 
 def choose_kinds(is_planned: bool, force: Collection[str]) -> list[str]:
-    """Return the kinds of work to wait for.
+    """Return the kinds of work for which a move of the node names waits.
 
-    :param is_planned: no network that the move leaves has failed.
+    :param is_planned: Whether the move is a planned change, so that no network which it leaves has failed.
     """
     if TASKS_RUNNING in force:
         return []
@@ -58,9 +61,11 @@ def choose_kinds(is_planned: bool, force: Collection[str]) -> list[str]:
 
 
 def leaves_failed_network(cluster: Cluster) -> bool:
-    """Return whether a move leaves a network that is down or unstable, or was at a recent failover.
+    """Return whether a move of the node names leaves a network that is down or unstable.
 
-    :param cluster: seen from the layout of the move.
+    A network also counts if its fault has caused a failover to this layout within :data:`FAULT_S`.
+
+    :param cluster: The cluster, with the target of the move as its ``layout``.
     """
     record = cluster.find_newest_note(cluster.layout.cluster_name)
     is_recent = record and record.layout == cluster.layout.name and time.time() - record.since < FAULT_S
@@ -75,13 +80,13 @@ def leaves_failed_network(cluster: Cluster) -> bool:
 
 
 def list_failed_targets(cluster: Cluster) -> list[str]:
-    """Return the networks that are down, among those to which the names and the data move."""
+    """Return the down networks among those to which node names, migration or replication would move."""
     targets = {cluster.layout.primary, *list_regained_networks(cluster)}
     return sorted(targets.intersection(view_networks(cluster).down))
 
 
 def describe_tasks(work: Work) -> list[str]:
-    """Describe each task once; both ends report a migration."""
+    """Return a description of each task. A migration appears once, although both of its nodes report it."""
     texts = []
     for node, tasks in sorted(work.items()):
         for task in tasks:
@@ -91,7 +96,7 @@ def describe_tasks(work: Work) -> list[str]:
 
 
 def report_overdue(work: Work, seconds: float, is_planned: bool) -> Finding:
-    """Return the finding on work that has outlasted the wait. Only a planned move stops for it."""
+    """Return the finding on tasks that still run when the wait ends; an error only for a planned move."""
     ids = [task["task"] for _node, tasks in sorted(work.items()) for task in tasks]
     return found(
         TASKS_RUNNING,

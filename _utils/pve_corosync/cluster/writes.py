@@ -1,25 +1,26 @@
-"""When a timed write to ``/etc/pve`` means something, and what it means. Pure."""
+"""When a test write to ``/etc/pve`` is worth making, and what a hanging write shows. Pure."""
 
 from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 
-#: a write hangs if it takes so many seconds. A sound one takes milliseconds, and each lost token 0.7 s.
+#: a write counts as hanging after so many seconds. A normal write takes milliseconds, and each lost Corosync
+#: token adds 0.7 s.
 HANGING_S = 4.0
 
 
 def can_time_write(node: Node) -> bool:
-    """Return whether a node may write, and has a sign of life from every other member.
+    """Return whether a test write on a node makes sense: it may write, and no member is cut off from it.
 
-    Quorum outlasts a cut by some seconds. A write would then hang for no new reason, and keep pmxcfs busy
-    for 5 s after the failover.
+    Corosync still reports quorum for some seconds after a network has failed. A test write would then hang
+    without showing anything new, and keep pmxcfs busy for 5 s after the failover.
     """
     return node.quorate and node.writable and not list_unheard_members(node)
 
 
 def list_unheard_members(node: Node) -> list[str]:
-    """Return the members to which every link is down, and has returned no test packet."""
+    """Return the members to which all links of a node are down, and which have answered no test packet."""
     heard = {*node.bursts, *filter(node.pings.get, node.pings)}
     return [
         peer
@@ -30,11 +31,15 @@ def list_unheard_members(node: Node) -> list[str]:
 
 
 def list_fellows(cluster: Cluster, node: Node) -> list[Node]:
-    """Return the nodes of a node's membership that answer, itself included."""
+    """Return the answering nodes that are in a node's Corosync membership, the node itself included."""
     return [other for other in cluster.answered.values() if other.nodeid in node.members]
 
 
 def is_membership_stalled(cluster: Cluster, node: Node) -> bool:
-    """Return whether the writes of all members hang. If only some do, a disk or a pmxcfs is stuck."""
+    """Return whether the test writes hang on all answering members of a node's membership.
+
+    Skipped nodes do not count, and at least two members must remain. If the writes hang only on some members,
+    the cause is a stuck disk or pmxcfs.
+    """
     fellows = [other for other in list_fellows(cluster, node) if other.name not in cluster.skip]
     return len(fellows) > 1 and all(other.write_hangs for other in fellows)
