@@ -75,7 +75,10 @@ def has_substitute(view: NetworkView, failed: Collection[str]) -> bool:
 
 def list_members(view: NetworkView, faults: dict[str, list[Pair]]) -> list[str]:
     """Return the absent members that occur in the pairs of ``faults``, which is ``{network: pairs}``."""
-    return sorted(set(view.topology.unseen_members) & set[str]().union(*itertools.chain(*faults.values())))
+    affected: set[str] = set()
+    for pairs in faults.values():
+        affected.update(*pairs)
+    return sorted(affected.intersection(view.topology.unseen_members))
 
 
 def check_network(view: NetworkView, network: str, node: str, absent: str) -> bool | None:

@@ -140,7 +140,8 @@ def predict_fates(config: Config, links: list[NetDevice], cards: dict[str, str])
     fates: dict[str, Fate] = {}
     for link in links:
         for address in link.addresses:
-            if fates.get(address.host, {"fate": LOST})["fate"] == LOST:  # two interfaces can share it
+            # Two interfaces can share an address. It is lost only if it is lost on both.
+            if address.host not in fates or fates[address.host]["fate"] == LOST:
                 fates[address.host] = next_boot.predict_fate(address, link)
     return fates
 
@@ -180,7 +181,9 @@ class _Boot:
         holders = [name for name, row in self.started.items() if address.host in row.addresses]
         if holders:
             losses = [self._find_loss(name, address, link) for name in holders]
-            return losses[0] if losses[0] and all(losses) else make_fate(BACK)
+            if losses[0] and all(losses):  # the address works on none of its interfaces
+                return losses[0]
+            return make_fate(BACK)
         name = self._find_next_name(link)
         if not self._is_set_elsewhere(address, link, self.started.get(name)):
             refusal = self.config.refusal

@@ -85,7 +85,8 @@ def predict_moves(
         targets = [service["origin"]]
     else:
         targets = [] if source in best else best
-    is_for_load = not {*targets} - {source} and _is_balanced(inventory, service)
+    must_move = any(name != source for name in targets)
+    is_for_load = not must_move and _is_balanced(inventory, service)
     return [
         _inspect_target(survey, cluster.node(source), cluster.node(name), vmid, is_for_load)
         for name in (best if is_for_load else targets)
@@ -136,8 +137,13 @@ def _list_lacking_subnets(source: Node, target: Node, storages: Collection[str])
         if name in storages:
             servers += row["servers"] or source.servers.get("ceph") or []
     addresses = [server.partition("/")[0] for server in servers]
-    subnets = {ip.network(own) for _, own in source.own.values() if any(ip.is_in(a, own) for a in addresses)}
-    return sorted(net for net in subnets if target.own and not any(ip.is_in(own, net) for own in target.own))
+    subnets = set()
+    for _interface, with_prefix in source.own.values():
+        if any(ip.is_in(address, with_prefix) for address in addresses):
+            subnets.add(ip.network(with_prefix))
+    if not target.own:  # the target's addresses are not known
+        return []
+    return sorted(net for net in subnets if not any(ip.is_in(address, net) for address in target.own))
 
 
 def format_request(service: ServiceRecord, state: str) -> str:

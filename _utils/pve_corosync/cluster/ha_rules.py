@@ -180,11 +180,10 @@ def _build_affinity(
     place = group or next(iter(node_rules), _NO_SECTION)
     nodes = _parse_priorities(place.options.get("nodes", ""))
     unknown = [text for section in (resource, group, *applying) if section for text in section.list_unknown()]
-    if (  # HA drops rules that conflict, so their effect is unknown
-        len(node_rules) > 1
-        or (partner_rules and len(set(nodes.values())) > 1)
-        or any(len(services & bundle) > 1 for services in separating)
-    ):
+    has_several_priorities = len(set(nodes.values())) > 1
+    is_together_and_apart = any(len(services & bundle) > 1 for services in separating)
+    # HA drops rules that conflict, so their effect is unknown.
+    if len(node_rules) > 1 or (partner_rules and has_several_priorities) or is_together_and_apart:
         unknown.append(format_message("ha-unknown/conflict", rules=[rule.name for rule in applying]))
     return Affinity(
         group=group.name if group else "",

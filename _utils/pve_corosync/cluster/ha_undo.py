@@ -48,12 +48,13 @@ def is_undo_fulfilled(node: Node, active_units: Collection[str]) -> bool:
     The units of other nodes are not checked, because those nodes keep their own records.
     """
     is_armed = node.quorate and "written" in node.ha and not node.disarmed
-    return all(
-        is_armed
-        if entry["function"] == ARM
-        else node.name not in entry["nodes"] or UNITS[entry["function"]] in active_units
-        for entry in node.undo["undo"]
-    )
+    for entry in node.undo["undo"]:
+        if entry["function"] == ARM:
+            if not is_armed:
+                return False
+        elif node.name in entry["nodes"] and UNITS[entry["function"]] not in active_units:
+            return False
+    return True
 
 
 def _measure_age(node: Node) -> float:

@@ -150,17 +150,18 @@ class _AddressCheck:
     def find_all(self) -> Iterator[WrongAddress]:
         for network, addresses in self.layout.networks.items():
             nodes = [node for node in map(self.observed.answered.get, addresses) if node and node.own]
-            suspects = [(node, self._list_substitutes(node, network)) for node in nodes]
-            suspects = [row for row in suspects if row[1] and self._is_described(row[0])]
-            lacking = [row for row in suspects if row[0].lacks(addresses[row[0].name])]
+            candidates = {node.name: self._list_substitutes(node, network) for node in nodes}
+            suspects = [node for node in nodes if candidates[node.name] and self._is_described(node)]
+            lacking = [node for node in suspects if node.lacks(addresses[node.name])]
             if len(addresses) == 2 and (lacking or len(nodes) < 2):
                 suspects = lacking
             # the two nodes' addresses do not match, but only one of them is wrong
             elif len(addresses) == len(suspects) == 2:
-                suspects = [min(reversed(suspects), key=lambda row: self._count_agreements(row[0]))]
-            for node, candidates in suspects:
+                suspects = [min(reversed(suspects), key=self._count_agreements)]
+            for node in suspects:
                 value = addresses[node.name]
-                yield WrongAddress(node.name, network, value, self._choose(node, value, candidates))
+                actual = self._choose(node, value, candidates[node.name])
+                yield WrongAddress(node.name, network, value, actual)
 
     @cached_property
     def in_use(self) -> list[Addresses]:

@@ -49,7 +49,9 @@ def predict_loss(cluster: Cluster, *nodes: Node) -> Loss | None:
         leaving_votes = sum(
             (peer.quorum.get("votes") or {}).get(nodeid, 1) for nodeid in leaving & peer.members
         )
-        rows.append(((peer.quorum.get("total") or 0) - leaving_votes, peer.quorum.get("quorum") or 1))
+        remaining_votes = (peer.quorum.get("total") or 0) - leaving_votes
+        needed_votes = peer.quorum.get("quorum") or 1
+        rows.append((remaining_votes, needed_votes))
     votes, needed = min(rows, key=lambda row: row[0] - row[1])
     return Loss(tuple(sorted(names.get(member, str(member)) for member in others)), votes, needed)
 

@@ -54,15 +54,15 @@ def list_node_states(cluster: Cluster, has_stalled: bool = False) -> list[dict]:
         elif node.write_refused:
             row["writable"] = False
         elif row["writable"]:
-            signs = (
-                any(other.write_hangs for other in fellows),
-                any(other.name in disturbed for other in fellows),
-            )
+            any_write_hangs = any(other.write_hangs for other in fellows)
+            has_unstable_path = any(other.name in disturbed for other in fellows)
             # Corosync still reports quorum for some seconds after a member is cut off.
             is_cut = any(map(writes.list_unheard_members, fellows))
-            # On a bad network, the write that stalls the others can still succeed on its own node.
-            has_reason = has_stalled or has_paused or is_cut or any(signs)
-            is_in_doubt = has_reason if node.write_hangs is None else all(signs)
+            if node.write_hangs is None:  # this node has made no test write
+                is_in_doubt = has_stalled or has_paused or is_cut or any_write_hangs or has_unstable_path
+            else:
+                # On a bad network, the write that stalls the others can still succeed on its own node.
+                is_in_doubt = any_write_hangs and has_unstable_path
             row["writable"] = None if is_in_doubt else True
         rows.append(row | ({"error": refusals[name].text} if name in refusals else {}))
     return rows

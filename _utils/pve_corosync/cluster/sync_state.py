@@ -41,7 +41,9 @@ def check_code(
     master_digest = _format_digest(code)
     formatted = {name: _format_digest(digests[name]) for name in differing}
     severity = "warning" if is_admitted or _has_outage(nodes) else None
-    if len(differing) == len(digests) > 1 and len(set(formatted.values())) == 1 and digests[differing[0]]:
+    do_all_differ = len(digests) > 1 and len(differing) == len(digests)
+    do_nodes_agree = len(set(formatted.values())) == 1
+    if do_all_differ and do_nodes_agree and digests[differing[0]]:  # the master is the odd one out
         ids = [minions[name] for name in differing]
         words = {"master": master_digest, "theirs": formatted[differing[0]], "minions": ids}
         variant = "master-package" if commands.IS_PACKAGE else "master"

@@ -75,7 +75,7 @@ def leaves_failed_network(cluster: Cluster) -> bool:
     if can_failback_wait(view):
         return False
     left = {*view.left}.difference(list_regained_networks(cluster))
-    faulty = view.cut.keys() | view.unstable.keys() - view.tolerated
+    faulty = view.cut.keys() | (view.unstable.keys() - view.tolerated)
     return any(name in left or view.usage[name].has_movable_users for name in faulty)
 
 

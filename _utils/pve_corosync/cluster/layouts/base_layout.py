@@ -175,7 +175,8 @@ def _describe_link(
     elif fast and fast.items() <= options.items():
         options = {key: value for key, value in options.items() if key not in fast}
         options |= {key: value for key, value in (same.options if same else {}).items() if key in fast}
-    if options is not (same and same.options):
+    has_pillar_options = same is not None and options is same.options
+    if not has_pillar_options:
         options = dict(sorted(options.items() - PRECISION.items()))
     return {
         "number": number,
@@ -193,13 +194,12 @@ def _read_primary(cluster: Cluster, defined: Layout) -> StoredNetwork:
     network.
     """
     nodes = [node for name, node in sorted(cluster.answered.items()) if name in defined.nodes and node.runs]
-    counts = collections.Counter(
-        network
-        for node in nodes
-        for network, addresses in sorted(defined.networks.items())
-        if addresses.keys() == defined.nodes.keys()
-        and addresses[node.name] in (node.published.get(node.name), *node.resolved(node.name)[:1])
-    )
+    counts = collections.Counter[str]()  # how many nodes have their name on each network
+    for node in nodes:
+        name_addresses = (node.published.get(node.name), *node.resolved(node.name)[:1])
+        for network, addresses in sorted(defined.networks.items()):
+            if addresses.keys() == defined.nodes.keys() and addresses[node.name] in name_addresses:
+                counts[network] += 1
     if nodes and not counts:
         hosts = {name: rows[0] for name in defined.nodes if (rows := nodes[0].resolved(name))}
         if len(hosts) >= len(nodes[0].nodelist) and all(hosts.get(node.name) in node.own for node in nodes):

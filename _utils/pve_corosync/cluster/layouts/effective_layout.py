@@ -129,7 +129,10 @@ def _find_address(cluster: Cluster, name: str, network: dict[str, str]) -> str:
         if others and all(canonical(configured) == network[other] for other, configured in others.items()):
             return canonical(address)
     families = {family(address) for address in network.values()}
-    return next((canonical(a) for _, a in sorted(by_link.items()) if {family(canonical(a))} == families), "")
+    for _number, address in sorted(by_link.items()):
+        if {family(canonical(address))} == families:
+            return canonical(address)
+    return ""
 
 
 # ---- links -------------------------------------------------------------------------------------------------

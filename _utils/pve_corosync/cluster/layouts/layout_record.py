@@ -230,5 +230,8 @@ def _locate(recorded: Mapping[str, list[str]], networks: Networks) -> list[str]:
     names: set[str] = set()
     for name, addresses in recorded.items():
         same = [other for other, rows in networks.items() if not set(addresses).isdisjoint(rows.values())]
-        names.update([name] if name in same else same or networks.keys() & {name})
+        if same and name not in same:  # the network was renamed
+            names.update(same)
+        elif name in networks:
+            names.add(name)
     return sorted(names)

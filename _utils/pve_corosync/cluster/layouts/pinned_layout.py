@@ -145,7 +145,8 @@ def _count_relapses(before: LayoutRecord, is_home: bool, by: str, has_fault: boo
 
     :param is_home: Whether the run has reached the pillar's layout.
     """
-    if is_home == (before.layout == before.wanted):
+    was_home = before.layout == before.wanted
+    if is_home == was_home:  # neither a failback, nor a failover from the pillar's layout
         return before.relapses
     if is_home:
         return (before.relapses or 0) if by in (WATCH, HIGHSTATE) else None

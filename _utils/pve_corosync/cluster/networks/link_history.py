@@ -63,7 +63,9 @@ class LinkHistory:
             for number in links:
                 *readings, last = samples.trace_link(recent, peer, number)
                 # The answer to the last ping may still be on its way, so that ping does not count as lost.
-                readings.append(last._replace(unanswered=min(r.unanswered for r in (*readings[-1:], last))))
+                if readings:
+                    last = last._replace(unanswered=min(readings[-1].unanswered, last.unanswered))
+                readings.append(last)
                 losses = [row.at for row, lost in zip(readings[1:], samples.list_losses(readings)) if lost]
                 if began := self._find_start([*resent, *losses]):
                     note["disturbed"].setdefault(peer, {})[number] = began

@@ -81,7 +81,9 @@ class Quality:
         """0 for a stable path, up to 1 for one on which every write hangs."""
         if self.loss >= UNSTABLE_LOSS and not self.limit:
             return self.loss
-        return 1.0 if self.limit or self.stalls else FLAPPING_LOSS if self.flaps else 0.0
+        if self.limit or self.stalls:
+            return 1.0
+        return FLAPPING_LOSS if self.flaps else 0.0
 
     def is_worth_leaving_for(self, other: Quality) -> bool:
         """Return whether another path is clearly better than this path.
@@ -184,8 +186,13 @@ def blame_down_link(cluster: Cluster, ends: Mapping[str, str]) -> Culprit:
     :param ends: ``{node: address}`` of the two nodes.
     """
     measured = rate_bursts(list_bursts(cluster, ends))
-    is_lossy = measured.is_unstable if measured else _is_cut(cluster, ends) or None
-    return find_culprit(Evidence(is_lossy, has_link_failed=True, has_paused=_has_paused(cluster, ends)))
+    loses_packets = None  # unknown
+    if measured:
+        loses_packets = measured.is_unstable
+    elif _is_cut(cluster, ends):
+        loses_packets = True
+    has_paused = _has_paused(cluster, ends)
+    return find_culprit(Evidence(loses_packets, has_link_failed=True, has_paused=has_paused))
 
 
 def _is_cut(cluster: Cluster, ends: Mapping[str, str]) -> bool:
@@ -232,9 +239,14 @@ def _blame_hanging_writes(cluster: Cluster, node: Node, peer: str, number: int) 
     """
     ends = {name: node.running[number].get(name, "") for name in (node.name, peer)}
     is_lossy = are_pings_lost(list_ping_counts(cluster, ends))
-    is_cleared = list_bursts(cluster, ends) and not is_slow(cluster, ends)
+    has_passed_tests = list_bursts(cluster, ends) and not is_slow(cluster, ends)
+    loses_packets = None  # unknown
+    if is_lossy:
+        loses_packets = True
+    elif has_passed_tests:
+        loses_packets = False
     evidence = Evidence(
-        loses_packets=is_lossy if is_lossy or is_cleared else None,
+        loses_packets=loses_packets,
         is_resending=any(other.is_resending for other in writes.list_fellows(cluster, node)),
         has_paused=bool(pauses.list_just_paused(cluster)),
         do_all_writes_hang=True,
@@ -259,8 +271,10 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
     no membership forms. The second is a path in use that ``blame.py`` blames while the writes of all members
     hang.
     """
+    if not has_losses(cluster):
+        return []
     measured, stalled = [], []
-    for node in cluster.answered.values() if has_losses(cluster) else ():
+    for node in cluster.answered.values():
         is_stalled = writes.is_membership_stalled(cluster, node)
         for peer, links in node.links.items():
             ends = _list_unblocked_links(cluster, node, peer)
@@ -463,10 +477,13 @@ def _find_limit(bursts: list[Burst]) -> int | None:
     limit = max(limits)
     tried = min(row.get("mtu", SIZES[0]) for row in bursts if row["limit"] == limit)
     mtu = min(row.get("mtu", SIZES[0]) for row in bursts)
-    missing = MTU_ROUNDS * len(limits) * (1 + sum(limit < size < tried for size in SIZES))
-    if (sum(row["lost"] for row in bursts) / sum(row["sent"] for row in bursts)) ** missing > CHANCE:
+    lost_sizes = 1 + sum(limit < size < tried for size in SIZES)
+    lost_large_packets = MTU_ROUNDS * len(limits) * lost_sizes
+    lost_share = sum(row["lost"] for row in bursts) / sum(row["sent"] for row in bursts)
+    if lost_share**lost_large_packets > CHANCE:  # random loss may explain the limit
         return None
-    return limit if limit < min(_get_lost_size(limit), tried) <= mtu else None
+    smallest_lost_size = min(_get_lost_size(limit), tried)
+    return limit if limit < smallest_lost_size <= mtu else None
 
 
 def _get_lost_size(limit: int) -> int:

@@ -202,7 +202,7 @@ class NetworkView:
     def harmful(self) -> dict[str, list[Pair]]:
         """The part of :attr:`unstable` from which Corosync, names, data traffic or storage suffer."""
         used = {name for name, row in self.usage.items() if row.has_movable_users or row.ceph or row.storages}
-        harmful = used - self.tolerated | self.disturbing.keys()
+        harmful = (used - self.tolerated) | self.disturbing.keys()
         if self.slow:
             used.update(row["network"] for row in traffic.find_traffic_links(self.cluster))
             harmful |= used & self.slow.keys()
@@ -240,7 +240,9 @@ class NetworkView:
         if self.pairs[network][pair] in (NetworkState.UP, NetworkState.UNSTABLE):
             return True
         ends = self.get_ends(network, pair)
-        for name, peer in itertools.permutations(pair) if pair in self.linked[network] else ():
+        if pair not in self.linked[network]:
+            return False
+        for name, peer in itertools.permutations(pair):
             node = self.cluster.node(name)
             numbers = [number for number, row in node.running.items() if row.get(peer) == ends[peer]]
             if node.pings.get(ends[peer]) or any(node.seen(peer, number) for number in numbers):
@@ -445,11 +447,9 @@ class NetworkView:
         if usage.ceph and not needs_ssh:
             others = (_get_ends(usage, other) for other in self._list_pairs(usage))
             needs_ssh = any(paths.check_path(self.cluster, row) for row in others)
-        return (
-            NetworkState.DOWN
-            if needs_ssh and paths.is_unanswered(self.cluster, ends)
-            else NetworkState.UNKNOWN
-        )
+        if needs_ssh and paths.is_unanswered(self.cluster, ends):
+            return NetworkState.DOWN
+        return NetworkState.UNKNOWN
 
 
 def _get_ends(usage: Usage, pair: Pair) -> dict[str, str]:
@@ -476,8 +476,10 @@ def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = Non
     unwatched = [name for name, pairs in view.pairs.items() if pairs.keys() - view.linked[name].keys()]
     # only pings from the other nodes show which networks reach these
     absent = view.topology.list_absent_members()
-    silent = view.topology.dead(absent).items()
-    doubtful = [name for name, pairs in silent if any(node in pair for node in absent for pair in pairs)]
+    doubtful = []
+    for name, down_pairs in view.topology.dead(absent).items():
+        if any(one in absent or two in absent for one, two in down_pairs):
+            doubtful.append(name)
     doubtful += [name for name, usage in view.usage.items() if absent and not usage.links]
     unwatched += [name for name in view.usage if name in doubtful and name not in unwatched]
     if networks is None:
@@ -490,15 +492,13 @@ def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = Non
         is_relevant = any(view.usage[name].is_used or name in needed for name in unwatched)
         unwatched += [name for name in view.unheard if name not in unwatched]
         networks = unwatched if is_relevant or not is_well else ()
-    return [
-        {
-            node: address
-            for node, address in view.usage[name].addresses.items()
-            if node in (*cluster.members, *absent)
-        }
-        for name in unwatched
-        if name in networks
-    ]
+    nodes = {*cluster.members, *absent}
+    targets = []
+    for name in unwatched:
+        if name in networks:
+            addresses = view.usage[name].addresses
+            targets.append({node: address for node, address in addresses.items() if node in nodes})
+    return targets
 
 
 def record_pings(cluster: Cluster, answers: Mapping[str, Any]) -> Cluster:

@@ -168,7 +168,8 @@ def _stays_down(readings: Sequence[LinkReading], token_s: float) -> bool:
         return False
     answers = {row.sent - row.unanswered for row in down if row.at >= now - limit_s}
     unanswered = [row.unanswered for row in down if row.at >= now - LATEST_S]
-    return len(answers) == 1 or unanswered[-1] - min(unanswered) > 1
+    got_no_answer = len(answers) == 1
+    return got_no_answer or unanswered[-1] - min(unanswered) > 1
 
 
 def _are_echoes_lost(node: Node, addresses: Mapping[str, str]) -> bool | None:
@@ -182,6 +183,9 @@ def _are_echoes_lost(node: Node, addresses: Mapping[str, str]) -> bool | None:
     paths = [own | {peer: address} for peer, address in addresses.items() if peer != node.name]
     rated = [(ends, quality.rate_bursts(quality.list_bursts(cluster, ends))) for ends in paths]
     bad = [row for ends, row in rated if row and quality.is_disturbing(cluster, node, ends)]
-    if bad:
-        return any(not row.is_slight for row in bad) or None
-    return False if any(row for _ends, row in rated) else None
+    if any(not row.is_slight for row in bad):
+        return True
+    if bad:  # the loss is too slight for one burst to prove it
+        return None
+    is_measured = any(row for _ends, row in rated)
+    return False if is_measured else None

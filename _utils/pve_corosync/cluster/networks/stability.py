@@ -72,6 +72,8 @@ def compute_wait(required_s: float, relapses: int, stable_s: float = 0) -> float
 def _is_interrupted(before: list[int], after: list[int]) -> bool:
     """Return whether a link has lost many pings, or a restart of Corosync has reset its counters."""
     sent, lost = (new - old for old, new in zip(before, after))
+    if sent < 0:  # the counters were reset
+        return True
     if not FEW_PINGS <= lost <= sent:
-        return sent < 0
+        return False
     return Quality(estimate_loss([{"sent": sent, "lost": lost, "limit": None}])).is_unstable
