@@ -119,8 +119,8 @@ class LayoutRecord:
     #: "" unless a failover from a node's console has moved the node names; then "chosen". Only release 0.6.0
     #: writes "named", and that release may then fail back without being asked.
     console: ConsoleChoice | None = None
-    #: the failover was given a reason while the pillar had ``failback: auto``, which announces work on a
-    #: network.
+    #: the operator has announced work on a network, by giving the failover a reason while the pillar had
+    #: ``failback: auto``.
     announced: bool | None = None
     #: the run has changed the links, and has not finished its later phases. True only with
     #: ``failback: auto``.

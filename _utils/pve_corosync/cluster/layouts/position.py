@@ -66,8 +66,8 @@ class Position:
 class LayoutEvidence(NamedTuple):
     """The evidence that a layout is active, given that its links run. The strongest evidence comes first."""
 
-    #: the record names the layout, and has the running ``config_version`` or is from a run that changed no
-    #: link
+    #: the record names the layout, and its run did not stop halfway. The record also has the running
+    #: ``config_version``, or has ``keeps_links`` set.
     is_just_recorded: bool
     #: exactly the layout's links run, or the record names the layout, which may then have kept or added links
     is_exact: bool
@@ -107,8 +107,9 @@ def is_active(cluster: Cluster, layout: Layout) -> bool:
     evidence = _weigh(cluster, layout, record) if is_described else None
     if not evidence:
         return False
-    # For a failover layout, ``_weigh`` has already returned None if Corosync prefers a link on a network that
-    # the layout leaves. The pillar's layout leaves no network, so it needs further evidence.
+    # A failover layout needs neither of these two signs. Without them, ``_weigh`` has checked that Corosync
+    # prefers no link on a network that the layout leaves. That check proves nothing for the pillar's layout,
+    # which leaves no network.
     return evidence.is_just_recorded or evidence.is_preferred or layout.name != layout.home
 
 
@@ -137,7 +138,7 @@ def _weigh(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> Lay
     if evidence.is_just_recorded:
         return evidence
     if is_latest:
-        # While a node is missing, a failover keeps the links if it can, and may move only the node names or
+        # While a node is missing, a failover can leave the links as they are, and just move the node names or
         # migration. So matching links do not show that the layout which the failover left is active.
         may_run = evidence.is_preferred and not _has_left(record, layout)
     else:
