@@ -339,9 +339,9 @@ def _is_measurable(cluster: Cluster, node: Node, peer: str, number: int) -> bool
 
 
 def loses_only_echoes(cluster: Cluster, node: Node, addresses: Mapping[str, str]) -> bool:
-    """Return whether a node has tested a network with UDP packets, and found no unstable path.
+    """Return whether a node has tried a UDP exchange on a network, and that has shown no unstable path.
 
-    Any lost ICMP echoes on that network are then no sign of a fault.
+    Lost ICMP echoes on that network then do not count by themselves, even if the exchange was filtered.
 
     :param addresses: ``{node: address}`` of the network.
     """

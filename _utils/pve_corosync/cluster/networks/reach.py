@@ -474,7 +474,7 @@ def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = Non
     """
     view = view_networks(cluster)
     unwatched = [name for name, pairs in view.pairs.items() if pairs.keys() - view.linked[name].keys()]
-    # only pings from the other nodes show which networks reach these
+    # Only pings from the other nodes show which networks reach an absent member.
     absent = view.topology.list_absent_members()
     doubtful = []
     for name, down_pairs in view.topology.dead(absent).items():

@@ -21,8 +21,8 @@ from pve_corosync.cluster.node import Node, PingCount
 
 #: seconds for which writes must hang, or a link must be down, before a network is judged.
 FAILED_AFTER_S = 5.0
-#: for so many seconds after its start, a daemon's lost pings and down links do not count. A new daemon has
-#: these on any network (measured: for 1 to 2 s).
+#: for so many seconds after a daemon's start, the beacon and the watch do not trust its lost pings and down
+#: links. A new daemon has these on any network (measured: for 1 to 2 s).
 FRESH_S = 15
 #: only the pings that were lost within so many seconds count.
 PINGS_S = 30.0

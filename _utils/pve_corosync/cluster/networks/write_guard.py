@@ -1,8 +1,9 @@
 """The decisions of the write guard, which a node runs while a change moves Corosync to another network. Pure.
 
-If the new network, the *guarded* network, loses packets, Corosync keeps sending on it and writes hang. The
-guard then blocks that network, so that Corosync switches to another link, and starts a rollback if the run
-does not. With only one link left there is nothing to switch to, and the guard ends.
+If the new network, the *guarded* network, loses packets, Corosync keeps sending on it and writes hang. If
+another link can take over, the guard then blocks that network, so that Corosync switches. The guard also
+starts a rollback if the run does not. Once no other network has a link, there is nothing to switch to, and
+the guard ends.
 
 A failed write alone does not prove a fault of the network, so ``samples.py`` and ``blame.py`` decide whether
 the guarded network is at fault. ``node/write_guard.py`` is the service that makes the test writes and acts on
@@ -102,8 +103,8 @@ class GuardRule:
     def _can_take_over(self, spare: set[str]) -> bool:
         """Return whether the other links reach every connected peer, and a majority of the known nodes.
 
-        The majority is needed because of the block: once the guarded network is blocked, a peer that the
-        other links have lost looks like a node that is off.
+        Once the guarded network is blocked, a peer that the other links lose is no longer connected at all,
+        and looks like a node that is off. Only the count against ``known_peers`` then shows such a loss.
 
         :param spare: The peers that are connected over the links on other networks.
         """
