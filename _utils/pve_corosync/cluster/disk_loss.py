@@ -47,7 +47,7 @@ class DiskLoss:
     copies: dict[str, Copies]  #: the guest's disks on each node that has any, the guest's node included
     unreadable: list[str]  #: the storages of the guest's node that may still hold missing disks
     #: ``{node: storages that it cannot read}`` of the other nodes that may have an unreported copy. The list
-    #: is empty if the node has answered with an error, or has too old a release.
+    #: is empty if the node has not answered, has answered with an error, or has too old a release.
     unasked: dict[str, list[str]]
     holder: str | None  #: the node from whose copies the guest would be recovered; None if there is none
     pools: dict[str, Pool]

@@ -9,8 +9,8 @@ from pve_corosync.cluster.node import Node
 def group_minions(nodes: dict[str, Node]) -> list[list[str]]:
     """Return the minion ids of each cluster.
 
-    A machine can be assigned to a cluster that misses a member of its name. If two machines have the same
-    node name, that is not done: both an address and the Corosync key must then match.
+    Two machines belong together if both a link address and the Corosync key match. One of the two is enough
+    for a machine that has the name of a disconnected member, unless any two machines have the same node name.
 
     :param nodes: ``{minion id: node}``.
     """

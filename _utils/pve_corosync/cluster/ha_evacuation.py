@@ -1,7 +1,7 @@
 """Track whether HA makes progress in moving the guests off a node in maintenance mode. Pure.
 
-HA never reports that it gives up (pve-ha-manager Manager.pm). It repeats a failed migration at once, under a
-new uid. If the rules allow no other node, it silently leaves the guest where it is.
+HA never gives up, so it reports no failure (pve-ha-manager Manager.pm). It repeats a failed migration at
+once, under a new uid. If the rules allow no other node, it silently leaves the guest where it is.
 """
 
 from __future__ import annotations

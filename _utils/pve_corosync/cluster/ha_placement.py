@@ -64,8 +64,9 @@ class HaMove:
 def predict_moves(
     survey: GuestSurvey, cluster: Cluster, vmid: str, source: str, online: Collection[str]
 ) -> list[HaMove]:
-    """Return the moves that HA may choose for a guest that runs on ``source``; none if the guest stays.
+    """Return the moves that HA may choose for a guest on ``source``; none if the guest stays there.
 
+    :param source: The node on which the guest runs, or is about to be started.
     :param online: The nodes with quorum, without those in maintenance mode.
     """
     inventory = survey.inventory
@@ -153,9 +154,10 @@ def format_request(service: ServiceRecord, state: str) -> str:
 def format_hold(inventory: Inventory, service: ServiceRecord, source: str) -> tuple[str, str]:
     """Return the command that keeps HA from moving a running guest, and the command that undoes this.
 
-    Turning failback off is preferred, because the guest keeps HA's protection. But that does not stop the
-    load balancer, or a move off a node that the guest's rules forbid. In Proxmox VE 8, only a group has the
-    option. In these cases, and if a rule is not understood, the service is set to ``ignored``.
+    Turning failback off is preferred, because the guest keeps HA's protection. But that stops neither the
+    load balancer nor a move off a node that the guest's rules forbid, so there the service is set to
+    ``ignored`` instead. The same is done if a rule is not understood, or if the service has no group and no
+    rule: in Proxmox VE 8, only a group has the failback option.
     """
     has_option = service["priorities"] or service.get("rule") or service.get("partner_rules")
     is_forbidden = _is_outside(service, source) or _is_separated(service, source)

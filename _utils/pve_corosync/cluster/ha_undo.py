@@ -43,9 +43,10 @@ def may_be_fulfilled(node: Node) -> bool:
 
 
 def is_undo_fulfilled(node: Node, active_units: Collection[str]) -> bool:
-    """Return whether all that a node's undo record asks for is done: HA is armed, and its units run.
+    """Return whether all that a node's undo record asks for is done.
 
-    The units of other nodes are not checked, because those nodes keep their own records.
+    The record can ask to arm HA, and to start HA's systemd units on some nodes. The units of other nodes are
+    not checked, because those nodes keep their own records.
     """
     is_armed = node.quorate and "written" in node.ha and not node.disarmed
     for entry in node.undo["undo"]:

@@ -75,8 +75,8 @@ def find_mismatches(cluster: Cluster) -> list[Mismatch]:
 def describes_members(layout: Layout, observed: Cluster) -> bool:
     """Return whether a layout of the pillar describes the observed cluster and its members.
 
-    No node may contradict the cluster's name or its own identity. If Corosync runs anywhere, the layout must
-    also have all nodes of the nodelist of at least one daemon.
+    Each node that answers must match the pillar's cluster name, and be the node that the pillar takes it for.
+    If Corosync runs anywhere, the layout must also have all nodes of the nodelist of at least one daemon.
     """
     nodes = observed.answered.values()
     unlisted = [len(node.nodelist.keys() - layout.nodes.keys()) for node in nodes if node.runs]

@@ -2,7 +2,7 @@
 
 The move restarts pve-cluster, and ``/etc/pve`` is missing for some seconds. No task repeats a write that
 fails then (``cfs_write_file`` in PVE/Cluster.pm). So a planned move waits for all tasks except console
-sessions. A failed write has these effects:
+sessions. These tasks are at risk:
 
 - A live migration leaves its VM paused and locked on both nodes (``phase3_cleanup`` in PVE/QemuMigrate.pm).
 - A backup or a snapshot leaves its guest locked (``exec_backup_task`` in PVE/VZDump.pm).
@@ -35,7 +35,7 @@ MIGRATION, OTHER_TASK, PACKAGES = "migration", "task", "packages"
 TASKS_RUNNING = "tasks-running"
 #: seconds between two checks.
 POLL_S = 3.0
-#: seconds after a failover for which the network that it left still counts as failed, even if no test shows a
+#: seconds after a failover for which the fault in its layout record still counts, even if no test shows a
 #: fault now. Packet loss comes and goes.
 FAULT_S = 600
 
@@ -63,7 +63,8 @@ def choose_kinds(is_planned: bool, force: Collection[str]) -> list[str]:
 def leaves_failed_network(cluster: Cluster) -> bool:
     """Return whether a move of the node names leaves a network that is down or unstable.
 
-    A network also counts if its fault has caused a failover to this layout within :data:`FAULT_S`.
+    The result is also True if a fault has caused a failover to this layout within :data:`FAULT_S`. Only the
+    record of a derived layout has that cause.
 
     :param cluster: The cluster, with the target of the move as its ``layout``.
     """
