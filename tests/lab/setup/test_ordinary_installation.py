@@ -16,6 +16,7 @@ from lab import package, shell
 from lab.cluster import MASTER, Lab, wait_for
 from lab.network import VRACK, address
 from lab.patience import patient
+from tests.lab.support.firewall import turn_firewall_on, wait_for_firewall
 from tests.lab.support.highstates import all_unmet, changes, highstate
 from tests.lab.support.phases import flat, heal, members, run
 
@@ -79,22 +80,10 @@ def type_command(lab, line):
     return flat(done.stdout)
 
 
-def wait_for_firewall(lab):
-    def is_loaded():
-        states = {lab.exec(node, ["pve-firewall", "status"]).stdout for node in lab.nodes}
-        return states == {"Status: enabled/running\n"}
-
-    wait_for(is_loaded, 60, every=2, what="pve-firewall to load its rules")
-
-
 def adopt(lab):
     """Follow docs/install.md on a cluster whose firewall has been on for long."""
     lab.write("pve1", "/etc/hosts", lab.read("pve1", "/etc/hosts") + "2001:db8::2 pve1.lab.internal pve1\n")
-    lab.write("pve1", CLUSTER_FW, "[OPTIONS]\nenable: 1\n")
-    wait_for_firewall(lab)
-    for node in lab.nodes:
-        lab.exec(node, ["lab-reset", "minion"], check=True)
-    lab.wait_minions()
+    turn_firewall_on(lab)
     lab.exec(MASTER, ["mkdir", "-p", "/srv/pillar"], check=True)
     pillar = lab.salt_run("corosync.pillar", "pve*", check=True).stdout
     print(pillar)

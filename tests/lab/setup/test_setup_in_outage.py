@@ -1,4 +1,7 @@
-"""The network has failed before anything is installed. Every command that setup prints must work."""
+"""The network has failed before anything is installed. Every command that setup prints must work.
+
+With only ``enable: 1``, Proxmox VE's firewall drops pings and SSH on the public network, but passes a link.
+"""
 
 import re
 
@@ -6,6 +9,7 @@ import pytest
 
 from lab.cluster import MASTER, wait_for
 from tests.lab.support import installed
+from tests.lab.support.firewall import turn_firewall_on
 from tests.lab.support.phases import heal, run
 
 pytestmark = [pytest.mark.timeout(3000), pytest.mark.nightly]
@@ -20,6 +24,7 @@ def read_files(lab):
 @pytest.mark.parametrize("expects_one_vote", [False, True], ids=["untouched", "pvecm-expected-1"])
 def test_the_first_command_of_setup_restores_quorum_after_a_card_has_failed(boot, expects_one_vote):
     lab = boot("root")
+    turn_firewall_on(lab)
     lab.lose_card("pve2", "vrack")
     wait_for(lambda: not any(map(lab.quorate, lab.nodes)), 60, what="the loss of quorum")
     if expects_one_vote:
