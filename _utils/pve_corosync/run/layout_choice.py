@@ -80,14 +80,9 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
     if is_working and not down:
         return LayoutChoice(layout, format_message("choice/stays", layout=layout))
 
-    if is_working:
-        key = "choice/begun"
-    elif usual == FAILOVER and usual in request.config.layouts:
-        key = "choice"
-    else:
-        key = "choice/only"
+    key = "choice/begun" if is_working else "choice/only"
     why = _describe_fault(diagnosis, down)
-    return LayoutChoice(layout, format_message(key, layout=layout, usual=usual, why=why))
+    return LayoutChoice(layout, format_message(key, layout=layout, why=why))
 
 
 def _refuse_if_nothing_helps(diagnosis: Diagnosis, down: list[str]) -> None:

@@ -86,6 +86,19 @@ def test_setup_and_status_name_the_failover_in_the_outage(count, has_firewall, i
         assert find_names(world) == {"public"}
 
 
+def test_a_failover_does_not_deny_that_degraded_would_work():
+    """Until the first highstate, ``degraded`` is passed over because it would apply an edit of the pillar."""
+    with open_newcomer(3, has_firewall=True) as newcomer:
+        world = newcomer.premises.world
+        cut_off(world, "pve2")
+        newcomer.install()
+
+        (report,) = world.type(FAILOVER)
+
+        assert report["retcode"] == 0 and report["layout"] != "degraded"
+        assert "degraded" not in report["choice"]
+
+
 @PILLARS
 def test_a_bare_failover_passes_proxmoxs_firewall(rent, pillar):
     world = rent("Proxmox's firewall", pillar)
