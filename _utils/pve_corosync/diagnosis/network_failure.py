@@ -114,6 +114,10 @@ def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:
         text = format_message(
             "dead-link/until-then", sentence=_describe_repair(diagnosis, diagnosis.failed_networks)
         )
+    if failover.layout in diagnosis.active_layouts:
+        # Only the links have moved. A firewall that passes them may drop SSH, which status does not test.
+        primary = diagnosis.layouts[failover.layout].primary
+        notes.append(format_message("dead-link/needs-ssh", network=primary, down=busy))
     return Conclusion(KIND, text, diagnosis.layout_command(failover.layout, skip=failover.skip), notes)
 
 

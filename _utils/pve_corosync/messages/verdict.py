@@ -178,6 +178,7 @@ dead-link/move | {cluster} has quorum{place}, but {cause}, which stops {users:an
 dead-link/port | {cluster} has quorum{place}, but {cause}{risk}. Open the port, or fail over:
 dead-link/console | {cluster} has quorum{place}, but {cause}, which stops {users:and}. Fail over from the console of {node}:
 dead-link/ask | {cluster} has quorum{place}, but {cause}, which stops {users:and}. Repair {networks:and}, or check from the console of {node}:
+dead-link/needs-ssh | If the failover gets no answer from SSH on {network}, admit SSH between the nodes in the firewall there, perhaps your hoster's. Or repair {down:and}, and then fail back.
 dead-link/repair | Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
 besides | Besides, {what}.
 arbiter | {cluster} has quorum ({votes}), but the arbiter{host} gives no vote. Check it:

@@ -7,6 +7,7 @@ import contextlib
 
 import pytest
 from pve_corosync.diagnosis import failover_choice
+from pve_corosync.messages import format_message
 
 pytest.importorskip("salt")
 
@@ -125,6 +126,32 @@ def test_the_watch_restores_quorum_behind_the_hosters_firewall_and_leaves_the_na
     runs = world.watch_runs
     let_watch(world, minutes=5)
     assert world.watch_runs == runs
+
+
+@pytest.mark.parametrize("remedy", ["admit SSH", pytest.param("repair", marks=pytest.mark.nightly)])
+def test_refusal_and_status_say_what_helps_behind_the_hosters_firewall(rent, remedy):
+    world = rent("the hoster's firewall")
+    cut_off(world, "pve2")
+    note = format_message("dead-link/needs-ssh", network="public", down=["private"])
+    users = format_message("move-refused/names")
+    refusal = format_message("move-refused/ssh", users=users, node="pve1", new=["198.51.100.3"])
+
+    (report,) = world.type(FAILOVER)
+
+    assert any(refusal in item["text"] for item in report["findings"])
+    assert note in world.ask_status()["also"]
+
+    if remedy == "repair":
+        world.sim.dead.clear()
+        world.settle()
+        world.nodes.sleep(600)
+        command = "salt-run corosync.failback"
+    else:
+        world.sim.no_ssh = frozenset()
+        command = world.ask_status()["command"]
+    assert world.type(command)[0]["retcode"] == 0
+    assert find_names(world) == {"private" if remedy == "repair" else "public"}
+    assert note not in world.ask_status()["also"]
 
 
 @PILLARS

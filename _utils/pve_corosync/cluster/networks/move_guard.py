@@ -133,8 +133,15 @@ class MoveGuard:
         return format_message(key, users=users, node=self.node, peers=lost, old=old, new=new, subnet=subnet)
 
     def _choose_message(self, key: str, answers: Iterable[bool | None]) -> str:
-        is_firewall = self.admission is not Admission.UNFILTERED and False not in answers
-        return "move-refused/firewall" if is_firewall else key
+        """Return the refusal's message key. Silence behind a router does not show that a network is down.
+
+        :param key: The key for a network that is known to be down.
+        """
+        if False in answers:
+            return key
+        if self.admission is not Admission.UNFILTERED:
+            return "move-refused/firewall"
+        return key if key == "move-refused/subnet" else "move-refused/ssh"
 
     def _ping_target(self, addresses: Addresses, peers: list[str]) -> dict[str, bool | None]:
         silence = True if self.admission is Admission.PLANNED else None
