@@ -1,9 +1,10 @@
-"""The guard below every move of the node names, migration and replication. Pure.
+"""The check before every move of the node names, migration or replication to another network. Pure.
 
-Nothing moves from a network that works to one that was not seen working just now. The guard relies on pings
-alone, so no stale record and no wrong advice can cut traffic off. Proof can always be had, because Proxmox VE
-itself needs ssh on the new network. Behind a router that is the only proof, and Proxmox VE's firewall drops
-it until the failover has admitted the nodes (:class:`Admission`).
+A move is refused if a peer answers on the old network, but not on the new network. The check uses only fresh
+pings, so that a stale record or wrong advice cannot cut traffic off.
+
+A usable network always answers, because Proxmox VE itself needs SSH there. Behind a router, SSH is the only
+test. Proxmox VE's firewall drops SSH there until the failover has admitted the nodes (:class:`Admission`).
 """
 
 from __future__ import annotations
@@ -16,9 +17,9 @@ from pve_corosync.messages import format_message
 from pve_corosync.tools import datacenter
 from pve_corosync.tools.packets import FIRST_ANSWER_S
 
-#: the code in ``force`` that overrides the guard.
+#: the code in ``force`` that overrides the check.
 OVERRIDE = "primary-dead"
-#: seconds until the nodes have loaded new entries; pve-firewall reads its files every 10 s.
+#: seconds until the nodes have loaded new firewall entries. pve-firewall reads its files every 10 s.
 ADMISSION_TIMEOUT = 20.0
 
 #: ``{node: address}`` on one network.
@@ -26,33 +27,36 @@ Addresses = dict[str, str]
 
 
 class Admission(enum.Enum):
-    """What Proxmox VE's firewall does with ssh between the nodes on the network to which the names move."""
+    """How Proxmox VE's firewall treats SSH between the nodes on the network to which the names move."""
 
-    UNFILTERED = enum.auto()
-    FILTERED = enum.auto()  #: its rules decide
-    PLANNED = enum.auto()  #: the failover will add entries, and until then silence means nothing
+    UNFILTERED = enum.auto()  #: the firewall is off
+    FILTERED = enum.auto()  #: the firewall's current rules decide
+    PLANNED = enum.auto()  #: the failover will admit the nodes, so a silent peer counts as reachable
 
 
 @dataclass(frozen=True)
 class MoveGuard:
-    """The guard of one node. Each check returns why a move is refused, or "" if it may go ahead."""
+    """The checks on one node. Each ``check_`` method returns the refusal, or "" if the move may go ahead."""
 
     node: str
-    names: Addresses  #: what the node names resolve to in its hosts file
-    published: Addresses  #: the addresses in its ``/etc/pve/.members``
-    offline: Collection[str]  #: the nodes outside its quorum, to which no traffic goes
+    names: Addresses  #: the addresses of the node names in this node's hosts file
+    published: Addresses  #: the addresses in this node's ``/etc/pve/.members``
+    offline: Collection[str]  #: the nodes outside this node's quorum, which get no traffic and no ping
     ping: Callable[[list[Addresses], float], Mapping[str, bool | None]]  #: ``ping_all`` on this node
     force: Collection[str] = ()
     admission: Admission = Admission.UNFILTERED
 
     def check_names(self, wanted: Addresses) -> str:
-        """Check a change of the hosts file; if it has these addresses already, the restart that follows."""
+        """Check a change of the hosts file to the wanted addresses.
+
+        If the file has these addresses already, check the restart of pve-cluster instead.
+        """
         if self.names == wanted:
             return self.check_restart()
         return self._check(format_message("move-refused/names"), self.names, wanted)
 
     def list_unanswered(self, addresses: Addresses) -> list[str]:
-        """Return the peers whose ssh port is silent on a network that nothing else shows to be down."""
+        """Return the peers whose SSH port is silent on a network that is not known to be down."""
         peers = [peer for peer in addresses if peer != self.node and peer not in self.offline]
         return [peer for peer, answer in self._ping(addresses, peers).items() if answer is None]
 
@@ -62,7 +66,7 @@ class MoveGuard:
         return all(self._ping(addresses, peers).values())
 
     def misses_peer(self, addresses: Addresses) -> bool:
-        """Return whether a peer in this node's quorum does not answer on a network, even if it gets time."""
+        """Return whether a peer in this node's quorum does not answer on a network, even after a wait."""
         peers = [peer for peer in addresses if peer != self.node and peer not in self.offline]
         silent = [peer for peer, answer in self._ping(addresses, peers).items() if not answer]
         return not all(self._ping(addresses, silent, FIRST_ANSWER_S).values())
@@ -70,7 +74,8 @@ class MoveGuard:
     def check_restart(self) -> str:
         """Check a restart of pve-cluster, which publishes the address in the hosts file.
 
-        Nodes that have restarted already hide their old addresses. So it is also refused if nobody answers.
+        A peer that has restarted already no longer publishes its old address, so the old network cannot be
+        tested. The restart is therefore also refused if no peer answers on the new network.
         """
         address = self.names.get(self.node)
         if OVERRIDE in self.force or not address or self.published.get(self.node, address) == address:
@@ -89,11 +94,14 @@ class MoveGuard:
     def check_data(
         self, old: str, new: str, replaced: dict[str, dict], networks: Iterable[Addresses], names: Addresses
     ) -> str:
-        """Check a change of ``datacenter.cfg``.
+        """Check a change of ``datacenter.cfg`` that moves migration or replication.
 
-        :param old, new: the file's text. :param networks: those of the pillar.
-        :param replaced: the record of ``datacenter.follow``, which outlasts a network's entry in the pillar.
-        :param names: the addresses that the node names have once the file has changed.
+        :param old: The file's current text.
+        :param new: The file's text after the change.
+        :param replaced: The record of ``datacenter.follow``. The record still has the addresses of a network
+            that was deleted from the pillar.
+        :param networks: The addresses of each network in the pillar.
+        :param names: The addresses that the node names have once the file has changed.
         """
         known = [*networks, *(row.get("addresses") or {} for row in replaced.values())]
         before, after = (datacenter.find_subnets(datacenter.settings(text)) for text in (old, new))
@@ -108,6 +116,11 @@ class MoveGuard:
         return ""
 
     def _check(self, users: str, source: Addresses, target: Addresses, subnet: str = "") -> str:
+        """Return the refusal if this node reaches a peer on the source network, but not on the target.
+
+        :param users: The words for the traffic that moves, such as "the node names".
+        :param subnet: The target's subnet in ``datacenter.cfg``; "" if the target is the names' network.
+        """
         if OVERRIDE in self.force:
             return ""
         peers = [peer for peer in source if peer != self.node and peer not in self.offline]
@@ -120,10 +133,10 @@ class MoveGuard:
             for peer in peers
             if peer in target and any(source.get(end) != target[end] for end in (self.node, peer))
         ]
-        # the failover admits the nodes only on the network of their names
+        # A failover opens the firewall only on the names' network, so silence on another subnet counts.
         answers = self._ping(target, moving) if subnet else self._ping_target(target, moving)
         lost = self._list_reachable(source, [peer for peer in moving if not answers.get(peer)])
-        late = self._ping(target, lost, FIRST_ANSWER_S)  # only a refusal is worth this wait
+        late = self._ping(target, lost, FIRST_ANSWER_S)  # wait for late answers only before a refusal
         lost = [peer for peer in lost if not late.get(peer)]
         if not lost:
             return ""
@@ -144,6 +157,7 @@ class MoveGuard:
         return key if key == "move-refused/subnet" else "move-refused/ssh"
 
     def _ping_target(self, addresses: Addresses, peers: list[str]) -> dict[str, bool | None]:
+        """Ping on the names' new network. Silence counts as an answer while the admission is only planned."""
         silence = True if self.admission is Admission.PLANNED else None
         answers = self._ping(addresses, peers)
         return {peer: silence if answer is None else answer for peer, answer in answers.items()}
@@ -152,7 +166,10 @@ class MoveGuard:
         return [peer for peer, answered in self._ping(addresses, peers).items() if answered]
 
     def _ping(self, addresses: Addresses, peers: list[str], extra_s: float = 0) -> dict[str, bool | None]:
-        """Return the answer of each peer on a network, None for silence; one that was not tried is absent."""
+        """Return ``{peer: whether it answers}`` on a network.
+
+        None means silence behind a router. A peer is left out if its ping could not be sent.
+        """
         if not peers or self.node not in addresses:
             return {}
         answers = self.ping([{name: addresses[name] for name in (self.node, *peers)}], extra_s)
