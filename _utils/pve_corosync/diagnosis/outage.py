@@ -141,8 +141,8 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
 
 def _describe_silent_networks(diagnosis: Diagnosis, targets: list[str]) -> list[str]:
     """Return the notes on what a failover cannot promise, if its networks did not answer on SSH."""
-    silent = [name for name in targets if name in diagnosis.networks.unanswered]
     down = diagnosis.failed_networks
+    silent = [name for name in targets if name in diagnosis.networks.unanswered and name not in down]
     if not silent or not down:
         return []
     notes = [format_message("failover/silent", networks=silent, down=list(down))]

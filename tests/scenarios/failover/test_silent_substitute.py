@@ -185,3 +185,14 @@ def test_the_rule_of_advice_finds_a_status_that_denies_a_working_failover(rent, 
 
     assert broken.value.rule == "advice" and "gives pve2 quorum" in str(broken.value)
     assert list_quorate(world.sim) == ["pve1", "pve3"]
+
+
+@pytest.mark.nightly
+def test_status_has_no_hope_for_a_network_whose_new_link_stays_down(rent):
+    world = rent("down")
+    world.sim.harm("pve3", "corosync is stopped")
+    cut_off(world, "pve2")
+    assert world.type(world.ask_status()["command"])[0]["result"] == "failed"
+
+    hope = format_message("failover/silent", networks=["public"], down=["private", "public"])
+    assert hope not in world.ask_status()["also"]
