@@ -312,10 +312,14 @@ def _advise_file_update(diagnosis: Diagnosis) -> tuple[str, Command] | None:
     quorate = {name: diagnosis.nodes[name] for name in diagnosis.with_quorum}
     if not quorate:
         return None
-    if not rejoin.find_current_file(quorate, quorate)[0]:
+    current = rejoin.find_current_file(quorate, quorate)[0]
+    stopped = [diagnosis.nodes[name] for name in diagnosis.stopped_on]
+    if not current:
         text = format_message("blocked/differ", nodes=diagnosis.with_quorum)
     elif moved := detached_nodes.list_readdressed(diagnosis):
         text = format_message("blocked/moved", nodes=moved)
+    elif newer := [node.name for node in stopped if node.conf.version > current.version]:
+        text = format_message("blocked/newer", nodes=newer)
     else:
         return None
     return _advise_run_on_quorate(diagnosis, text)

@@ -115,6 +115,7 @@ blocked | Repair this first: {why}.
 blocked/or | Or repair this, so that a failover to {layout} can work: {why}.
 blocked/differ | First make corosync.conf equal on {nodes:and}:
 blocked/moved | First give the other nodes the new addresses of {nodes:and}:
+blocked/newer | corosync.conf has a higher version on {nodes:and}. First raise the version on the other nodes, so that {nodes:and} can rejoin with their file:
 blocked/timers | First remove the strict ping settings of leave_lossy_links, or {nodes:and} would start on a link that loses packets:
 blocked/start | Start Corosync on {nodes:and} first:
 blocked/code | First sync the pve-corosync modules to {nodes:and}:

@@ -1,5 +1,7 @@
 """Status names what somebody has done by hand, and its remedy works."""
 
+import re
+
 import pytest
 from pve_corosync import render
 from pve_corosync.commands import REJOIN
@@ -66,6 +68,21 @@ def test_a_node_without_etc_pve_rejoins_with_the_file_of_a_failover_that_it_has_
     assert world.follow(command, ["pve3"])["result"] == "reached"
     assert third.mounted and third.starts == starts + 1
     assert world.sim.partitions() == [list(NODES)]
+
+
+def test_a_newer_file_from_local_mode_starts_nothing_and_status_leads_back(plain_world):
+    world = plain_world(NODES)
+    stop_both_services(world, "pve3")
+    third = world.sim.daemons["pve3"]
+    third.cluster = re.sub(r"config_version: \d+", "config_version: 50\n  token: 4000", third.cluster)
+
+    assert world.follow(world.ask_status()["command"])["result"] == "refused"
+    assert not third.runs
+
+    for _command in ("raise the version on the others", "rejoin"):
+        command = world.ask_status()["command"]
+        assert command and world.follow(command)["result"] == "reached"
+    assert world.ask_status()["ok"]
 
 
 def test_the_preview_of_a_rejoin_starts_no_pve_cluster(plain_world):
