@@ -1,4 +1,4 @@
-"""Where the pillar of a damaged cluster must differ from its corosync.conf. Pure."""
+"""Checks for generating a pillar from a cluster whose corosync.conf is outdated or was edited. Pure."""
 
 from __future__ import annotations
 
@@ -13,10 +13,15 @@ from pve_corosync.findings import Finding, found
 
 
 def follow_renumbering(pillar: dict, cluster: Cluster, call: Callable[..., dict[str, Any]]) -> list[Finding]:
-    """Move a link whose addresses no node has or configures to the network of the names, or else ask.
+    """Adapt a generated pillar to links whose addresses no node has any more, and return the findings.
 
-    :param pillar: as exported; it is changed in place. :param cluster: seen from its layout.
-    :param call: a ``run.spare_networks.MinionCall``.
+    Such a link is moved to the network that the node names resolve to. If that guess is doubtful, the link
+    stays, and a finding asks the operator to decide. A link also stays if a node's network configuration
+    still has the address, because then only the network cards have failed.
+
+    :param pillar: The pillar that was exported from corosync.conf. It is changed in place.
+    :param cluster: The cluster, viewed against that pillar's layout.
+    :param call: Calls a function on minions; see ``run.spare_networks.MinionCall``.
     """
     layout = pillar["layouts"][cluster.layout.name]
     minions = {name: cluster.get_minion(name) for name in cluster.members}
@@ -27,7 +32,7 @@ def follow_renumbering(pillar: dict, cluster: Cluster, call: Callable[..., dict[
         answers = call([*minions.values()], "pve_node.configured_addresses", {})
         configured = {name: checked(answers.get(minion), TEXTS)[0] for name, minion in minions.items()}
         if any(link.addresses[name] in (own or ()) for name, own in configured.items()):
-            continue  # the cards have failed
+            continue  # the address is still configured, so only the network cards have failed
         new = _find_network_of_names(cluster)
         is_taken = any(row["network"] == new for row in layout["links"].values())
         old = [*link.addresses.values()]
@@ -42,9 +47,10 @@ def follow_renumbering(pillar: dict, cluster: Cluster, call: Callable[..., dict[
 
 
 def _find_network_of_names(cluster: Cluster) -> str | None:
-    """Return the network in which the nodes resolve their own names, if all nodes have it as one subnet.
+    """Return the network to which the nodes resolve their own names, or None.
 
-    A name whose address its node lacks is out of date, and does not count.
+    Every node must have an address on that network, all in one subnet. A name that resolves to an address
+    which its node lacks is out of date, and is ignored.
     """
     nodes = cluster.members
     resolved = {name: next(iter(node.resolved(name)), "") for name, node in nodes.items()}
@@ -70,7 +76,10 @@ def is_one_subnet(cluster: Cluster, addresses: dict[str, str]) -> bool:
 
 
 def find_undone_edits(cluster: Cluster) -> Iterator[Finding]:
-    """Yield a warning for each file with changes that the layout lacks. An older file is only out of date."""
+    """Yield a warning for each copy of corosync.conf with changes that the generated pillar would undo.
+
+    A copy with an older version is ignored, because it is only out of date.
+    """
     if not cluster.base:
         return
     running = [node.running for node in cluster.members.values() if node.runs] or [cluster.base.links]

@@ -1,7 +1,14 @@
-"""Which failover status names now, and why. Pure.
+"""Which failover helps now, and why. Pure.
 
-Every failover that is named has been planned on the cluster as it is. The watch and ``corosync.failover``
-without a layout ask the same function, so they cannot disagree with status.
+The failover that helps depends on which networks have failed, and a suggested command must not be refused
+when the operator types it. So each failover is planned on the observed cluster before it is suggested. This
+file decides what must be restored: quorum, or only node names, migration and replication. If no failover
+reconnects all nodes, it tries again without a minority of them. ``failover_choice.py`` sorts the pillar's
+layouts and the derived layouts into groups, by how well they fit the failure. ``failover_search.py`` runs the
+planner on each layout of a group, and finds the nodes that must be skipped.
+
+Status, the watch and ``corosync.failover`` without a layout all call :func:`advise_failover`, so that they
+agree.
 """
 
 from __future__ import annotations
@@ -22,24 +29,28 @@ from pve_corosync.messages import format_message
 
 @dataclass(frozen=True)
 class Advice:
-    """What a failover has to restore, and the failover that does."""
+    """What a failover has to restore, and the failover that restores it."""
 
     #: ``traffic`` stands for names, migration and replication; "" if no failover is needed.
     need: Literal["quorum", "traffic", ""] = ""
     down: tuple[str, ...] = ()  #: the networks that are down and in use
-    failover: Failover = Failover()  #: without a layout if none is needed, or none helps
-    #: the unstable networks that Corosync sends on, if no other is better: only their repair helps.
+    failover: Failover = Failover()  #: its ``layout`` is "" if no failover is needed, or no failover helps
+    #: the unstable networks on which Corosync sends, if no other network is better. Only a repair helps then.
     irreplaceable: tuple[str, ...] = ()
 
     def describe(self) -> str:
-        """Return the reason, as part of a sentence."""
+        """Return why a failover is needed or not, as part of a sentence."""
         if self.down:
             return format_message("advice/down", networks=list(self.down))
         return format_message("advice/quorum" if self.need else "advice/none")
 
 
 def advise_failover(diagnosis: Diagnosis) -> Advice:
-    """Return the failover for all nodes; if none joins them all, that for the largest group with quorum."""
+    """Return what the cluster needs, and the failover that helps.
+
+    If no failover gives quorum to all nodes, the advice is the failover for the largest group that can have
+    quorum.
+    """
     advice = _advise_all(diagnosis)
     joined = _count_joined(diagnosis, advice.failover)
     if advice.need != "quorum" or advice.irreplaceable or joined == len(diagnosis.nodes):
@@ -47,7 +58,8 @@ def advise_failover(diagnosis: Diagnosis) -> Advice:
     for lost in _list_minorities(diagnosis):
         rest = _advise_all(diagnosis.without(lost))
         failover = rest.failover
-        # between the same nodes it is as good, and may use a network that only the others have lost
+        # If both failovers skip the same nodes, take this one. It may use a network that is down only toward
+        # the skipped nodes.
         is_as_good = set(failover.skip) == set(advice.failover.skip) and joined
         is_better = _count_joined(diagnosis, failover) > joined
         if failover.layout and failover.strategy == "live" and (is_better or is_as_good):
@@ -58,6 +70,7 @@ def advise_failover(diagnosis: Diagnosis) -> Advice:
 
 
 def _advise_all(diagnosis: Diagnosis) -> Advice:
+    """Return the advice for the whole cluster, without trying to leave out a minority first."""
     down = tuple(diagnosis.failed_networks)
     if diagnosis.is_split():
         position = locate(diagnosis.observed.as_seen_by(*diagnosis.with_quorum), diagnosis.layouts)
@@ -65,9 +78,11 @@ def _advise_all(diagnosis: Diagnosis) -> Advice:
         return Advice("quorum", down, failover_choice.choose_failover(diagnosis, first))
     if diagnosis.networks.disturbing:  # writes stall, so even a move of the names would hang
         return Advice("quorum", down, irreplaceable=tuple(diagnosis.networks.disturbing))
-    # what is down only toward a node that does not answer needs a failover from that node's console
+    # A network that is down only toward an unreachable node does not count here. That fault needs a failover
+    # from the node's console.
     if failover_choice.has_traffic_on(diagnosis, diagnosis.networks.failed):
-        # the nodes refuse to move their names out of the reach of an absent member
+        # Also avoid the networks that are down toward a skipped or unreachable member. The nodes refuse to
+        # move their names to such a network.
         faults = absent_members.find_faults(diagnosis.networks)
         failover = failover_choice.choose_move(diagnosis, [*down, *faults])
         if faults and not failover.layout:
@@ -77,7 +92,11 @@ def _advise_all(diagnosis: Diagnosis) -> Advice:
 
 
 def find_stalling_minority(diagnosis: Diagnosis) -> list[str]:
-    """Return the nodes without which the others keep quorum, on paths that were measured as sound."""
+    """Return the few nodes whose unstable paths stall the writes of the whole cluster.
+
+    Return an empty list unless at least two other nodes would keep quorum without these nodes, over paths
+    that were measured as stable.
+    """
     view = diagnosis.networks
     minority = _cover_pairs([*itertools.chain(*view.disturbing.values())], {*diagnosis.nodes})
     loss = predict_loss(view.cluster, *map(view.cluster.node, minority))
@@ -99,7 +118,7 @@ def _count_joined(diagnosis: Diagnosis, failover: Failover) -> int:
 
 
 def _list_minorities(diagnosis: Diagnosis) -> list[list[str]]:
-    """Return the groups of nodes without which some network connects the others, the smallest first."""
+    """Return the groups of nodes that a failover could skip to connect the rest, the smallest group first."""
     skippable = find_skippable(diagnosis.observed.without(diagnosis.skip))
     groups = [_cover_pairs(pairs, skippable) for pairs in diagnosis.networks.down.values()]
     if diagnosis.quorate:
@@ -115,7 +134,7 @@ def _list_minorities(diagnosis: Diagnosis) -> list[list[str]]:
 
 
 def _cover_pairs(pairs: list[tuple[str, str]], skippable: set[str]) -> list[str]:
-    """Return few skippable nodes such that each pair has one of them; none if that is impossible."""
+    """Return a small set of skippable nodes that includes a node of each pair; [] if there is no such set."""
     chosen: list[str] = []
     while pairs:
         counts = collections.Counter(name for name in itertools.chain(*pairs) if name in skippable)

@@ -1,4 +1,7 @@
-"""Nodes whose own interfaces show why none of their links works: no address, or no carrier. Pure."""
+"""Advice on detached nodes. Pure.
+
+A node is *detached* if it lacks quorum, and each of its links has lost either its address or its carrier.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +12,10 @@ from pve_corosync.messages import format_message
 
 
 def advise_new_addresses(diagnosis: Diagnosis) -> tuple[str, Command] | None:
-    """Return the advice if detached nodes lack addresses that the pillar still has.
+    """Return the advice for detached nodes that have lost a link address which the pillar still lists.
 
-    ``lost_addresses`` adds the edit of the pillar, unless the cards have failed.
+    Return None if there is no such node. ``lost_addresses.py`` adds a note on how to edit the pillar, unless
+    the address is missing because a network card has failed.
     """
     nodes = []
     for name, node in sorted(_find_detached(diagnosis).items()):
@@ -22,7 +26,7 @@ def advise_new_addresses(diagnosis: Diagnosis) -> tuple[str, Command] | None:
 
 
 def advise_cable_check(diagnosis: Diagnosis) -> tuple[str, Command] | None:
-    """Return the advice if detached nodes have lost a carrier."""
+    """Return the advice to check the cables of detached nodes that have lost a carrier, or else None."""
     places = {
         format_message("detached/interface", interface=node.own[address][0], node=name)
         for name, node in _find_detached(diagnosis).items()

@@ -40,12 +40,13 @@ class Command:
     """A command line for the operator, and where to type it."""
 
     line: str = ""
-    consoles: Sequence[str] = ()  #: the nodes on whose consoles it is typed
-    failover: dict[str, Any] | None = None  #: the pillar of ``orch.failover``, if it is a failover
-    notes: Sequence[str] = ()  #: what to do if there is no line, or if it does not help
+    consoles: Sequence[str] = ()  #: the nodes on whose consoles the line must be typed
+    #: if the command is a failover, the ``pillar`` argument with which ``orch.failover`` does the same.
+    failover: dict[str, Any] | None = None
+    notes: Sequence[str] = ()  #: further advice, in case there is no command or it does not help
 
     def format_note(self, key: str, **data: Any) -> list[str]:
-        """Return the lines that show it below another verdict, after a message."""
+        """Return a note of two lines: the message with this key, and below it the indented command line."""
         return [format_message(key, **data), f"  {self.line}"]
 
 
@@ -58,7 +59,7 @@ class Conclusion:
     command: Command = Command()
     notes: Sequence[str] = ()
     after_repair: Sequence[str] = ()  #: the networks whose repair the command must wait for
-    has_fault: bool = False  #: the notes name something that is wrong, although the kind is harmless
+    has_fault: bool = False  #: the notes name a fault, so the verdict is not ok even if ``kind`` is harmless
 
 
 def summarize_findings(findings: list[Finding]) -> str:
@@ -77,7 +78,19 @@ def pick_command(findings: list[Finding]) -> Command:
 
 
 class Diagnosis:
-    """The read-only diagnosis of one cluster; the parameters are those of ``diagnosis.verdict.verdict``."""
+    """The state of one cluster, derived from its nodes' facts, as the rules of the verdict need it.
+
+    :param layouts: The pillar's layouts, by name.
+    :param wanted: The name of the pillar's layout, which is the one for normal operation.
+    :param skip: The skipped nodes.
+    :param findings: The findings that the checks have produced for this cluster.
+    :param past: The past runs from the journal, the newest first.
+    :param fast: The fast ping settings, as for ``plan.planner.plan``.
+    :param on_node: The console on which the suggested commands must work, or None if there is a master.
+    :param planned: The planned failover, from ``pinned_layout.get_planned_failover``.
+    :param away: The nodes of the pillar that have not joined the cluster yet.
+    :param edit: The edit of the pillar that is not applied yet, from ``find_pillar_edit``.
+    """
 
     def __init__(
         self,
@@ -108,10 +121,10 @@ class Diagnosis:
         self.now = time.time() if now is None else now
         self.on_node = on_node
         self.edit = edit
-        self.config = config  #: without it, the verdict does not say what highstate will do
+        self.config = config  #: if None, the verdict does not say what highstate will do
         self.watched_since = watched_since  #: see ``failback_wait.judge_failback``
         self.may_derive = may_derive  #: whether a failover may go to a derived layout
-        #: until when and why the cluster is on another layout, if that is planned.
+        #: the end time and the reason of a planned failover, as text; "" if there is no such failover.
         self.planned_text = ""
         if planned and self.now < planned["until"]:
             self.planned_text = on_purpose(planned, self.now)
@@ -121,7 +134,7 @@ class Diagnosis:
             self.position = replace(self.position, active=active)
         self.active_layouts = self.position.active
         is_away = self.active_layouts and wanted not in self.active_layouts
-        #: the active layout, if it is not the pillar's.
+        #: the name of the active layout during a failover; "" if the pillar's layout or no layout is active.
         self.active_layout = self.position.current if is_away else ""
         self.layout = self.layouts[self.active_layout or (edit.layout if edit else wanted)]
         self.name = self.layout.cluster_name
@@ -136,14 +149,15 @@ class Diagnosis:
         self.keyless = [node for node in self.unanswered if node in keyless]
         self.offline = [node for node in self.list_nodes(Presence.OFF) if node not in keyless]
         stopped = self.list_nodes(Presence.STOPPED)
-        #: nodes on which corosync is stopped, and nodes on which it does not respond.
+        #: the nodes on which Corosync is stopped.
         self.stopped_on = [node for node in stopped if self.nodes[node].state != "active"]
+        #: the nodes on which Corosync's service is active, but does not respond.
         self.hung = [node for node in stopped if node not in self.stopped_on]
         self.with_quorum = sorted(observed.with_quorum)
         self.quorate = bool(self.with_quorum)
         #: ``{network: pairs}`` of the links that are down.
         self.down_networks = self.topology.dead(filter(self.topology.cluster.may_run, self.unreachable))
-        #: nodes without quorum that only need the file of the nodes with quorum.
+        #: the nodes without quorum that only need to start Corosync with the quorate nodes' corosync.conf.
         self.rejoining = rejoin.list_rejoinable(self.topology.cluster, self.topology)
 
     @cached_property
@@ -159,7 +173,7 @@ class Diagnosis:
         return failed
 
     def without(self, nodes: Iterable[str]) -> Diagnosis:
-        """Return the diagnosis with more nodes skipped."""
+        """Return a new diagnosis of the same facts in which these nodes are skipped, too."""
         return Diagnosis(
             self.observed,
             self.layouts,
@@ -182,7 +196,7 @@ class Diagnosis:
         return Conclusion(kind, self.format_message(key, **data), command, notes)
 
     def list_nodes(self, *kinds: Presence) -> list[str]:
-        """Return the nodes whose presence is one of these."""
+        """Return the members whose presence, such as offline or stopped, is one of ``kinds``."""
         return [node for node in self.members if self.topology.cluster.presence(node) in kinds]
 
     def get_finding(self, code: str) -> Finding | None:
@@ -192,17 +206,22 @@ class Diagnosis:
         return [name for name in self.members if name in self.nodes and not self.nodes[name].quorate]
 
     def list_outsiders(self) -> list[str]:
-        """Return the nodes without quorum, and the unreachable ones that have a link and are no members."""
+        """Return the nodes that are outside the quorum.
+
+        These are the nodes that report no quorum, and the unreachable nodes that have a connected link but
+        are in no Corosync membership.
+        """
         cluster = self.topology.cluster
         linked = [name for name in self.unreachable if name in self.topology.unseen_members]
         excluded = [name for name in linked if cluster.is_excluded(self.layout.nodes[name].nodeid)]
         return sorted([*self.list_inquorate(), *excluded])
 
     def is_split(self) -> bool:
-        """Return whether a node lacks quorum, or two have no link left: quorum is lost some seconds later.
+        """Return whether the cluster has lost quorum on some node, or is about to.
 
-        Quorum over an unstable network is worth as little, if there is a better one. What a pause of
-        Corosync has split joins again by itself.
+        Two nodes without a working link between them count, because quorum is lost some seconds later. An
+        unstable network on which Corosync sends counts too, if a better network exists. Quorum that was lost
+        through a recent pause of Corosync does not count, because it returns by itself.
         """
         if self.networks.disturbing.keys() & self.failed_networks.keys():
             return True
@@ -212,7 +231,7 @@ class Diagnosis:
 
     @cached_property
     def separated_pairs(self) -> set[Pair]:
-        """The pairs of nodes that have no link left, unless a pause explains that."""
+        """The pairs of nodes without a working link, except where a pause of Corosync explains that."""
         connected = self.topology.connected
         apart = {pair for pair in connected if not connected[pair] and {*pair}.isdisjoint(self.skip)}
         if pauses.list_just_paused(self.observed):
@@ -232,9 +251,12 @@ class Diagnosis:
         return "; ".join(format_message(key, nodes=nodes) for key, nodes in nodes_by_reason.items() if nodes)
 
     def describe_down_networks(self, down: dict[str, list[Pair]] | None = None) -> list[str]:
-        """Describe networks that are down, in one clause for those that are down between the same nodes.
+        """Return clauses that describe the networks that are down or unstable.
 
-        :param down: ``{network: pairs}``; by default those that are in use.
+        Networks that are down between the same nodes share one clause.
+
+        :param down: ``{network: pairs of nodes}`` to describe. The default is the failed networks in use, and
+            the unstable networks on which Corosync sends.
         """
         by_pairs: dict[tuple[Pair, ...], list[str]] = {}
         unstable = self.networks.unstable
@@ -285,7 +307,7 @@ class Diagnosis:
         return [network for network in self.topology.alive() if network not in impaired]
 
     def describe_uptime(self, networks: list[str]) -> str:
-        """Describe the minimum uptime of these networks; "" unless every node's beacon reports it."""
+        """Return the words for how long all these networks have been up; "" unless all beacons report it."""
         uptimes = list_uptimes(self.networks, networks)
         known = [time for time in uptimes if time is not None]
         return (
@@ -295,13 +317,13 @@ class Diagnosis:
         )
 
     def describe_active_layout(self) -> str:
-        """Describe the active layout and since when it is active; "" if it is the pillar's."""
+        """Return the words for the failover's layout, and since when it is active; "" without a failover."""
         if not self.active_layout:
             return ""
         last_run = next((row for row in self.past_runs if row["result"] == "reached"), PastRun())
         since = last_run.get("begun_at") if last_run.get("layout") == self.active_layout else None
         if (pin := self.position.pin) and pin.layout == self.active_layout:
-            since = pin.since  # when the links changed; a later run to the same layout keeps it
+            since = pin.since  # when the links changed; a repeated run does not alter this time
         return format_message("place", layout=self.active_layout, since=self.format_since(since))
 
     def format_since(self, at: float | None) -> str:
@@ -313,7 +335,7 @@ class Diagnosis:
     def search(
         self, layouts: dict[str, Layout], first: str, force: Iterable[str] = (), needs_steps: bool = True
     ) -> Failover:
-        """Search for a failover to one of these layouts; see ``failover.search_failover``."""
+        """Return the best failover to one of these layouts; see ``failover_search.search_failover``."""
         return search_failover(
             layouts,
             self.observed,
@@ -325,7 +347,10 @@ class Diagnosis:
         )
 
     def search_to(self, layout: str, without: Iterable[str] = ()) -> Failover:
-        """Return the failover to this layout, with more nodes skipped."""
+        """Plan a failover to one layout, and return the result; its ``layout`` is "" if it cannot work.
+
+        :param without: Nodes to skip, in addition to the nodes that are skipped already.
+        """
         only = {layout: self.layouts[layout]}
         return search_failover(only, self.observed, layout, skip=[*self.skip, *without], fast=self.fast_ping)
 
@@ -333,7 +358,7 @@ class Diagnosis:
         return [link.network for link in self.layouts[layout].links.values()]
 
     def expand_parse_errors(self, findings: list[Finding]) -> list[Finding]:
-        """Return the findings, with the specific parse errors in place of "no file can be read"."""
+        """Return the findings, with a leading "no corosync.conf can be read" replaced by the parse errors."""
         parse_errors = [item for item in self.findings if item["code"] == "conf-unparsable"]
         if not parse_errors or findings[0]["code"] != "conf-none" or findings[0]["data"].get("silent"):
             return findings
@@ -357,7 +382,7 @@ class Diagnosis:
         return Command(line, failover=pillar | ({"skip": list(skipped)} if skipped else {}))
 
     def apply_command(self, layout: str, skip: Iterable[str] = ()) -> Command:
-        """Return the command that updates the files from a layout; "" is the pillar's."""
+        """Return the ``corosync.apply`` command for a layout; "" stands for the pillar's layout."""
         if self.on_node:
             return Command(self.on_node.command(commands.call("apply", layout)))
         return Command(commands.command("apply", layout, skip))
@@ -367,7 +392,7 @@ class Diagnosis:
         return self.node_command(self.without_code, commands.SYNC)
 
     def accept_key_command(self) -> Command:
-        """Return the command that accepts a minion's key, and note that the minion may have been renamed."""
+        """Return the command that accepts a missing minion key, with a note in case of a renamed minion."""
         line = f"salt-key -a {shlex.quote(self.layout.minion(self.keyless[0]))}"
         return Command(line, notes=[format_message("accept", node=self.keyless[0])])
 
@@ -385,12 +410,12 @@ class Diagnosis:
 def diagnose_request(
     request: Request, observed: Cluster, findings: Iterable[Finding] = (), **more: Any
 ) -> Diagnosis:
-    """Return the diagnosis of what was observed for a request.
+    """Return the diagnosis of a cluster, with the pillar and the skipped nodes of a request.
 
-    :param more: further parameters of :class:`Diagnosis`.
+    :param more: Further parameters of :class:`Diagnosis`.
     """
     config = request.config
-    # what the operator has forced does not stand in the way of the work, so it is not the verdict either
+    # An error that the operator overrides with force= does not stop the run, so it must not be the verdict.
     unforced = [item for item in findings if item["severity"] != "error" or errors([item], request.force)]
     more |= {
         "config": config,

@@ -1,4 +1,4 @@
-"""What an unattended failback waits for. Highstate acts on it, and status reports it. Pure."""
+"""What an automatic failback still waits for. Highstate acts on the result, and status reports it. Pure."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.texts import lasting
 
-#: seconds after which a failover that has not reported its end counts as dead.
+#: seconds after which a failover that has not recorded its end is assumed to have been killed.
 FINISH_S = 600
 
 
@@ -20,13 +20,18 @@ FINISH_S = 600
 class FailbackWait:
     """The wait before the failback."""
 
-    #: "" if there is none; else ``until``, ``announced``, ``run``, a network's state, or :attr:`rule`.
+    #: why the failback must wait; "" if it is due. ``until`` and ``announced`` stand for maintenance with and
+    #: without an end time, and ``run`` for a run in progress. ``down``, ``unstable`` and ``unknown`` are the
+    #: state of a network. The value of :attr:`rule` means that the waiting time has not passed yet.
     reason: str
-    networks: list[str]  #: those that it waits for
-    rule: str  #: what sets the time: ``failback_after``, ``healthy_for`` or ``relapse``
+    networks: list[str]  #: the networks that the failback waits for
+    #: the source of the waiting time: the pillar's ``failback_after`` or ``healthy_for``, or ``relapse`` if
+    #: the time is longer because a network has failed again after a failback.
+    rule: str
     required_s: float
     remaining_s: float
-    period: StablePeriod | None = None  #: for the next check; None if the networks were not judged
+    #: since when the networks are stable, to be stored for the next check; None if they were not judged.
+    period: StablePeriod | None = None
     awaits_highstate: bool = False  #: the time does not count yet, because no highstate has seen the repair
 
     def describe(self) -> str:
@@ -38,7 +43,7 @@ class FailbackWait:
         return format_message(f"auto-failback/{key}", networks=self.networks, **self.describe_time())
 
     def describe_time(self) -> dict[str, str]:
-        """Return the ``time`` that is left and the ``rule`` that sets it, as words of a message."""
+        """Return the message fields ``time`` (the remaining wait) and ``rule`` (the source of that wait)."""
         return {"time": lasting(self.remaining_s), "rule": format_message(f"auto-failback/{self.rule}")}
 
 
@@ -49,17 +54,20 @@ def judge_failback(
     now: float,
     watched_since: float | None = None,
 ) -> FailbackWait:
-    """Return what the end of a pinned failover waits for.
+    """Return whether an automatic failback is due, or else what it waits for and how long.
 
-    :param view: seen from the pillar's layout.
-    :param watched_since: from when the master's watch counts. Highstate has its own notes, and ignores it.
+    :param pin: The layout record of the active failover.
+    :param view: The state of the networks, viewed against the pillar's layout.
+    :param watched_since: The time from which the watch counts the networks as stable. It is ignored with
+        ``failback: auto``, because highstate then keeps its own count on the nodes.
     """
     watched_since = watched_since if config.watch and config.failback != "auto" else None
     layout = view.cluster.layout
     links = [link.network for link in layout.links.values() if not link.optional]
     needed = [*dict.fromkeys([*view.left, *links, layout.primary])]
     times = {"failback_after": config.failback_after or 0}
-    # or highstate and the watch would take turns on a network that keeps failing
+    # Wait at least as long as the watch would. Otherwise, on a network that keeps failing, highstate would
+    # fail back and the watch would fail over in turns.
     if config.watch and (pin.by == WATCH or watched_since):
         times["healthy_for"] = config.watch.healthy_for
     rule = "relapse" if pin.relapses else max(times, key=times.__getitem__)
@@ -80,13 +88,20 @@ def judge_failback(
 
 
 def list_uptimes(view: NetworkView, networks: list[str]) -> list[float | None]:
-    """Return the seconds for which each end of the links on some networks has been up, by its beacon."""
+    """Return how many seconds each link on these networks has been up, one value for each node and peer.
+
+    The values come from the nodes' beacons. A value is None if the beacon has not reported it.
+    """
     nodes = view.cluster.answered
     return [nodes[one].alive_for.get(two, {}).get(number) for one, two, number in _list_ends(view, networks)]
 
 
 def _find_hold(pin: LayoutRecord, view: NetworkView, now: float) -> str:
-    """Return what keeps the failover, whatever the networks do; "" if nothing does."""
+    """Return why no failback may start even if the networks are stable; "" if there is no such reason.
+
+    ``until`` and ``announced`` stand for maintenance with and without an end time, and ``run`` for a run in
+    progress.
+    """
     if pin.is_held(now):
         return "until" if pin.until else "announced"
     for node in view.cluster.members.values():
@@ -97,7 +112,7 @@ def _find_hold(pin: LayoutRecord, view: NetworkView, now: float) -> str:
 
 
 def _judge_network(view: NetworkView, network: str) -> NetworkState:
-    """Return a network's state. If only one node could test it, its paths to all others must do."""
+    """Return a network's state, counting a partly tested network as up if one node reaches all others."""
     state = view.state(network)
     nodes = view.cluster.members
     is_tested = any(all(view.is_up(network, (one, two)) for two in nodes if two != one) for one in nodes)
@@ -107,7 +122,11 @@ def _judge_network(view: NetworkView, network: str) -> NetworkState:
 def _find_period(
     config: ClusterConfig, pin: LayoutRecord, view: NetworkView, networks: list[str], now: float
 ) -> StablePeriod:
-    """Return the period of networks that are stable now. A fault that any node has noted counts for all."""
+    """Return since when these networks have been stable, given that they are stable now.
+
+    Highstate stores such a period on each node. The period that began last counts, so a fault that any node
+    has seen restarts the wait.
+    """
     nodes = view.cluster.members
     ends = {end: nodes[end[0]].measured.get(end[1], {}).get(end[2], {}) for end in _list_ends(view, networks)}
     counts = [(row.get("pings") or 0, row.get("pongs") or 0) for row in ends.values()]
@@ -122,7 +141,8 @@ def _find_period(
     kept = max([start, *notes], key=lambda note: (note["since"], note["marks"] is not None))
     uptimes = [seconds for seconds in list_uptimes(view, networks) if seconds is not None]
     has_beacon = uptimes and all(view.linked.get(name) for name in pin.list_left(config.networks))
-    # without failback_after, one highstate is enough after a repair; and without any, nobody takes notes
+    # Use the beacons' uptimes in two cases. Without ``failback: auto``, no highstate stores a period. Without
+    # ``failback_after``, the first highstate after the repair may already fail back.
     if config.failback != "auto" or (has_beacon and not config.failback_after and kept["marks"] is None):
         return fresh | {"since": min(now, max([kept["since"], *(now - seconds for seconds in uptimes)]))}
     return extend_period(kept, fresh)

@@ -1,9 +1,15 @@
-"""The choice of the failover that fits the networks that are down. Pure.
+"""The choice of the layout that fits the networks that are down. Pure.
 
-A layout fits if it moves everything off those networks, and nothing off a healthy one. The pillar's layouts
-that fit come first, then the derived ones, and last the pillar's that move too much: quorum is worth that. A
-layout that would apply an edit of the pillar, or end announced work, is among the last. In an outage, one
-that leaves Corosync on a slow network comes after those with a sound one.
+Several layouts may end an outage, but a failover should move no more than it must. A layout *fits* if it
+moves everything off the failed networks, and nothing off a healthy network. ``advice.py`` asks this file for
+a failover, and this file hands the layouts to ``failover_search.py`` in this order:
+
+- the pillar's layouts that fit;
+- the derived layouts;
+- the pillar's other layouts, because quorum is worth moving too much. This group also has the layouts that
+  would apply an edit of the pillar, or return to a network that the operator has left for maintenance.
+
+In an outage, a layout that leaves Corosync on a slow network comes after the layouts with a stable network.
 """
 
 from __future__ import annotations
@@ -27,7 +33,8 @@ from pve_corosync.tools import datacenter
 def choose_failover(diagnosis: Diagnosis, first: str, force: Iterable[str] = ()) -> Failover:
     """Return the failover that connects the nodes again.
 
-    :param first: the layout that wins a tie. :param force: error codes to override.
+    :param first: The name of the layout that wins a tie.
+    :param force: The error codes to override.
     """
     defined = {first: diagnosis.layouts[first]} | diagnosis.layouts
     if not diagnosis.failed_networks:
@@ -39,7 +46,10 @@ def choose_failover(diagnosis: Diagnosis, first: str, force: Iterable[str] = ())
 def choose_move(diagnosis: Diagnosis, down: Collection[str], force: Iterable[str] = ()) -> Failover:
     """Return the failover that moves names, migration and replication off some networks, while quorum lasts.
 
-    It is one to the active layout if that fits: its links were moved, and the rest was not.
+    The active layout is tried first if it avoids these networks. In that case an earlier run has moved the
+    links, but not the rest.
+
+    :param down: The networks to leave.
     """
     choice = _Choice(diagnosis, down)
     sufficient = {name: layout for name, layout in diagnosis.layouts.items() if choice.is_sufficient(layout)}
@@ -51,18 +61,25 @@ def choose_move(diagnosis: Diagnosis, down: Collection[str], force: Iterable[str
 
 
 def can_help(diagnosis: Diagnosis, down: Collection[str]) -> bool:
-    """Return whether any layout moves traffic off some networks, even if its plan is refused now."""
+    """Return whether any layout moves names, migration or replication off the networks in ``down``.
+
+    A layout counts even if the planner would refuse it now.
+    """
     choice = _Choice(diagnosis, down)
     return any(map(choice.is_helpful, [*diagnosis.layouts.values(), *choice.list_derived()]))
 
 
 def is_sufficient(diagnosis: Diagnosis, layout: str) -> bool:
-    """Return whether a layout has names, migration and replication on no network that is down."""
+    """Return whether a layout keeps names, migration and replication off all networks that are down."""
     return _Choice(diagnosis, diagnosis.failed_networks).is_sufficient(diagnosis.layouts[layout])
 
 
 def try_layout(diagnosis: Diagnosis, layout: str, force: Iterable[str] = ()) -> Failover:
-    """Return the run to a layout as it would be now; none if it is refused, or leaves traffic stranded."""
+    """Plan a change to one layout on the cluster as it is now, and return the result.
+
+    The result has no layout if the change would be refused, or would leave names, migration or replication on
+    a network that is down.
+    """
     if not diagnosis.layouts.has(layout) or not is_sufficient(diagnosis, layout):
         return Failover()
     needs_steps = bool(diagnosis.list_inquorate())
@@ -70,7 +87,11 @@ def try_layout(diagnosis: Diagnosis, layout: str, force: Iterable[str] = ()) -> 
 
 
 def ends_outage(diagnosis: Diagnosis, layout: str, force: Iterable[str] = ()) -> bool:
-    """Return whether reloads to a layout restore quorum and traffic, with no more nodes skipped."""
+    """Return whether a failover to this layout would restore quorum, names, migration and replication.
+
+    The failover must need no restart of Corosync, skip no further node, and have no side effect such as
+    applying an edit of the pillar.
+    """
     failover = try_layout(diagnosis, layout, force)
     if not failover.layout or failover.strategy != "live" or failover.skip_reasons or failover.gaps:
         return False
@@ -87,7 +108,10 @@ def has_traffic_on(diagnosis: Diagnosis, networks: Collection[str]) -> bool:
 
 
 def list_candidates(diagnosis: Diagnosis, first: str) -> list[Layout]:
-    """Return the layouts for the networks that are down, in the order in which they are tried."""
+    """Return the layouts that a failover would try for the networks that are down, in that order.
+
+    :param first: The name of the layout that wins a tie.
+    """
     defined = dict(sorted(diagnosis.layouts.items(), key=lambda item: item[0] != first))
     layouts: list[Layout] = []
     for group in _Choice(diagnosis, diagnosis.failed_networks).list_groups(defined):
@@ -96,7 +120,10 @@ def list_candidates(diagnosis: Diagnosis, first: str) -> list[Layout]:
 
 
 class _Choice:
-    """The networks that are down, and what uses each network now."""
+    """Rates and orders the layouts for one failure, by what uses each network now.
+
+    :param down: Networks to treat as down, in addition to the networks that the diagnosis has found down.
+    """
 
     def __init__(self, diagnosis: Diagnosis, down: Collection[str]) -> None:
         self.diagnosis = diagnosis
@@ -105,7 +132,8 @@ class _Choice:
         self.usage = self.networks.usage
         self.down = {*down, *self.networks.down}
         self.base = diagnosis.layouts.base
-        # a network of the base that the pillar lacks is known here by its subnet
+        # The base may have a network that the pillar lacks. The diagnosis names such a network by its subnet,
+        # so find the base's name for it by address.
         lost = {at for name in self.down if name in self.usage for at in self.usage[name].addresses.values()}
         unlisted = self.base.networks.keys() - self.usage.keys()
         self.down |= {name for name in unlisted if not lost.isdisjoint(self.base.networks[name].values())}
@@ -117,7 +145,7 @@ class _Choice:
 
     @cached_property
     def record(self) -> LayoutRecord | None:
-        """The record of the failover that the cluster is on."""
+        """The layout record that the last run left on the nodes; None if another layout is active now."""
         diagnosis = self.diagnosis
         record = diagnosis.position.record
         is_current = record and record.layout in (diagnosis.active_layouts or [record.layout])
@@ -125,14 +153,15 @@ class _Choice:
 
     @cached_property
     def announced(self) -> set[str]:
-        """The networks that the operator has left for work on them."""
+        """The networks that the operator has left on purpose, for maintenance."""
         return set(self.record.list_announced(self.base.networks, self.diagnosis.now) if self.record else ())
 
     @cached_property
     def too_slow(self) -> set[str]:
-        """The slow networks with a link, if there is an outage that another network may end.
+        """The slow networks with a link that a failover should avoid.
 
-        A new link is up within seconds, while a membership over a slow one can take longer than HA waits.
+        The set is empty unless there is an outage, and another network may work. A new link is up within
+        seconds, while forming a membership over a slow network can take longer than HA waits.
         """
         view = self.networks
         slow = {name for name in view.slow if self.usage[name].links}
@@ -146,7 +175,11 @@ class _Choice:
         force: Iterable[str] = (),
         needs_steps: bool = True,
     ) -> Failover:
-        """Return the first failover that brings all nodes back by reloads, else the closest one."""
+        """Search the groups of layouts in order, and return the first failover without any drawback.
+
+        Such a failover needs no restart, skips no further node, connects all nodes and reaches its layout. If
+        there is none, return the failover with the mildest drawbacks, or else the obstacles.
+        """
         defined = self.diagnosis.layouts
         has_fitting = any(map(self.is_suitable, defined.values()))
         candidates = []
@@ -169,7 +202,10 @@ class _Choice:
         return min(candidates, key=_rank_failover, default=Failover(reasons=reasons))
 
     def list_groups(self, defined: dict[str, Layout]) -> Iterator[dict[str, Layout]]:
-        """Yield the layouts in groups of equals, the best first."""
+        """Yield groups of equally good layouts, the best group first.
+
+        :param defined: The pillar's layouts to consider. The derived layouts are added here.
+        """
         fitting = {name: layout for name, layout in defined.items() if self.is_suitable(layout)}
         yield fitting
         for layout in self.list_derived():
@@ -178,16 +214,24 @@ class _Choice:
         yield {name: layout for name, layout in defined.items() if name not in fitting}
 
     def is_suitable(self, layout: Layout) -> bool:
+        """Return whether a layout avoids the failed networks, moves nothing else, and has no side effect."""
         if not self.is_sufficient(layout) or not self.has_sound_link(layout):
             return False
         return not self._is_excessive(layout) and not self.has_side_effects(layout)
 
     def has_side_effects(self, layout: Layout) -> bool:
-        """Return whether a layout applies an edit, returns to a network under work, or takes a detour."""
+        """Return whether a failover to a layout would do more than the failure requires.
+
+        The side effects are: applying an edit of the pillar, returning to a network under maintenance, and
+        changing links where new priorities would be enough.
+        """
         return self._applies_edit(layout) or self._ends_work(layout) or self._is_detour(layout)
 
     def _applies_edit(self, layout: Layout) -> bool:
-        """Return whether a layout is the edited one, or has a link on a network that got new addresses."""
+        """Return whether a failover to a layout would apply a pending edit of the pillar.
+
+        That is true of the edited layout itself, and of a layout with a link on a renumbered network.
+        """
         home = self.diagnosis.layouts.home
         replaced = [n for n, link in self.base.links.items() if link.network not in home.networks]
         renumbered = {home.links[n].network for n in replaced if n in home.links}
@@ -195,18 +239,23 @@ class _Choice:
         return self.diagnosis.layouts.is_edited and (layout is home or has_link)
 
     def _is_detour(self, layout: Layout) -> bool:
-        """Return whether a layout changes links while writes stall, though new priorities would end that."""
+        """Return whether a layout adds or removes links while writes stall, although a working link exists.
+
+        Giving that link the highest priority would be enough to end the stall.
+        """
         has_spare = any(self.networks.is_up(link.network) for link in self.base.links.values())
         return bool(self.networks.disturbing) and has_spare and not runs_links_of(self.cluster, layout)
 
     def _ends_work(self, layout: Layout) -> bool:
+        """Return whether a layout returns to a network that the operator has left for maintenance."""
         abandoned = set(layout.abandoned_addresses)
         return any(abandoned.isdisjoint(self.base.networks[name].values()) for name in self.announced)
 
     def has_sound_link(self, layout: Layout) -> bool:
-        """Return whether, between any two nodes, a layout has a link on a network that has failed no test.
+        """Return whether a layout has, between any two nodes, a link on a network that has failed no test.
 
-        That is no use if Corosync prefers an unstable one.
+        Return False if the layout's preferred link is on an unstable or slow network while a better network
+        exists. Corosync would send on the preferred link, so the other links would not help.
         """
         preferred = _find_preferred_network(layout)
         if preferred in self.networks.unstable and preferred in self.networks.down:
@@ -221,7 +270,7 @@ class _Choice:
         )
 
     def is_sufficient(self, layout: Layout) -> bool:
-        """Return whether names, migration and replication are on no network that is down with a layout."""
+        """Return whether a layout keeps names, migration and replication off all networks that are down."""
         if layout.name == self.diagnosis.wanted and self.down.intersection(self.networks.left):
             return False
         if self._list_restored(layout):
@@ -239,17 +288,18 @@ class _Choice:
         }
 
     def is_helpful(self, layout: Layout) -> bool:
-        """Return whether a layout moves at least one of them off a network that is down."""
+        """Return whether a layout moves at least the names, migration or replication off a failed network."""
         if layout.primary in self.suspect or self._list_restored(layout):
             return False
         has_names = any(usage.names for name, usage in self.usage.items() if name in self.down)
         return has_names or any(_is_abandoned(layout, row) for row in self.pinned)
 
     def _is_in_vain(self, layout: Layout) -> bool:
-        """Return whether a layout relies on a new link over a routed network that did not answer.
+        """Return whether a layout relies on a new link over a routed network on which SSH did not answer.
 
-        A firewall that drops SSH and pings still passes a link. So while a node is cut off, only a network
-        that is known to be down or to drop UDP is ruled out. The run tests the port before it risks quorum.
+        A firewall that drops SSH and pings may still pass Corosync's packets. So while a node lacks quorum,
+        such a network is ruled out only if it is known to be down or to drop UDP. The run tests the link's
+        port before it risks quorum.
         """
         silent = self.networks.unanswered
         if self.diagnosis.is_split() or not self.diagnosis.quorate:
@@ -258,17 +308,26 @@ class _Choice:
         return any(self._is_new(usage) and not _is_abandoned(layout, usage) for usage in new)
 
     def _is_new(self, usage: Usage) -> bool:
-        """Return whether a link on a network would be new: to all, or to a node that is cut off there."""
+        """Return whether a link on a network would be new to some node.
+
+        That is so if the network has no link yet, or if a node outside the quorum reaches no peer on it.
+        """
         lost = self.diagnosis.list_inquorate() if self.diagnosis.quorate else []
         return not usage.links or any(self.networks.is_cut_off(usage.network, name) for name in lost)
 
     def _is_pinned(self, usage: Usage) -> bool:
+        """Return whether migration or replication use a network because datacenter.cfg names its subnet."""
         if not usage.names:
             return _has_data_traffic(usage)
         subnets = [datacenter.data_networks(node.datacenter) for node in self.cluster.members.values()]
         return any(datacenter.leads_to(row, usage.addresses.values()) for row in itertools.chain(*subnets))
 
     def _is_excessive(self, layout: Layout) -> bool:
+        """Return whether a layout moves more than the failure requires.
+
+        Such a layout takes names, migration or replication off a working network, or changes the links
+        although no failed network has a link.
+        """
         for name, usage in self.usage.items():
             if name in self.down:
                 continue
@@ -283,11 +342,14 @@ class _Choice:
         return not runs_links_of(self.cluster, layout)
 
     def list_derived(self) -> list[Layout]:
-        """Return the derived layouts, the best first.
+        """Return the derived layouts that avoid the failed networks, the best first.
 
-        They avoid only networks that the base uses, since the failback waits for their repair. One that an
-        earlier failover has left is still avoided, unless it is needed. The return from a substitute is a
-        failback, unless that would apply an edit.
+        A derived layout avoids only networks that were in use before the failover, because the failback waits
+        for the repair of each avoided network. A network that an earlier failover has left stays avoided,
+        unless the cluster needs that network now.
+
+        If only the spare network of the active failover has failed, no layout is derived, because the remedy
+        is a failback. The exception is a pending edit of the pillar, which the failback would apply.
         """
         if not self.diagnosis.may_derive:
             return []
@@ -296,7 +358,7 @@ class _Choice:
         used = {base.primary, *(link.network for link in base.links.values())}
         avoided = self.down & (used | left) | {usage.network for usage in self.pinned}
         avoided |= self._list_restored(base)
-        if not avoided and self.diagnosis.layouts.is_edited:  # only the substitute has failed
+        if not avoided and self.diagnosis.layouts.is_edited:  # only the spare network has failed
             avoided = self.down & {self.diagnosis.layout.via}
         if not avoided & base.networks.keys():
             return []
@@ -313,18 +375,25 @@ class _Choice:
         return sorted(layouts.values(), key=lambda layout: self._rank_layout(layout, doubtful))
 
     def _is_up(self, network: str) -> bool:
-        """Return whether a network is up wherever it was tested; a console tests only its own paths."""
+        """Return whether a network works between all pairs of nodes that have tested it, even if slowly.
+
+        Untested pairs are ignored, because a node without a master can test only its own paths.
+        """
         states = self.networks.pairs.get(network, {}).values()
         return network not in self.down and (reach.NetworkState.UP in states or network in self.networks.slow)
 
     def _can_substitute(self, network: str) -> bool:
+        """Return whether a network can be a failover's spare network; "" means that no spare is needed."""
         if not network or self._is_up(network):
             return True
         is_apart = all(substitutes.can_replace(self.cluster, network, failed) for failed in self.down)
         return is_apart and network not in self.down
 
     def _rank_layout(self, layout: Layout, doubtful: set[str]) -> tuple[bool, ...]:
-        """Return the drawbacks of a derived layout and of its substitute, the worst first."""
+        """Return the sort key of a derived layout: a flag for each drawback, the worst drawback first.
+
+        :param doubtful: The networks that an earlier failover has left, and that are not known to be up.
+        """
         rank = (
             layout.via in self.suspect,
             layout.via in self.networks.slow,

@@ -11,7 +11,7 @@ from pve_corosync.messages import format_message
 
 
 def find_failback_wait(diagnosis: Diagnosis) -> FailbackWait | None:
-    """Return what the end of the failover waits for; None without a failover, or without the pillar."""
+    """Return what the failback still waits for; None if no failover is active or the pillar is unknown."""
     config, observed = diagnosis.config, diagnosis.observed
     if not config or not (pin := diagnosis.position.pin):
         return None
@@ -21,7 +21,7 @@ def find_failback_wait(diagnosis: Diagnosis) -> FailbackWait | None:
 
 
 def describe_failover(diagnosis: Diagnosis) -> list[str]:
-    """Return the notes on the automatic failback, and on a pending edit."""
+    """Return the notes on when highstate will fail back, and on a pillar edit that is not applied yet."""
     config, observed = diagnosis.config, diagnosis.observed
     if not config or not (wait := find_failback_wait(diagnosis)):
         return []

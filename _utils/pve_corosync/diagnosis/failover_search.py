@@ -1,7 +1,9 @@
-"""Failover search: the layout, the strategy and the nodes to skip. Pure.
+"""The search for a failover among given layouts: which layout, which strategy, which nodes to skip. Pure.
 
-An error about a node is a cost, not a veto: the layout is tried again without that node, until it works or
-the votes run out. The failover that skips the fewest nodes wins. A reload is preferred to a restart.
+``failover_choice.py`` supplies the layouts, and this file runs the planner on each. If the planner reports an
+error about a node, the layout is planned again with that node skipped. This repeats until the plan works, or
+too few votes remain. The failover that skips the fewest nodes wins. A reload of Corosync is preferred to a
+restart.
 
 No node is skipped if that could cause a split brain: neither a node that has quorum now, nor any member of a
 cluster in which a minority of the votes can have quorum.
@@ -24,16 +26,16 @@ from pve_corosync.pillar.link_options import FastPing
 from pve_corosync.plan import planner
 from pve_corosync.texts import parse_integer
 
-#: errors that skipping the nodes they name does not resolve.
+#: codes of the errors that cannot be resolved by skipping a node.
 CLUSTER_WIDE_ERRORS = (
     "absent-cut goal-cannot-carry primary-dead quorate-halves run-busy skip-no-quorum skip-runs skip-unknown"
 ).split()
 #: switches of votequorum with which a minority can have quorum (votequorum(5)).
 MINORITY_QUORUM_SWITCHES = {"two_node", "last_man_standing", "allow_downscale"}
-#: reasons without a finding: the layout is already active; it connects too few votes; none connects a node.
-ACTIVE = "layout-active"
-TOO_FEW = "votes-too-few"
-CUT_OFF = "cut-off"
+# Codes of the reasons that have no finding.
+ACTIVE = "layout-active"  #: the layout is active already
+TOO_FEW = "votes-too-few"  #: the layout connects too few votes for quorum
+CUT_OFF = "cut-off"  #: a node is skipped because no layout connects it to the others
 
 
 @dataclass(frozen=True)
@@ -48,14 +50,15 @@ class Reason:
 
 @dataclass(frozen=True)
 class Failover:
+    """The result of a search: a failover that would work, or the reasons why no layout helps."""
+
     layout: str = ""  #: empty if no layout helps
     strategy: str = "live"
     skip: tuple[str, ...] = ()  #: all nodes to skip, the requested ones first
-    skip_reasons: dict[str, Reason] = field(
-        default_factory=dict
-    )  #: the reason for each additional skipped node
-    gaps: int = 0  #: pairs of nodes that will have no direct connection
-    complete: bool = False  #: whether the layout is reached at the end
+    #: ``{node: reason}`` of the nodes that the search has added to ``skip``.
+    skip_reasons: dict[str, Reason] = field(default_factory=dict)
+    gaps: int = 0  #: the number of node pairs that will have no working link between them
+    complete: bool = False  #: whether the plan goes all the way to the layout
     #: ``{layout: obstacles}``, if no layout helps
     reasons: dict[str, tuple[Reason, ...]] = field(default_factory=dict)
 
@@ -70,12 +73,15 @@ def search_failover(
     fast: FastPing | None = None,
     needs_steps: bool = True,
 ) -> Failover:
-    """Return the best failover.
+    """Return the best failover to one of these layouts, or else the obstacles of each layout.
 
-    :param layouts: ``{name: layout}``, resolved. :param first: the layout that wins a tie.
-    :param skip: nodes that are skipped anyway.
-    :param force: error codes to override. :param fast: as for ``plan.planner.plan``.
-    :param needs_steps: False if a layout also helps with the links that run, by what follows them.
+    :param layouts: The candidate layouts, by name.
+    :param first: The name of the layout that wins a tie.
+    :param skip: The nodes that are skipped in any case.
+    :param force: The error codes to override.
+    :param fast: The fast ping settings, as for ``plan.planner.plan``.
+    :param needs_steps: Whether to reject a layout that changes no link. Pass False if it helps to move only
+        the node names, migration or replication.
     """
     included = cluster.without(skip)
     inquorate = {name for name, node in included.answered.items() if not (node.quorate or node.fresh)}
@@ -98,13 +104,18 @@ def search_failover(
 
 
 def _rank_failover(failover: Failover, layout: Layout) -> tuple:
-    """Return the sort key of a failover, worst drawback first; if gaps remain, more links are better."""
+    """Return the sort key of a failover; the best failover has the lowest key.
+
+    Among failovers that leave some pairs of nodes unconnected, a layout with more links wins a tie.
+    """
     links = len(layout.links) if failover.gaps else 0
     return len(failover.skip), failover.gaps, not failover.complete, -links
 
 
 def _can_restart_help(cluster: Cluster) -> bool:
-    """Return whether restarting all nodes can help: a daemon is stopped, no node has quorum to lose, and no
+    """Return whether it is useful and safe to restart Corosync on all nodes.
+
+    This requires that Corosync is stopped on some node, that no node has quorum to lose, and that no node's
     HA watchdog is waiting for quorum.
     """
     nodes = cluster.nodes.values()
@@ -113,14 +124,15 @@ def _can_restart_help(cluster: Cluster) -> bool:
 
 
 def find_skippable(cluster: Cluster) -> set[str]:
-    """Return the nodes that may be skipped."""
+    """Return the nodes that a failover can skip without risking a split brain."""
     quorum = cluster.view.quorum
     total = sum(cluster.votes().values())
     expected = [node.quorum.get("expected") for node in cluster.nodes.values()]
     expected.append(parse_integer(quorum.get("expected_votes")))
     expects_fewer = any(votes is not None and votes < total for votes in expected)
     if expects_fewer or MINORITY_QUORUM_SWITCHES & list_enabled_options(quorum):
-        return {name for name, node in cluster.nodes.items() if node.fresh}  # it can form no second side
+        # A minority can have quorum. Only a freshly installed node cannot become one side of a split brain.
+        return {name for name, node in cluster.nodes.items() if node.fresh}
     return {*cluster.silent, *(name for name, node in cluster.nodes.items() if not node.quorate)}
 
 
@@ -131,10 +143,11 @@ def _plan_with_fewest_skips(
     planner_args: dict[str, Any],
     needs_steps: bool,
 ) -> Failover:
-    """Return the failover to the cluster's layout that skips the fewest nodes, or else its obstacles.
+    """Return the failover to ``cluster.layout`` that skips the fewest nodes, or else the layout's obstacles.
 
-    :param skippable: the nodes that may be skipped. :param inquorate: the nodes without quorum.
-    :param planner_args: further arguments of the planner.
+    :param skippable: The nodes that may be skipped.
+    :param inquorate: The nodes without quorum.
+    :param planner_args: Further arguments of the planner.
     """
     name = cluster.layout.name
     skip_reasons = dict[str, Reason]()

@@ -1,4 +1,4 @@
-"""Diagnosis of this project's firewall rules: members that they drop, and links that lack them. Pure."""
+"""Diagnosis of pve-corosync's firewall rules, if they block a member or are missing for a link. Pure."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ APPLY_ALL = "state.apply corosync"
 
 
 class Drop(NamedTuple):
-    """The packets of a member that this project's rules drop on a node."""
+    """A member's address whose packets pve-corosync's firewall rules drop on a node."""
 
     node: str
     member: str
@@ -29,7 +29,10 @@ class Drop(NamedTuple):
 
 
 def diagnose_dropped_members(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose members that this project's own rules drop. A network that is down as well comes first."""
+    """Diagnose members whose Corosync or SSH packets are dropped by pve-corosync's firewall rules.
+
+    Return None if a failed network also separates nodes, so that the verdict reports that network first.
+    """
     nodes = diagnosis.nodes
     links = [drop for node in nodes.values() for drop in _list_dropped_links(node)]
     if links and (not diagnosis.is_split() or not _has_other_fault(diagnosis, links)):
@@ -50,14 +53,17 @@ def _list_dropped_links(node: Node) -> Iterator[Drop]:
 
 
 def _has_other_fault(diagnosis: Diagnosis, drops: list[Drop]) -> bool:
-    """Return whether two nodes have no link left that only these rules keep down."""
+    """Return whether two nodes have no working link for another reason than these dropped packets."""
     pairs = {frozenset((drop.node, drop.member)) for drop in drops}
     separated = [pair for pair in diagnosis.separated_pairs if {*pair} <= diagnosis.nodes.keys()]
     return any(frozenset(pair) not in pairs for pair in separated)
 
 
 def _list_dropped_ssh(node: Node, nodes: dict[str, Node]) -> Iterator[Drop]:
-    """Yield the drops at the addresses of the node names, of migration and of replication."""
+    """Yield the members' addresses from which a node's firewall rules drop SSH.
+
+    Only the addresses of the node names, of migration and of replication are checked.
+    """
     subnets = datacenter.data_networks(node.datacenter)
     for member, published in node.published.items() if node.restrictions else ():
         own = nodes[member].own if member in nodes else {}
@@ -78,9 +84,12 @@ def _conclude(diagnosis: Diagnosis, kind: str, key: str, drops: list[Drop]) -> C
 
 
 def find_highstate(cluster: Cluster, edit: PillarEdit, pillar_skip: Collection[str]) -> Command | None:
-    """Return the highstate if an edit adds a link that ``corosync.apply`` would leave without our rules.
+    """Return the highstate command if a pillar edit adds or moves a link, and a node lacks the rules.
 
-    :param pillar_skip: the nodes that the pillar skips; a highstate can skip no others.
+    ``corosync.apply`` would create the link without pve-corosync's firewall rules. Return None if no
+    highstate is needed, or if a highstate cannot be used.
+
+    :param pillar_skip: The nodes that the pillar skips. A highstate cannot skip any other node.
     """
     lacks_rules = any(node.manages_firewall is False for node in cluster.members.values())
     if not lacks_rules or not any(change.new for change in edit.changes) or {*cluster.skip} - {*pillar_skip}:
@@ -89,7 +98,10 @@ def find_highstate(cluster: Cluster, edit: PillarEdit, pillar_skip: Collection[s
 
 
 def find_highstate_for(request: Request, observed: Cluster) -> Command | None:
-    """Return :func:`find_highstate` for a request on the master whose layout has such an edit."""
+    """Return the result of :func:`find_highstate` for the pending pillar edit of a request's layout.
+
+    Return None if that layout has no pending edit, or if the request runs without a master.
+    """
     edit = find_pillar_edit(request.config, observed, request.skip)
     if request.console or not edit or edit.layout != request.layout.name:
         return None

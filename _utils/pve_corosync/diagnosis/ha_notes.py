@@ -18,11 +18,14 @@ def describe_reset(nodes: Mapping[str, Node], now: float) -> list[str]:
     to_be_reset = {name: node for name, node in nodes.items() if node.armed and node.lost_quorum}
     if not to_be_reset:
         return []
-    # Without quorum, a node's copy of the manager's status stays as it was within a round of the loss.
+    # Without quorum, a node's copy of the HA manager's status is no longer updated. The age of that copy is
+    # therefore the time since quorum was lost, to within one round of the manager.
     ages = []
     for node in to_be_reset.values():
         if node.time and node.ha.get("written"):
-            waited = now - node.time  # for an offline node; beyond these bounds, the clocks differ
+            # The facts have aged while the master waited for an offline node. A value outside the bounds
+            # below only means that the clocks differ.
+            waited = now - node.time
             ages.append(node.time - node.ha["written"] + (waited if 0 < waited < FENCE_AFTER else 0))
     if ages and 0 <= max(ages) < FENCE_AFTER:
         return [format_message("ha/reset", nodes=list(to_be_reset), seconds=FENCE_AFTER - max(ages))]
@@ -36,9 +39,9 @@ def describe_stall(cluster: Cluster) -> list[str]:
 
 
 def describe_maintenance(diagnosis: Diagnosis) -> list[str]:
-    """Return the lines on the nodes in HA's maintenance mode, with the command that ends it.
+    """Return notes on the nodes in HA's maintenance mode, each with the command that ends the mode.
 
-    A run that is rebooting the node ends it by itself.
+    A node that a run is rebooting gets no command, because that run ends the maintenance mode itself.
     """
     quorate = [name for name, node in diagnosis.nodes.items() if node.quorate]
     if not quorate:

@@ -1,6 +1,7 @@
-"""What "healthy" means: conditions that were each seen to hold. Pure.
+"""The conditions that must all be observed before the verdict calls a cluster healthy. Pure.
 
-A condition yields the facts that speak against it, each with whether it is a fault or only not known.
+Each condition is a function that yields *objections*, as ``(text, is_fault)``. ``is_fault`` is False if the
+condition could merely not be verified.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ Objections = Iterator[tuple[str, bool]]
 
 
 def _check_nodes(diagnosis: Diagnosis) -> Objections:
-    """Each node that is not skipped has reported quorum and a writable ``/etc/pve``, and stays a member."""
+    """Yield an objection unless all nodes have quorum, can write, and form one stable membership."""
     nodes = map(diagnosis.observed.node, diagnosis.members)
     if lacking := [node.name for node in nodes if not (node.quorate and node.writable)]:
         yield format_message("health/nodes", nodes=lacking), True
@@ -33,7 +34,7 @@ def _check_nodes(diagnosis: Diagnosis) -> Objections:
 
 
 def _check_layout(diagnosis: Diagnosis) -> Objections:
-    """The daemons run the links of a layout."""
+    """Yield an objection if the links that Corosync runs match no layout."""
     if not diagnosis.active_layouts:
         links = sorted({(number, network) for network, _pair, number in diagnosis.topology.networks()})
         names = [format_message("traffic/link", link=number, network=network) for number, network in links]
@@ -41,15 +42,19 @@ def _check_layout(diagnosis: Diagnosis) -> Objections:
 
 
 def _check_networks(diagnosis: Diagnosis) -> Objections:
-    """Links, names, migration, replication and Ceph are on networks that were seen up between all nodes."""
+    """Yield an objection for each network in use that was not seen to be up between all nodes.
+
+    A network is in use if it has a required link, the node names, migration, replication or Ceph.
+    """
     view = diagnosis.networks
     linked = {link.network for link in diagnosis.layout.links.values() if not link.optional}
-    console = {diagnosis.on_node.node} if diagnosis.on_node else set()  # it can test only its own paths
+    # A node without a master can test only its own paths, so only the pairs with that node count.
+    console = {diagnosis.on_node.node} if diagnosis.on_node else set()
     for name, usage in view.usage.items():
         states = {state for pair, state in view.pairs[name].items() if console <= {*pair}} - {NetworkState.UP}
         needs_test = usage.ceph and not usage.ceph_storages & diagnosis.topology.cluster.active_storages
         if name not in view.harmful:
-            states.discard(NetworkState.UNSTABLE)  # it is only a warning
+            states.discard(NetworkState.UNSTABLE)  # harmless instability is only a warning
         if name in view.disturbing:
             yield describe_instability(view, name), True
         elif states and (usage.links and name in linked or usage.has_movable_users or needs_test):
@@ -58,18 +63,22 @@ def _check_networks(diagnosis: Diagnosis) -> Objections:
 
 
 def _check_storages(diagnosis: Diagnosis) -> Objections:
-    """Each node that was asked has reported all storages as active; a backup server may be switched off."""
+    """Yield an objection for each storage that is not known to be active.
+
+    Only an inactive storage for guest disks is a fault, because a backup server may be switched off.
+    """
     cluster = diagnosis.topology.cluster
     for_disks: set[str] = set()
     for node in cluster.members.values():
-        reported = node.servers.get("for_disks")  # an earlier release does not say, so any may hold disks
+        # An earlier release does not report which storages hold guest disks, so assume that all do.
+        reported = node.servers.get("for_disks")
         for_disks.update(node.storages if reported is None else reported)
     for item in check_storages(cluster):
         yield item["text"], item["code"] == "storage-inactive" and item["data"]["storage"] in for_disks
 
 
 def _check_guests(diagnosis: Diagnosis) -> Objections:
-    """No guest has lost its disks in the reinstallation of its node."""
+    """Yield an objection for each node whose guests have lost disks in a reinstallation, or may have."""
     for name, node in diagnosis.topology.cluster.members.items():
         if node.missing_disks:
             yield format_message("health/disks", node=name, guests=sorted(node.missing_disks)), True
@@ -78,7 +87,7 @@ def _check_guests(diagnosis: Diagnosis) -> Objections:
 
 
 def _check_services(diagnosis: Diagnosis) -> Objections:
-    """The enabled services of Proxmox VE run, and HA has a manager at work."""
+    """Yield an objection for each enabled Proxmox VE service that is stopped, and for a stuck HA manager."""
     for item in check_services(diagnosis.topology.cluster):
         if item["code"] in ("service-stopped", "ha-manager-stuck"):
             yield item["text"], True
@@ -92,7 +101,10 @@ def list_objections(diagnosis: Diagnosis) -> list[tuple[str, bool]]:
 
 
 def conclude(diagnosis: Diagnosis) -> Conclusion:
-    """Return the verdict if no rule has found a known fault. It has the facts, and guesses no command."""
+    """Return the verdict for a cluster to which no rule applies: healthy, wrong or unverified.
+
+    The verdict lists the objections, if any. It has no command, because their cause is not known.
+    """
     notes = _describe_skipped(diagnosis)
     if objections := list_objections(diagnosis):
         facts, faults = zip(*objections)
@@ -113,7 +125,7 @@ def conclude(diagnosis: Diagnosis) -> Conclusion:
 
 
 def _describe_skipped(diagnosis: Diagnosis) -> list[str]:
-    """Return what the absence of each skipped node means."""
+    """Return a note for each skipped node, on its membership or on the votes that are left without it."""
     quorum = next(iter(diagnosis.topology.members.values())).quorum if diagnosis.topology.members else {}
     fields = {"votes": quorum.get("total"), "needed": quorum.get("quorum")}
     return [

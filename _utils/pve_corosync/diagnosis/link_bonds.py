@@ -22,7 +22,7 @@ KERNEL_LACP = "802.3ad"
 def check_bonds(cluster: Cluster, only_new: bool = False) -> list[Finding]:
     """Return a recommendation for each link of the layout that is on a risky bond.
 
-    :param only_new: leave out a node whose daemon runs a link on that address already.
+    :param only_new: Whether to ignore the nodes on which Corosync already runs a link on that address.
     """
     findings = []
     for number, link in sorted(cluster.links.items()):
@@ -43,7 +43,7 @@ def check_bonds(cluster: Cluster, only_new: bool = False) -> list[Finding]:
 
 
 def _list_risks(node: Node, address: str) -> Iterator[tuple[str, str, str]]:
-    """Yield ``(variant of the message, bond, mode)`` for each risky bond below an address."""
+    """Yield ``(message variant, bond, mode)`` for each risky bond that an address of a node depends on."""
     cards = node.list_cards(address)
     for name, bond in node.bonds.items():
         if len(bond["cards"]) < 2 or cards.isdisjoint(bond["cards"]):

@@ -1,7 +1,8 @@
-"""The edit of the pillar for an address that a node has lost, in case the loss is for good. Pure.
+"""Notes on how to edit the pillar if a node has lost an address for good. Pure.
 
-The facts cannot tell a new address from a tunnel that is down, so the edit is only a condition below the
-repair. An address that the node's interfaces file still has needs no edit: its card has failed or is renamed.
+The facts do not show whether the address has changed, or a tunnel is merely down. So the notes advise
+restoring the address first, and offer the edit as an alternative. An address that the node's interfaces file
+still has needs no edit, because its network card has only failed or was renamed.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from pve_corosync.messages import format_message
 
 
 def describe_pillar_edits(diagnosis: Diagnosis) -> list[str]:
-    """Return the notes with the key of each lost address, and with the networks that no node has."""
+    """Return notes with the pillar key of each lost address, and each network that all nodes have lost."""
     networks = diagnosis.layouts[diagnosis.wanted].networks
     keys = []
     removals = []
@@ -37,7 +38,7 @@ def describe_pillar_edits(diagnosis: Diagnosis) -> list[str]:
 
 
 def _has_lost(node: Node, address: str | None) -> bool:
-    """Return whether a member neither has nor configures an address that the pillar gives it."""
+    """Return whether a member has this pillar address neither on an interface nor in its configuration."""
     if not address or node.fresh:
         return False
     return node.lacks(address) and address not in node.missing_addresses

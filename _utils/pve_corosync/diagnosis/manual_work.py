@@ -1,4 +1,7 @@
-"""Signs of work by hand, which status names and neither highstate nor watch may undo. Pure."""
+"""Signs that an operator has intervened by hand, as with ``pmxcfs -l`` or ``pvecm expected``. Pure.
+
+Status reports such an intervention. Neither highstate nor the watch may undo it.
+"""
 
 from __future__ import annotations
 
@@ -18,12 +21,12 @@ from pve_corosync.tools import pve
 
 
 def find_manual_work(cluster: Cluster, node: Node, start_command: str) -> Finding | None:
-    """Return why a node must be left alone, or None.
+    """Return a finding if an operator's intervention forbids changing a node automatically, or else None.
 
-    A node that joins raises the expected votes to those of its nodelist, which ends a peer's
-    ``pvecm expected`` (corosync, exec/votequorum.c).
+    A peer's ``pvecm expected`` counts too. A node that joins raises the expected votes to those of its
+    nodelist, which would undo that command (corosync, exec/votequorum.c).
 
-    :param start_command: the command that starts the node's Corosync all the same.
+    :param start_command: The command with which the operator can start the node's Corosync anyway.
     """
     if node.fresh:
         return None
@@ -39,29 +42,36 @@ def find_manual_work(cluster: Cluster, node: Node, start_command: str) -> Findin
 
 
 def is_in_local_mode(node: Node) -> bool:
-    """Return whether pmxcfs takes writes without a cluster. One that waits for Corosync is read-only."""
+    """Return whether a node's pmxcfs accepts writes without being in a cluster, as after ``pmxcfs -l``.
+
+    A pmxcfs that only waits for Corosync does not match, because it is read-only.
+    """
     return bool(node.pmxcfs.get("writable") and node.pmxcfs.get("members")) and not node.in_cluster
 
 
 def is_pmxcfs_stopped(node: Node) -> bool:
-    """Return whether a member of a cluster has no pmxcfs, as after the end of ``pmxcfs -l``."""
+    """Return whether pmxcfs is stopped on a cluster member, as after the operator has ended ``pmxcfs -l``."""
     return not (node.mounted or node.fresh or pve.hangs(node.pmxcfs))
 
 
 def list_in_local_mode(case: Diagnosis) -> list[str]:
+    """Return the members on which pmxcfs was started with ``-l`` and has a corosync.conf."""
     nodes = map(case.observed.node, case.members)
     return [node.name for node in nodes if is_in_local_mode(node) and node.text("cluster_file")]
 
 
 def diagnose_local_mode(case: Diagnosis) -> Conclusion | None:
-    """Diagnose a ``pmxcfs -l``. Only a failover that restores quorum without its node comes first."""
+    """Diagnose nodes on which pmxcfs runs in local mode (``pmxcfs -l``).
+
+    Return None if a failover that skips these nodes restores quorum, because that failover is more urgent.
+    """
     local = list_in_local_mode(case)
     if not local:
         return None
     advice = advise_failover(case)
     if advice.need == "quorum" and set(local) <= set(advice.failover.skip):
         return None
-    # the start of pve-cluster would also start a stopped Corosync, whatever file that has
+    # Starting pve-cluster would also start a stopped Corosync, even with an outdated corosync.conf.
     runs = all(case.nodes[name].runs for name in local)
     remedy = format_message("local-mode/end" if runs else "local-mode/end-stopped", nodes=local)
     notes = [format_message("local-mode/one-side", nodes=local), remedy, *case.list_side_notes()]
@@ -69,7 +79,10 @@ def diagnose_local_mode(case: Diagnosis) -> Conclusion | None:
 
 
 def diagnose_stopped_pmxcfs(case: Diagnosis) -> Conclusion | None:
-    """Diagnose a console on which both services are stopped. It cannot ask its peers without ``/etc/pve``."""
+    """Diagnose a node on which pve-cluster and Corosync are both stopped, for a status without a master.
+
+    Such a node cannot query the other nodes, because that needs ``/etc/pve``.
+    """
     stopped = [name for name in case.stopped_on if is_pmxcfs_stopped(case.nodes[name])]
     if not case.on_node or not stopped:
         return None
@@ -77,7 +90,7 @@ def diagnose_stopped_pmxcfs(case: Diagnosis) -> Conclusion | None:
 
 
 def diagnose_copied_key(case: Diagnosis) -> Conclusion | None:
-    """Diagnose nodes without quorum that have got the others' key, while Corosync still uses the old one."""
+    """Diagnose nodes without quorum that were given the others' authkey, but still run with the old key."""
     nodes = [name for name in case.list_inquorate() if _awaits_key(case.topology.cluster, case.nodes[name])]
     if not nodes or case.networks.unstable:
         return None
@@ -90,7 +103,11 @@ def diagnose_copied_key(case: Diagnosis) -> Conclusion | None:
 
 
 def _awaits_key(cluster: Cluster, node: Node) -> bool:
-    """Return whether a node has no link to a peer whose key it has got, although their network works."""
+    """Return whether a node only needs a restart of Corosync to use the authkey that it was given.
+
+    The node's key file is newer than its Corosync process, and equals the key of a running peer. The network
+    to that peer works, but no link is connected.
+    """
     if not node.has_newer_key or node.refused:
         return False
     for name, peer in cluster.members.items():
@@ -103,7 +120,11 @@ def _awaits_key(cluster: Cluster, node: Node) -> bool:
 
 
 def diagnose_expected_votes(case: Diagnosis) -> Conclusion | None:
-    """Diagnose a ``pvecm expected`` that quorum does not need. A run without steps would leave it."""
+    """Diagnose expected votes that were lowered with ``pvecm expected``, although quorum does not need that.
+
+    The suggested command is ``pvecm expected`` too, because a run that changes no link would not reset the
+    votes.
+    """
     if not (item := case.get_finding("expected-votes")):
         return None
     data = item["data"]
@@ -124,7 +145,7 @@ def diagnose_split_risk(case: Diagnosis) -> Conclusion | None:
 
 
 def list_side_notes(case: Diagnosis, conclusion: Conclusion) -> list[str]:
-    """Return the notes on work by hand that a conclusion does not name."""
+    """Return the notes on an operator's interventions that the conclusion does not mention already."""
     notes = []
     forced = find_forced_quorum(case.topology.cluster)
     if forced and conclusion.kind not in ("wrong", "fresh", "halves", "busy"):
@@ -147,7 +168,7 @@ def _choose_kind(case: Diagnosis) -> str:
 
 
 def _expects_fewer_votes(peer: Node, member: str) -> bool:
-    """Return whether a peer expects fewer votes than its nodelist has, with that member in it."""
+    """Return whether a peer's nodelist includes ``member``, and has more votes than the peer expects."""
     nodes = peer.conf.nodes
     expected = peer.quorum.get("expected")
     is_listed = any(row["name"] == member for row in nodes)

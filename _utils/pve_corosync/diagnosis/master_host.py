@@ -1,4 +1,4 @@
-"""Whether the Salt master runs inside the cluster that it is to rescue. Pure."""
+"""The check whether the Salt master runs on a node or in a guest of the cluster that it manages. Pure."""
 
 from __future__ import annotations
 
@@ -7,14 +7,16 @@ from typing import Any
 
 from pve_corosync.findings import Finding, found
 
-#: ``(function, arguments) -> {node: what it returned}``; nodes without a valid answer may be left out.
+#: calls a Salt function on the nodes: ``(function, arguments) -> {node: result}``. A node without a valid
+#: answer may be missing from the results.
 Query = Callable[[str, dict[str, Any]], Mapping[str, Any]]
 
 
 def locate_master(boot: str, machine_ids: Collection[str], query: Query) -> dict[str, str]:
     """Return ``{"node"}`` if the master is a node, ``{"node", "guest"}`` if it is a guest, and else ``{}``.
 
-    :param boot: the boot ID of the master's machine. :param machine_ids: its SMBIOS UUID and MAC addresses.
+    :param boot: The boot ID of the master's machine.
+    :param machine_ids: The SMBIOS UUID and the MAC addresses of the master's machine.
     """
     for node, answer in query("corosync.ready_facts", {"brief": True}).items():
         if boot and isinstance(answer, dict) and answer.get("boot") == boot:
@@ -27,7 +29,12 @@ def locate_master(boot: str, machine_ids: Collection[str], query: Query) -> dict
 
 
 def check_master_host(place: Mapping[str, str]) -> list[Finding]:
-    """Return the warning for a result of :func:`locate_master`. A guest may have migrated since."""
+    """Return a warning if the master runs inside the cluster.
+
+    The warning for a guest names no node, because the guest may have migrated since it was located.
+
+    :param place: A result of :func:`locate_master`.
+    """
     if "guest" in place:
         return [found("master-inside", "guest", guest=place["guest"])]
     return [found("master-inside", node=place["node"])] if place else []

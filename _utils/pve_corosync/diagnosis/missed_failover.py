@@ -8,7 +8,10 @@ from pve_corosync.diagnosis.diagnosis import Conclusion, Diagnosis
 
 
 def diagnose_missed_failover(diagnosis: Diagnosis) -> Conclusion | None:
-    """Name the failback at once. To complete the failover first would move the node's names twice."""
+    """Diagnose nodes that missed the active failover, if the network is repaired by now.
+
+    The advice is to fail back at once. Completing the failover first would move these nodes' names twice.
+    """
     record = diagnosis.position.pin
     if not record or diagnosis.planned_text or diagnosis.unreachable:
         return None
@@ -21,7 +24,7 @@ def diagnose_missed_failover(diagnosis: Diagnosis) -> Conclusion | None:
         or name_recorded_layout(node.reached, diagnosis.layouts) != record.layout
         or node.published.get(name) == home.primary_addresses.get(name) != primary.get(name)
     ]
-    if not 0 < len(missed) < len(diagnosis.nodes):  # if all did, the failover is unfinished
+    if not 0 < len(missed) < len(diagnosis.nodes):  # if all nodes missed it, the failover is just unfinished
         return None
     linked = [link.network for link in home.links.values() if not link.optional]
     networks = list(dict.fromkeys([*record.list_left(home.networks), *linked, home.primary]))

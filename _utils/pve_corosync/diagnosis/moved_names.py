@@ -1,4 +1,8 @@
-"""Diagnosis of the node names during a failover: a rewritten ``/etc/hosts``, and an open subnet. Pure."""
+"""Diagnosis of problems with the node names during a failover. Pure.
+
+Another program may rewrite ``/etc/hosts``, and Proxmox VE's firewall may accept the whole subnet of the
+names' new addresses.
+"""
 
 from __future__ import annotations
 
@@ -31,9 +35,12 @@ def diagnose_rewritten_hosts(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def _is_rewritten(node: Node, layout: Layout, since: float) -> bool:
-    """Return whether a node's own name had the layout's address, and has lost it.
+    """Return whether a node's own name resolved to the layout's address, and no longer does.
 
-    pmxcfs shows that until its next start. After a boot, only the time of the file does.
+    Until its next start, pmxcfs still publishes the layout's address. After a reboot, the only evidence is
+    that ``/etc/hosts`` was modified after the failover.
+
+    :param since: The time of the failover, in seconds since the epoch.
     """
     wanted = layout.primary_addresses.get(node.name)
     if not node.names or node.resolved(node.name)[:1] == [wanted]:
@@ -44,7 +51,8 @@ def _is_rewritten(node: Node, layout: Layout, since: float) -> bool:
 def check_open_subnets(cluster: Cluster, layouts: dict[str, Layout], wanted: str) -> list[Finding]:
     """Return a finding if a subnet has access through Proxmox VE's firewall because of a failover.
 
-    That happens if an earlier release made the failover, or if the firewall was turned on during it.
+    The firewall accepts SSH and the web interface from the subnet of the node names. A failover opens that
+    subnet if an earlier release made the failover, or if the firewall was turned on afterwards.
     """
     usual = layouts[wanted].primary_addresses
     subnets = set()

@@ -21,14 +21,14 @@ from pve_corosync.rules import knet
 from pve_corosync.rules.networks import describe_instability, describe_repair
 
 KIND = "dead-link"
-#: Corosync sends on an unstable network.
+#: the kind of verdict if Corosync sends on an unstable network.
 UNSTABLE = "unstable"
-#: a link answers its pings, but is not connected yet.
+#: the kind of verdict if a link answers knet's pings again, but is not connected yet.
 COUNTING = "link-counting"
 
 
 def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose an unstable network that Corosync sends on, with the failover if another one is better."""
+    """Diagnose an unstable network on which Corosync sends; advise a failover if a better one exists."""
     view = diagnosis.networks
     stalling = absent_members.find_stalling(view)
     networks = [*(view.disturbing | stalling)]
@@ -60,18 +60,19 @@ def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
 def diagnose_absent_member(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a network that is down only toward a member that does not answer, or is skipped.
 
-    A failover without that node would move all the others and leave it stranded. Its console can move all.
+    A failover from the master would move the other nodes, and leave that member on the failed network. A
+    failover from the member's console can move all nodes, so the advice is to type it there.
     """
     faults = absent_members.find_faults(diagnosis.networks)
     down = diagnosis.networks.failed | faults
     absent = absent_members.list_members(diagnosis.networks, faults)
     is_stranded = failover_choice.has_traffic_on(diagnosis, diagnosis.networks.failed)
     if is_stranded and not absent and diagnosis.unanswered and not advise_failover(diagnosis).failover.layout:
-        absent = diagnosis.topology.unseen_members  # the others alone may have too few votes
+        absent = diagnosis.topology.unseen_members  # the answering nodes alone may have too few votes
     silent = [node for node in diagnosis.unanswered if node in absent]
     if not silent or not failover_choice.has_traffic_on(diagnosis, down):
         return _advise_repair(diagnosis, down) if faults and not is_stranded else None
-    # on the console, that node takes part with its vote
+    # Ignore the error skip-no-quorum: in a run from its own console, the unreachable node's vote counts.
     avoided = [*down, *absent_members.find_unstable(diagnosis.networks)]
     failover = failover_choice.choose_move(diagnosis.without(silent), avoided, ["skip-no-quorum"])
     if is_stranded and not failover.layout:
@@ -122,9 +123,13 @@ def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def find_faulty_networks(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
-    """Return ``{network: pairs}`` of all that the rules of this file report, even behind worse news."""
+    """Return ``{network: pairs of nodes}`` of every network fault that the rules of this file can report.
+
+    A fault is included even if the verdict shows a worse problem instead.
+    """
     view = diagnosis.networks
-    # the view lacks these pairs, so they would be described as down
+    # List no pairs for these unstable networks. The view has no pairs with a skipped or unreachable member,
+    # so they would be described as down, and not as unstable.
     stalling: dict[str, list[Pair]] = {name: [] for name in absent_members.find_stalling(view)}
     toward_absent = stalling | absent_members.find_faults(view)
     full = {name: view.unstable[name] for name in load.list_full(view)}
@@ -138,9 +143,10 @@ def _find_awaited(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
 
 
 def _find_missed(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
-    """Return the networks in use whose faults load does not explain."""
+    """Return ``{network: pairs}`` of the used networks that are down or unstable, except through load."""
     view = diagnosis.networks
-    # storage stays on an unstable network, and so do names and data traffic if no other is better
+    # Include the unstable networks that no failover leaves. Storages cannot move, and names, migration and
+    # replication stay if no other network is better.
     used = {name for name, usage in view.usage.items() if usage.has_movable_users or usage.storages}
     used.update(view.slow)
     endured = {name: pairs for name, pairs in view.harmful.items() if name in used} | view.bypassed
@@ -149,19 +155,19 @@ def _find_missed(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
 
 
 def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose a network that only a repair brings back: one that is in use, or that the failback needs."""
+    """Diagnose a failed network that is in use or that the failback needs, and advise its repair."""
     missed = _find_missed(diagnosis)
     down = _find_awaited(diagnosis) | missed
     if not down or (not missed and _has_other_obstacle(diagnosis)):
         return None
     repair = _advise_repair(diagnosis, down)
     if repair.after_repair and diagnosis.offline and not failover_choice.has_traffic_on(diagnosis, down):
-        return None  # a node that is off comes first, and the failback would be refused without it
+        return None  # report the offline node first, because the failback would be refused without that node
     return repair
 
 
 def diagnose_full_network(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose loss that load explains, while writes work."""
+    """Diagnose a network that loses packets because of heavy traffic, while writes still work."""
     view = diagnosis.networks
     full = {name: view.unstable[name] for name in load.list_full(view)}
     if not full:
@@ -172,7 +178,7 @@ def diagnose_full_network(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def diagnose_counting_link(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose a link that answers again, and that Corosync takes back by itself."""
+    """Diagnose a link that answers pings again, and that Corosync will soon reconnect by itself."""
     findings = knet.check_slow_links(diagnosis.topology.cluster)
     item = next((item for item in findings if item["code"] == COUNTING), None)
     if not item or not diagnosis.active_layouts:
@@ -193,7 +199,11 @@ def _advise_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> Conclus
 
 
 def _are_given_up(diagnosis: Diagnosis, down: Collection[str]) -> bool:
-    """Return whether the failback would be accepted now, and would leave no user on some networks."""
+    """Return whether the failback can run now, because it does not need the networks in ``down``.
+
+    The pillar's layout must not use these networks, nothing else may use them, and no error may block the
+    failback.
+    """
     home = diagnosis.observed.toward(diagnosis.layouts[diagnosis.wanted], diagnosis.skip)
     needed = home.layout.used_networks.union(list_regained_networks(home))
     usage = diagnosis.networks.usage
@@ -205,7 +215,10 @@ def _are_given_up(diagnosis: Diagnosis, down: Collection[str]) -> bool:
 
 
 def _describe_failback(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> str:
-    """Name the failover first if it has dealt with the fault: nothing uses the networks that are down."""
+    """Return the text that tells the operator to repair the networks in ``down``, and then to fail back.
+
+    If the active failover has moved everything off these networks, the text begins with that failover.
+    """
     view = diagnosis.networks
     pin = diagnosis.position.pin
     left = {name for name in view.left if not view.list_blocked_ports(name)}
@@ -217,14 +230,17 @@ def _describe_failback(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> str
 
 
 def describe_pin(diagnosis: Diagnosis, pin: LayoutRecord) -> dict[str, str]:
-    """Return the ``target`` and the ``time`` of the active failover, as words of a message."""
+    """Return the message fields for the active failover: its ``target`` network or layout, and its ``time``.
+
+    :param pin: The layout record of that failover.
+    """
     layout = diagnosis.layout
     network = layout.via if layout.primary == diagnosis.layouts[diagnosis.wanted].primary else layout.primary
     return {"target": network or pin.layout, "time": diagnosis.format_time(pin.since)}
 
 
 def _has_other_obstacle(diagnosis: Diagnosis) -> bool:
-    """Return whether the failback is refused for more than a network that is down, as for a wrong address."""
+    """Return whether the failback is blocked by more than a failed network, such as by a wrong address."""
     obstacles = outage.list_obstacles(diagnosis, diagnosis.search_to(diagnosis.wanted))
     return any(item["code"] not in ("primary-dead", "network-unstable") for item in obstacles)
 

@@ -14,7 +14,7 @@ from pve_corosync.rules.networks import list_cures
 
 
 def describe_outage(cluster: Cluster, down: Collection[str]) -> list[str]:
-    """Name what no failover can move off the networks that are down."""
+    """Return warnings on the users of the failed networks that no failover can move, such as Ceph."""
     if not down:
         return []
     lines = []
@@ -27,7 +27,11 @@ def describe_outage(cluster: Cluster, down: Collection[str]) -> list[str]:
 
 
 def describe_risks(cluster: Cluster) -> list[str]:
-    """Name what would stop with each network that has storage on it, or is in use without a link."""
+    """Return notes on which services would stop if a network failed.
+
+    A network gets a note if it has Ceph or a storage, or if it has names, migration or replication but no
+    link.
+    """
     lines = []
     for name, usage in find_usage(cluster).items():
         if usage.ceph or usage.storages:
@@ -44,7 +48,10 @@ def describe_risks(cluster: Cluster) -> list[str]:
 
 
 def _describe_doubts(cluster: Cluster) -> list[str]:
-    """Name the storages that may be down: their network is not known, or does not connect the nodes."""
+    """Return notes on the storages that may be down.
+
+    The network of such a storage is either not known, or is down between the nodes.
+    """
     lines = []
     if any(node.servers.get("storages") for node in cluster.members.values()):
         view = reach.view_networks(cluster)
@@ -57,15 +64,15 @@ def _describe_doubts(cluster: Cluster) -> list[str]:
 
 
 def list_services(usage: Usage) -> list[str]:
-    """Return the users of a network, with the services that need the node names in place of the names."""
+    """Return the users of a network as text, with the web interface and SSH in place of the node names."""
     by_name = [format_message("user/web"), format_message("user/ssh")] if usage.names else []
     return by_name + list_users(replace(usage, names=False))
 
 
 def describe_left_behind(cluster: Cluster) -> list[str]:
-    """Name what stays on the networks that a layout leaves.
+    """Return warnings on the users, such as Ceph, that stay on the networks which a layout leaves.
 
-    :param cluster: seen from that layout.
+    :param cluster: The cluster, viewed against that layout.
     """
     abandoned = set(cluster.layout.abandoned_addresses)
     return [
@@ -76,9 +83,9 @@ def describe_left_behind(cluster: Cluster) -> list[str]:
 
 
 def describe_shared_link(cluster: Cluster) -> list[str]:
-    """Warn of migration or replication on Corosync's last link.
+    """Return a warning and its remedy if migration or replication share the network of Corosync's last link.
 
-    :param cluster: seen from the active layout, or from that of a preview.
+    :param cluster: The cluster, viewed against the active layout or the layout of a preview.
     """
     if not (shared := find_shared_link(cluster)):
         return []

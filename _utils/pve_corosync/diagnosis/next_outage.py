@@ -34,7 +34,7 @@ class NextOutage:
     inquorate: tuple[str, ...] = ()  #: the nodes that would lose quorum
     failover: Failover | None = None  #: the failover that status would name; None if none is needed
     obstacles: tuple[Finding, ...] = ()  #: errors that block the failover or make it skip nodes
-    test: dict[str, Any] | None = None  #: from ``journal.find_last_test``
+    test: dict[str, Any] | None = None  #: the failover's last test, from ``journal.find_last_test``
     up: bool = False  #: whether links are already up on the failover's networks
 
     @property
@@ -45,7 +45,7 @@ class NextOutage:
         return True if not self.failover or self.failover.layout else None
 
 
-@functools.lru_cache(maxsize=1)  # a rule and the report ask in turn
+@functools.lru_cache(maxsize=1)  # the verdict's rules and its report all need the same prediction
 def predict_outage(diagnosis: Diagnosis) -> NextOutage | None:
     """Return the worst outage that one network could cause now; None if no network is in use."""
     outages = [_simulate_failure(diagnosis, network) for network in diagnosis.topology.alive()]
@@ -54,10 +54,11 @@ def predict_outage(diagnosis: Diagnosis) -> NextOutage | None:
 
 
 def list_failovers(diagnosis: Diagnosis) -> list[str]:
-    """Return the layouts that status would name if any one network, or those of all links, failed now.
+    """Return the layouts to which status would advise a failover, for each failure that is simulated.
 
-    The pillar's come first. If a failover is refused, the pillar's other layouts are included: a rehearsal
-    shows the reason.
+    Each network in use fails alone, and then the networks of all links fail together. Layouts that the pillar
+    defines come before derived layouts. If a failover would be refused, all inactive layouts of the pillar
+    are included, so that a rehearsal shows the reason.
     """
     with_traffic = [network for network in diagnosis.layout.networks if has_traffic_on(diagnosis, [network])]
     names = []
@@ -100,7 +101,8 @@ def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextO
     else:
         return NextOutage(network)
     if lost and failover.layout and failover.layout not in diagnosis.layouts:
-        # before an outage, a derived layout must not hide a fault in the layout that the operator relies on
+        # The operator relies on the pillar's layouts. If an error blocks them, report that error now, even
+        # though a derived layout would work.
         defined_failover = after_failure.search(layouts, diagnosis.wanted)
         failover = (
             defined_failover
@@ -122,7 +124,11 @@ def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextO
 
 
 def _select_layouts(diagnosis: Diagnosis, failed: str) -> dict[str, Layout]:
-    """Return the pillar's layouts, except those that need a bridge without a port or the failed NIC."""
+    """Return the pillar's layouts, without those whose networks cannot replace the failed network.
+
+    Examples are a bridge without a port, and a network on the failed interface. The layout for normal
+    operation and the active layouts are always kept.
+    """
     others = diagnosis.layout.networks.keys() - {failed}
     useless = {
         network
@@ -139,9 +145,10 @@ def _select_layouts(diagnosis: Diagnosis, failed: str) -> dict[str, Layout]:
 
 
 def _forget_answers(cluster: Cluster, failed: list[str]) -> Cluster:
-    """Return the cluster without the answers that predate a failure.
+    """Return the cluster without the measurements that a simulated failure makes obsolete.
 
-    The bursts on the other networks stay: the failover's rules will ask for their loss and packet sizes.
+    Successful pings and the history of flapping links are dropped. Packet loss and round trips are kept for
+    the surviving networks, because the failover's rules check their loss and packet sizes.
     """
     networks = cluster.layout.networks
     surviving = {address for name in networks if name not in failed for address in networks[name].values()}
@@ -216,7 +223,12 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
 
 
 def build_report(diagnosis: Diagnosis) -> dict[str, Any]:
-    """Return ``{"ok", "network", "lost", "layout", "skip", "up", "tested", "text"}`` of the next outage."""
+    """Return the prediction of the worst next outage, for the verdict's key ``next``; {} if there is none.
+
+    The keys are ``ok``, the failing ``network``, the nodes that would lose quorum (``lost``), the failover's
+    ``layout`` and ``skip``, whether its links are ``up`` already, when it was last ``tested``, and a
+    ``text``.
+    """
     outage = predict_outage(diagnosis)
     if not outage:
         return {}

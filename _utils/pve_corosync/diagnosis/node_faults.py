@@ -1,4 +1,7 @@
-"""Diagnosis of faults in the nodes, which no failover ends: pauses, writes and stopped services. Pure."""
+"""Diagnosis of faults in the nodes themselves, against which no failover helps. Pure.
+
+These faults are pauses of Corosync, writes that hang or are refused, and stopped services.
+"""
 
 from __future__ import annotations
 
@@ -22,21 +25,24 @@ DATABASE_FOLDER = "/var/lib/pve-cluster"
 
 @dataclass(frozen=True)
 class NodeFault:
-    """A fault that no failover ends."""
+    """A fault in some nodes themselves, against which no failover helps."""
 
     nodes: list[str]
-    text: str  #: part of a sentence
-    call: str  #: what shows or ends the cause on these nodes
+    text: str  #: the description of the fault, as part of a sentence
+    call: str  #: the Salt function, with arguments, that shows or removes the cause on these nodes
     minions: list[str]
 
     @property
     def command(self) -> str:
-        """The call, as it is typed on the master."""
+        """The ``salt`` command line that runs :attr:`call` on the affected nodes."""
         return commands.salt(self.minions, self.call)
 
 
 def find_pauses(cluster: Cluster) -> NodeFault | None:
-    """Return the nodes that keep pausing, or from whose pause the cluster has not yet recovered."""
+    """Return the fault of the nodes whose Corosync pauses, or None.
+
+    A node counts if it pauses repeatedly, or if the cluster has not yet recovered from its latest pause.
+    """
     is_suffering = any(
         not (node.quorate and node.writable) or not all(any(row.values()) for row in node.links.values())
         for node in cluster.nodes.values()
@@ -50,7 +56,10 @@ def find_pauses(cluster: Cluster) -> NodeFault | None:
 
 
 def find_slow_writes(cluster: Cluster) -> NodeFault | None:
-    """Return the nodes whose timed write hangs. Ask this once no network is to blame."""
+    """Return the fault of the nodes on which a test write to ``/etc/pve`` hangs, or None.
+
+    The text blames the nodes, so call this only after a network fault has been ruled out.
+    """
     nodes = [node for node in cluster.nodes.values() if node.write_hangs]
     shares = [f"{node.io_pressure:.0f} % on {node.name}" for node in nodes if node.io_pressure is not None]
     pressure = format_message("slow-writes/pressure", shares=shares) if shares else ""
@@ -61,7 +70,10 @@ def find_slow_writes(cluster: Cluster) -> NodeFault | None:
 
 
 def find_refused_writes(cluster: Cluster) -> NodeFault | None:
-    """Return the nodes whose pmxcfs refuses writes. On a full disk, it might not start again."""
+    """Return the fault of the nodes whose pmxcfs refuses writes, or None.
+
+    The remedy is a restart of pve-cluster, except on a full disk, where pmxcfs might not start again.
+    """
     nodes = [node for node in cluster.nodes.values() if node.write_refused]
     if full := [node for node in nodes if node.disk]:
         text = format_message("refused-writes/full", nodes=[node.name for node in full])
@@ -76,7 +88,7 @@ def _build_fault(cluster: Cluster, nodes: list[Node], text: str, call: str) -> N
 
 
 def diagnose_pauses(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose a Corosync that stands still, unless a network needs a failover as well."""
+    """Diagnose nodes whose Corosync process pauses, unless a failed network also requires a failover."""
     fault = find_pauses(diagnosis.topology.cluster)
     if (
         not fault
@@ -90,7 +102,7 @@ def diagnose_pauses(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def diagnose_refused_writes(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose a pmxcfs that has quorum and takes no write."""
+    """Diagnose nodes whose pmxcfs refuses writes although it has quorum."""
     if not (fault := find_refused_writes(diagnosis.topology.cluster)):
         return None
     command = diagnosis.node_command(fault.nodes, fault.call)
@@ -101,13 +113,17 @@ def diagnose_refused_writes(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def diagnose_stopped_services(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose enabled services that do not run. They never hide a failback: there they are a note."""
+    """Diagnose enabled services that are not running, if the pillar's layout is active.
+
+    During a failover, the verdict must show the failback, so stopped services only get a note.
+    """
     cluster = diagnosis.topology.cluster
     stopped = find_stopped_services(cluster)
     if not stopped or diagnosis.wanted not in diagnosis.active_layouts:
         return None
     starts = [diagnosis.node_command(nodes, f"service.start {name}") for name, nodes in stopped.items()]
-    # consoles get the commands of one set of nodes at a time
+    # Without a master, one command line is typed on all the listed consoles. So join only the commands that
+    # are for the same nodes.
     lines = [start.line for start in starts if start.consoles == starts[0].consoles]
     why = summarize_findings(check_services(cluster)[: len(stopped)])
     command = replace(starts[0], line=" && ".join(lines))

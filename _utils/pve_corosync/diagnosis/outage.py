@@ -26,7 +26,7 @@ from pve_corosync.messages import MESSAGES, format_message
 from pve_corosync.rules import votes
 from pve_corosync.rules.networks import describe_repair
 
-#: reasons that only a repair of the network, or of an unreachable node, removes.
+#: codes of the obstacles to a failover that only a repair of the network or of an unreachable node removes.
 CONNECTIVITY_REASONS = (
     "corosync-stopped",
     "ends-quorum",
@@ -46,9 +46,10 @@ def diagnose_mixed_clusters(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def diagnose_split_brain(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose a split brain: repairing the network would discard one side's writes.
+    """Diagnose a split brain, and warn that repairing the network would discard one side's writes.
 
-    The facts decide, because a run that was forced to merge the sides has dropped that finding.
+    This rule reads the nodes' facts, and not ``diagnosis.findings``. The finding on the split brain is
+    missing there if the operator has forced a run to merge the sides.
     """
     finding = next(votes.apart(diagnosis.topology.cluster), None)
     if not finding:
@@ -99,8 +100,9 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
     stalling = absent_members.list_members(view, absent_members.find_stalling(view))
     if not diagnosis.on_node and (silent := [name for name in stalling if name in failover.skip_reasons]):
         return advise_consoles(diagnosis, silent)
-    # A restart of all would miss unreachable nodes, and is not needed while some daemons run. But a
-    # node can start alone only if it reaches all running ones, which a network that is down may prevent.
+    # Prefer starting only the stopped daemons. A restart of all nodes would miss the unreachable nodes, and
+    # is not needed while some daemons run. But a node can start alone only if it reaches all running nodes,
+    # which a network that is down may prevent.
     start_alone = diagnosis.unreachable or (diagnosis.topology.running and not diagnosis.down_networks)
     if not is_live and start_alone and _can_start_stopped(diagnosis):
         return _advise_start(diagnosis)
@@ -128,7 +130,7 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
         skipped = [node for node in failover.skip_reasons if node in diagnosis.nodes]
         if broken := [node for node in skipped if not diagnosis.nodes[node].fresh]:
             notes.append(format_message("failover/price", nodes=broken))
-    elif not is_live and not _can_start_stopped(diagnosis):  # the nodes would refuse their local step
+    elif not is_live and not _can_start_stopped(diagnosis):  # the nodes would refuse a masterless failover
         text = format_message("failover/on-master", way=text)
     else:
         text = format_message("failover/every", way=text)
@@ -140,7 +142,10 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
 
 
 def _describe_silent_networks(diagnosis: Diagnosis, targets: list[str]) -> list[str]:
-    """Return the notes on what a failover cannot promise, if its networks did not answer on SSH."""
+    """Return notes that warn if SSH did not answer on the networks to which a failover moves.
+
+    Corosync may still work on such a network, but node names, migration and replication need SSH.
+    """
     down = diagnosis.failed_networks
     silent = [name for name in targets if name in diagnosis.networks.unanswered and name not in down]
     if not silent or not down:
@@ -152,7 +157,11 @@ def _describe_silent_networks(diagnosis: Diagnosis, targets: list[str]) -> list[
 
 
 def _offer_stop(diagnosis: Diagnosis) -> list[str]:
-    """Return the note on how a sound majority gets to write again. It costs too much for a command."""
+    """Return a note that stopping Corosync on the nodes with unstable paths lets the others write again.
+
+    This is only a note and not the verdict's command, because the stopped nodes lose quorum, and HA may reset
+    them.
+    """
     nodes = find_stalling_minority(diagnosis)
     others = [name for name in diagnosis.with_quorum if name not in nodes]
     if not nodes or all(diagnosis.observed.node(name).write_hangs is False for name in others):
@@ -164,16 +173,23 @@ def _offer_stop(diagnosis: Diagnosis) -> list[str]:
 
 
 def advise_consoles(diagnosis: Diagnosis, silent: list[str]) -> tuple[str, Command]:
-    """Return the advice if members that do not answer would stall every step of a run without them."""
+    """Return the advice to fail over from the console of every node.
+
+    This is for members that do not answer Salt, and to which Corosync sends over an unstable network. They
+    would stall every step of a run that skips them.
+
+    :param silent: These members.
+    """
     line = commands.Console().command("corosync.apply degraded=True")
     return format_message("unstable/consoles", nodes=silent), Command(line, diagnosis.members)
 
 
 def advise_restart(diagnosis: Diagnosis) -> tuple[str, Command]:
-    """Return the advice and the command for restarting unresponsive daemons.
+    """Return the advice and the command for the nodes whose Corosync does not respond.
 
-    A daemon that starts with an older file than its peers exits, so it is stopped and gets the current file
-    next.
+    The remedy is a restart, unless a node has an older corosync.conf than its peers. Corosync would exit if
+    it started with that file, so the advice is to stop it first. The node can then rejoin with the current
+    file.
     """
     newest = max(node.version for node in diagnosis.nodes.values())
     older = [name for name in diagnosis.hung if (diagnosis.nodes[name].copies["local"].version or 0) < newest]
@@ -209,7 +225,10 @@ def _can_start_stopped(diagnosis: Diagnosis) -> bool:
 
 
 def _is_stopped_node_apart(diagnosis: Diagnosis) -> bool:
-    """Return whether a stopped node cannot ask some other node for its file, as it must without quorum."""
+    """Return whether a node with a stopped Corosync is cut off from some other node on all networks.
+
+    Without quorum, a node must ask all other nodes for their corosync.conf before it may start Corosync.
+    """
     pairs = itertools.product(diagnosis.stopped_on, diagnosis.nodes)
     return any(diagnosis.networks.are_apart(*pair) for pair in pairs)
 
@@ -257,10 +276,10 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
 
 
 def _list_vote_sources(diagnosis: Diagnosis) -> Iterator[tuple[str, Command]]:
-    """Yield the advice on everything that would bring missing votes, the quickest first."""
+    """Yield ``(advice, command)`` for each action that would bring back missing votes, the quickest first."""
     mute = None if diagnosis.quorate else diagnosis.get_finding("qdevice-mute")
     stopped = mute["data"]["not_running"] if mute else []
-    # setting it up on a node takes all nodes, with quorum
+    # Leave out the nodes on which the QDevice is not set up. Setting it up needs all nodes, and quorum.
     if idle := [name for name in stopped if not diagnosis.observed.node(name).lacks_qdevice]:
         start = diagnosis.node_command(idle, "service.start corosync-qdevice")
         yield format_message("blocked/qdevice", nodes=idle), start
@@ -278,7 +297,11 @@ def _list_vote_sources(diagnosis: Diagnosis) -> Iterator[tuple[str, Command]]:
 
 
 def _advise_on_unreachable(diagnosis: Diagnosis) -> tuple[str, Command]:
-    """Return the advice on unreachable nodes. A Corosync member with a link up is not offline."""
+    """Return the advice and the command for the nodes that do not answer.
+
+    A node that is still a Corosync member with a connected link is running, so the advice warns against
+    rebooting it. Any other node may be powered off.
+    """
     cluster = diagnosis.topology.cluster
     ids = set[int]().union(*(node.members for node in diagnosis.nodes.values()))
     running = [
@@ -298,7 +321,7 @@ def _advise_on_unreachable(diagnosis: Diagnosis) -> tuple[str, Command]:
 
 
 def _advise_repair(diagnosis: Diagnosis) -> str:
-    """Return the advice on which networks to repair; one is enough if it connects all nodes."""
+    """Return the advice on which networks to repair; it says so if any one of several would be enough."""
     disconnected = {pair for pair, links in diagnosis.topology.connected.items() if not links}
     down = diagnosis.down_networks or diagnosis.failed_networks
     disconnected &= set().union(*down.values())
@@ -308,7 +331,11 @@ def _advise_repair(diagnosis: Diagnosis) -> str:
 
 
 def _advise_file_update(diagnosis: Diagnosis) -> tuple[str, Command] | None:
-    """Return the advice if the quorate nodes have no file that a stopped node could start with."""
+    """Return the advice to apply the layout on the quorate nodes before a stopped node starts, or None.
+
+    This is needed if the quorate nodes have no common current corosync.conf, if a node lacks an address that
+    its corosync.conf has, or if a stopped node has a newer corosync.conf than the quorate nodes.
+    """
     quorate = {name: diagnosis.nodes[name] for name in diagnosis.with_quorum}
     if not quorate:
         return None
@@ -326,7 +353,10 @@ def _advise_file_update(diagnosis: Diagnosis) -> tuple[str, Command] | None:
 
 
 def _advise_timer_lift(diagnosis: Diagnosis) -> tuple[str, Command] | None:
-    """Return the advice if only the timers of ``leave_lossy_links`` make a node's start unsafe."""
+    """Return the advice to remove the strict ping settings of ``leave_lossy_links``, or None.
+
+    This is needed if only these settings make it unsafe to start Corosync on a node.
+    """
     cluster = diagnosis.topology.cluster
     layout = diagnosis.layout
     held = [name for name in diagnosis.list_inquorate() if rejoin.must_lift_timers(cluster, name, layout)]
@@ -334,7 +364,10 @@ def _advise_timer_lift(diagnosis: Diagnosis) -> tuple[str, Command] | None:
 
 
 def _advise_run_on_quorate(diagnosis: Diagnosis, text: str) -> tuple[str, Command] | None:
-    """Return a text with the command that applies the layout on the nodes with quorum, if that has a plan."""
+    """Return ``text`` with the command that applies the layout only on the nodes with quorum.
+
+    Return None if the planner finds no such run.
+    """
     others = [name for name in diagnosis.members if name not in diagnosis.with_quorum]
     failover = diagnosis.search_to(diagnosis.layout.name, without=others)
     if not failover.layout:
@@ -348,13 +381,18 @@ def list_obstacles(diagnosis: Diagnosis, failover: Failover) -> list[Finding]:
 
 
 def group_obstacles(diagnosis: Diagnosis, failover: Failover) -> dict[str, list[Finding]]:
+    """Return ``{layout: errors}`` of the errors that block a failover, except for lost connectivity.
+
+    The usual failover layout comes first. A layout with the same errors as an earlier layout is left out.
+    """
     blocking: dict[str, list[Finding]] = {}
     for name in sorted(failover.reasons, key=lambda name: name != commands.FAILOVER):
         reasons = failover.reasons[name]
         items = [
             reason.finding for reason in reasons if reason.finding and reason.code not in CONNECTIVITY_REASONS
         ]
-        items.sort(key=lambda item: item["code"] == "alone-not-member")  # a join needs sound members
+        # A node that must join the cluster comes last, because a join needs the members repaired first.
+        items.sort(key=lambda item: item["code"] == "alone-not-member")
         if items and items not in blocking.values():
             blocking[name] = diagnosis.expand_parse_errors(items)
     return blocking

@@ -1,6 +1,7 @@
-"""An edit of the pillar that adds, removes or moves a link. Pure.
+"""Detection of a pillar edit that adds, removes or moves a link, and is not applied yet. Pure.
 
-After such an edit the running links match no layout. That is no failover, and the remedy is no failback.
+After such an edit, the running links match no layout. The verdict must not mistake that state for a failover,
+and must not advise a failback.
 """
 
 from __future__ import annotations
@@ -24,8 +25,8 @@ class LinkChange:
 
     action: Literal["add", "remove", "move"]
     link: int
-    old: str = ""  #: its network now, or its addresses if the pillar has no such network
-    new: str = ""  #: its network in the layout
+    old: str = ""  #: the link's present network, or its addresses if the pillar has no such network
+    new: str = ""  #: the link's network in the layout
 
 
 @dataclass(frozen=True)
@@ -34,7 +35,7 @@ class PillarEdit:
 
     layout: str
     changes: list[LinkChange]
-    moves_names: bool  #: if not, ``corosync.apply`` does all that is needed
+    moves_names: bool  #: whether the node names must move too; if not, ``corosync.apply`` is enough
 
     def describe(self) -> str:
         """Return the changes as a part of a sentence: ``adds link 1 on public``."""
@@ -45,8 +46,9 @@ class PillarEdit:
 class FailoverEdit:
     """An edit of the layout from which the active failover was derived."""
 
-    config: ClusterConfig  #: it derives its layouts from the edited one
-    layout: str  #: the failover with the edit; "" if the edit needs a network that the failover has left
+    config: ClusterConfig  #: the configuration, with the edited layout as the base of derived layouts
+    #: the derived layout that includes the edit; "" if the edit needs a network that the failover has left.
+    layout: str
     avoids: tuple[str, ...]
 
     def describe(self) -> str:
@@ -54,7 +56,10 @@ class FailoverEdit:
 
 
 def find_failover_edit(config: ClusterConfig, observed: Cluster) -> FailoverEdit | None:
-    """Return the edit that a derived failover lacks; None if there is none, or no such failover is active."""
+    """Return the pillar edit that the active derived layout does not include yet.
+
+    Return None if there is no such edit, or if no derived layout is active.
+    """
     config = rebase_config(config, observed)
     layouts = config.layouts
     position = locate(observed, layouts)
@@ -72,10 +77,10 @@ def find_failover_edit(config: ClusterConfig, observed: Cluster) -> FailoverEdit
 
 
 def find_pillar_edit(config: ClusterConfig, observed: Cluster, skip: Iterable[str] = ()) -> PillarEdit | None:
-    """Return the edit that has not been applied yet; None if a layout is active, or a node lacks quorum.
+    """Return the pillar edit that is not applied yet; None if a layout is active, or a node lacks quorum.
 
-    If links and names both differ, and no run has recorded this layout on the nodes, someone may have failed
-    over by hand to a network of the pillar. That is no edit.
+    Also return None if both the links and the node names differ from the layout, and no run has recorded that
+    layout on the nodes. Someone may then have failed over by hand to another network of the pillar.
     """
     position = locate(observed, config.layouts)
     if position.active:
@@ -95,9 +100,10 @@ def find_pillar_edit(config: ClusterConfig, observed: Cluster, skip: Iterable[st
 
 
 def _find_link_changes(cluster: Cluster) -> list[LinkChange]:
-    """Return the changes from the running links to those of the layout.
+    """Return the changes from the running links to the layout's links.
 
-    There are none if the daemons disagree about their links: that is left by a run that stopped.
+    Return an empty list if the nodes run different links. That state comes from an interrupted run, and not
+    from an edit.
     """
     layout = cluster.layout
     running = [node.running for node in cluster.members.values()]

@@ -17,9 +17,9 @@ from pve_corosync.tools import datacenter
 
 
 def check_pillar_fit(layouts: Mapping[str, Layout], cluster: Cluster) -> list[Finding]:
-    """Return the warnings.
+    """Return warnings on the parts of a valid pillar that would not help in an outage.
 
-    :param cluster: seen from the pillar's layout, which is active.
+    :param cluster: The cluster, viewed against the pillar's layout, which must be active.
     """
     findings = [*_check_unlisted_networks(cluster), *_check_lossy_links(cluster.layout)]
     findings += _check_idle_networks(layouts, cluster)
@@ -31,7 +31,7 @@ def check_pillar_fit(layouts: Mapping[str, Layout], cluster: Cluster) -> list[Fi
 def list_idle_networks(layouts: Mapping[str, Layout], cluster: Cluster) -> list[str]:
     """Return the spare networks that no layout names and nothing uses.
 
-    A network that was given up is one of them, for as long as the pillar has its addresses.
+    This includes a network that the operator has retired, for as long as the pillar lists its addresses.
     """
     named = {network for layout in layouts.values() for network in layout.used_networks}
     usage = reach.view_networks(cluster).usage
@@ -41,7 +41,7 @@ def list_idle_networks(layouts: Mapping[str, Layout], cluster: Cluster) -> list[
 
 
 def _check_idle_networks(layouts: Mapping[str, Layout], cluster: Cluster) -> Iterator[Finding]:
-    """The pillar lists no network that is down and unused, since a failover would count on that network."""
+    """Yield a warning for each unused spare network that is down, since a failover would count on it."""
     cut = reach.view_networks(cluster).cut
     for network in list_idle_networks(layouts, cluster):
         if network in cut:
@@ -50,7 +50,10 @@ def _check_idle_networks(layouts: Mapping[str, Layout], cluster: Cluster) -> Ite
 
 
 def _check_lossy_links(layout: Layout) -> Iterator[Finding]:
-    """``leave_lossy_links`` protects some link, and each that has a fallback."""
+    """Yield warnings if ``leave_lossy_links`` is set, but cannot protect a link.
+
+    Either a link's own ping options defeat the protection, or no link of the layout has a fallback link.
+    """
     unprotected = lossy_links.list_unprotected(layout)
     for number in unprotected:
         link = layout.links[number]
@@ -62,7 +65,10 @@ def _check_lossy_links(layout: Layout) -> Iterator[Finding]:
 
 
 def _check_unlisted_networks(cluster: Cluster) -> Iterator[Finding]:
-    """A failover moves migration and replication only off a network of the pillar."""
+    """Yield a warning for each migration or replication subnet in datacenter.cfg that the pillar lacks.
+
+    A failover can move migration and replication only off a network that the pillar lists.
+    """
     unlisted: dict[str, dict[str, str]] = {}
     users = {}
     for name, node in cluster.members.items():
@@ -78,7 +84,11 @@ def _check_unlisted_networks(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _check_failover_layout(layout: Layout, cluster: Cluster) -> Iterator[Finding]:
-    """If all links are on one network, the default failover must do without that network and its cards."""
+    """Yield a warning if all links are on one network, and the failover's layout depends on that network.
+
+    The layout depends on the network if it has no usable link elsewhere, or keeps the node names there. It
+    also does if its links share that network's cards, although an independent spare network exists.
+    """
     linked = {link.network for link in cluster.layout.links.values()}
     if len(linked) != 1:
         return

@@ -7,7 +7,7 @@ from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis, pic
 
 
 def diagnose_missing_vote(case: Diagnosis) -> Conclusion | None:
-    """All nodes vote, and votes are missing: the quorum device gives none."""
+    """Diagnose a QDevice that gives no vote: all nodes are members, but expected votes are missing."""
     poor = [
         name
         for name, node in case.nodes.items()

@@ -1,6 +1,8 @@
-"""The place of an impending rollback of a guest's disks in the verdict of status. Pure.
+"""Puts an endangered guest disk at the top of the verdict of status. Pure.
 
-It is no rule of the verdict: runs and the watch must still see what is wrong with the cluster.
+A *receive* is the process that imports a disk on the target of a replication or migration. If it is left over
+from a broken transfer, it can roll back or destroy the disk. This check is not one of the verdict's rules,
+because runs and the watch must still get the verdict on the cluster itself.
 """
 
 from __future__ import annotations
@@ -13,11 +15,12 @@ from pve_corosync.report import Verdict
 
 
 def put_receives_first(verdict: Verdict, receives: list[Finding], console: Console | None = None) -> Verdict:
-    """Return a verdict that begins with the command to end a receive.
+    """Return the verdict with the command that ends a dangerous disk import in first place.
 
-    Only a command that restores quorum stays ahead of it, because HA resets nodes after a minute.
+    The original verdict becomes a note. Only a command that restores quorum keeps the first place, because HA
+    resets nodes after a minute.
 
-    :param receives: from ``verification.receives.check_receives``.
+    :param receives: The findings of ``verification.receives.check_receives``.
     """
     if not receives:
         return verdict

@@ -19,13 +19,14 @@ from pve_corosync.tools.package_versions import OLD_FILE_FIX, is_older
 
 #: keys of ``quorum`` with which one of two nodes keeps quorum without an arbiter.
 TIE_BREAKERS = {"two_node", "auto_tie_breaker"}
-#: the round trip that Proxmox asks for (pvecm(1), Network Requirements).
+#: the highest latency that Proxmox allows for a link, in ms (pvecm(1), Network Requirements).
 SLOW_MS = 5
-#: a link that went down more often is unstable; each reboot of a peer is one time.
+#: a link that has gone down more often than this counts as unstable. Each reboot of a peer counts once.
 MAX_DOWNS = 10
-#: a failover that was rehearsed before that is rehearsed again: firewalls change.
+#: seconds after which a new rehearsal of the failover is recommended, because firewalls change.
 REHEARSED_S = 31 * 86400
-#: release of Debian -> the worst fault that its newest package of Proxmox mends, and since which version.
+#: ``{Debian release: (first fixed version, description)}`` of the worst bug that Proxmox has fixed in its
+#: corosync package for that release.
 FAULTS = {
     "trixie": (OLD_FILE_FIX, "a node that starts with an old corosync.conf can hang /etc/pve on all nodes"),
     # corosync-pve, branch stable-8, debian/changelog of 3.1.10-pve2
@@ -34,9 +35,9 @@ FAULTS = {
 
 
 def list_recommendations(cluster: Cluster, coming: dict[str, Any]) -> list[Finding]:
-    """Return the findings, all of severity ``info``.
+    """Return the recommendations for a healthy cluster, as findings of severity ``info``.
 
-    :param coming: of ``next_outage.build_report``.
+    :param coming: The prediction of the next outage, from ``next_outage.build_report``.
     """
     findings = [
         *_check_packages(cluster),
@@ -51,7 +52,7 @@ def list_recommendations(cluster: Cluster, coming: dict[str, Any]) -> list[Findi
 
 
 def _check_packages(cluster: Cluster) -> Iterator[Finding]:
-    """No node has a fault that is mended in its release."""
+    """Yield a recommendation to upgrade the nodes whose corosync package has a bug of :data:`FAULTS`."""
     for release, (mended, fault) in FAULTS.items():
         old = [
             name
@@ -64,10 +65,10 @@ def _check_packages(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _check_arbiter(cluster: Cluster) -> Iterator[Finding]:
-    """Of two nodes one keeps quorum when the other is gone."""
+    """Recommend a QDevice if the cluster has two nodes, and neither would keep quorum without the other."""
     view = cluster.view
     votes = list(cluster.votes().values())
-    chosen = cluster.layout.device is not None  # it is on its way, or not wanted
+    chosen = cluster.layout.device is not None  # the pillar asks for a QDevice already, or declines one
     if chosen or not view or view.qdevice or TIE_BREAKERS & list_enabled_options(view.quorum):
         return
     if len(votes) == 2 and votes[0] == votes[1]:
@@ -75,7 +76,7 @@ def _check_arbiter(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _check_second_link(cluster: Cluster) -> Iterator[Finding]:
-    """The layout has a second link, if a network of the pillar can carry one."""
+    """Recommend a second link if the layout has only one, and a network of the pillar is suitable."""
     if spares := list_second_links(cluster):
         yield found(
             "link-alone", layout=cluster.layout.name, network=spares[0], link=find_free_number(cluster)
@@ -83,7 +84,7 @@ def _check_second_link(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _check_link_quality(cluster: Cluster) -> Iterator[Finding]:
-    """No link that is up is slow or unstable; the worst pair of each is named."""
+    """Yield a finding for each connected link that is slow or often goes down, naming the worst pair."""
     for number, link in sorted(cluster.links.items()):
         rows = {}
         for name, node in cluster.members.items():
@@ -103,7 +104,11 @@ def _check_link_quality(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _check_latency_precision(cluster: Cluster) -> Iterator[Finding]:
-    """Each link would show that it has become slow; those that this project has written do."""
+    """Recommend ``ping_precision`` for the first link that lacks this option in corosync.conf.
+
+    With knet's default, the reported latency hardly shows that a link has become slow. The links that
+    pve-corosync has written have the option.
+    """
     for number, link in sorted(cluster.links.items()):
         if cluster.view and not PRECISION.keys() & cluster.view.interfaces.get(number, {}).keys():
             yield found("latency-hidden", layout=cluster.layout.name, network=link.network, link=number)
@@ -111,9 +116,9 @@ def _check_latency_precision(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _check_rehearsal(coming: dict[str, Any]) -> Iterator[Finding]:
-    """The failover was rehearsed lately, or goes to a network that is up.
+    """Recommend ``corosync.probe`` if the next failover was not rehearsed lately, and its links are not up.
 
-    :param coming: of ``next_outage.build_report``.
+    :param coming: The prediction of the next outage, from ``next_outage.build_report``.
     """
     due = coming.get("layout") and not coming["up"]
     if due and time.time() - (coming["tested"] or 0) > REHEARSED_S:

@@ -1,7 +1,7 @@
-"""Rejoin of one node: the file with which its Corosync can safely start. Pure.
+"""Decides whether a node can rejoin the cluster, and with which corosync.conf it can safely start. Pure.
 
-A daemon that starts with an older file than its peers exits, and can hang ``/etc/pve`` on all nodes. An
-unresponsive daemon does not count as stopped, and is never started.
+A Corosync that starts with an older file than its peers exits, and can hang ``/etc/pve`` on all nodes. An
+unresponsive Corosync does not count as stopped, and is never started.
 """
 
 from __future__ import annotations
@@ -24,21 +24,25 @@ from pve_corosync.rules.next_boot import AUTHKEY_CODES, find_rejoin_problems
 
 
 def list_local_files(nodes: dict[str, Node]) -> list[Text]:
-    """Return the distinct local files of the nodes, each with the nodes that have it."""
+    """Return the distinct contents of the nodes' local corosync.conf, each with the nodes that have it."""
     return texts_of(dict(sorted(nodes.items())), "local")
 
 
 def choose_start_file(
     cluster: Cluster, name: str, layout: Layout, peers: Collection[str]
 ) -> tuple[Text | None, list[str]]:
-    """Return ``(the file to start a node's Corosync with, [])``, or ``(None, why it is not safe)``.
+    """Return ``(the corosync.conf to start a node with, [])``, or ``(None, why the start is not safe)``.
 
-    This is the quorate nodes' common file, even if other nodes are unreachable. Without quorum it is the
-    running daemons' common file, else the newest file, and no other node of the nodelist may be running
-    unseen. No node may have a newer file; the node's own is replaced before the start if it differs. A member
-    on an unstable path would stall the writes of all.
+    If some nodes have quorum, their common file is chosen, even if other nodes are unreachable. Otherwise the
+    choice is the common file of the running daemons, or the newest file if no daemon runs. Without quorum,
+    the start is also unsafe if Corosync may be running on a node that has not answered.
 
-    :param peers: the other nodes that are not skipped.
+    No node may have a newer file than the chosen file. If the starting node's file differs, it is replaced
+    before the start. The node's paths must be stable too, because a member on an unstable path would stall
+    the writes of all nodes.
+
+    :param name: The node that is to start.
+    :param peers: The other nodes that are not skipped.
     """
     nodes = cluster.answered
     others = {other: node for other, node in nodes.items() if other != name}
@@ -78,7 +82,7 @@ def choose_start_file(
 
 
 def list_network_obstacles(cluster: Cluster, name: str, layout: Layout) -> list[str]:
-    """Return the faults of a node's paths by which its start would harm the quorate nodes."""
+    """Return texts on the network faults through which starting a node would harm the quorate nodes."""
     quorate = _list_quorate_peers(cluster, name)
     obstacles = []
     if stalled := [node.name for node in quorate if _would_stall(cluster, name, node)]:
@@ -91,10 +95,12 @@ def list_network_obstacles(cluster: Cluster, name: str, layout: Layout) -> list[
 
 
 def must_lift_timers(cluster: Cluster, name: str, layout: Layout) -> bool:
-    """Return whether the timers of ``leave_lossy_links`` would make a node start on a lossy fallback.
+    """Return whether the strict ping settings of ``leave_lossy_links`` must be removed before a node starts.
 
-    That counts only if two other nodes have no sound fallback either, so that a run without the node lifts
-    the timers. A node whose watchdog runs cannot wait for that run.
+    These settings delay the connection of the preferred link, so the node would start on a lossy fallback
+    link. The result is True only if two other nodes lack a stable fallback link too, because only then does a
+    run without this node remove the settings. It is False for a node whose HA watchdog is active, because
+    that node cannot wait for such a run.
     """
     if cluster.node(name).armed:
         return False
@@ -123,7 +129,10 @@ def _list_quorate_peers(cluster: Cluster, name: str) -> list[Node]:
 
 
 def _list_cut_members(cluster: Cluster, name: str, quorate: Iterable[Node]) -> list[str]:
-    """Return the members that a node reaches on no link, if it reaches others: Totem would drop some node."""
+    """Return the members of the quorum that a node cannot reach on any link, if it can reach other members.
+
+    If the node started in that state, Corosync's Totem protocol would drop some node from the membership.
+    """
     is_cut = {
         member: all(
             paths.check_path(cluster, {end: addresses.get(end, "") for end in (name, member)}) is False
@@ -137,9 +146,11 @@ def _list_cut_members(cluster: Cluster, name: str, quorate: Iterable[Node]) -> l
 
 
 def _would_stall(cluster: Cluster, name: str, peer: Node, without: Collection[int] = ()) -> bool:
-    """Return whether a peer can write now, and would send to a node over an unstable path.
+    """Return whether a node's start would stall writes, because a peer would send to it on an unstable path.
 
-    :param without: links that it could not use.
+    Return False if an unstable path stalls the writes already.
+
+    :param without: The numbers of the links that the peer is assumed not to use.
     """
     if not quality.has_losses(cluster) or quality.is_quorum_disturbed(cluster):
         return False
@@ -153,7 +164,12 @@ def _would_stall(cluster: Cluster, name: str, peer: Node, without: Collection[in
 
 
 def _may_carry(cluster: Cluster, ends: dict[str, str], is_link_down: bool) -> bool:
-    """Return whether a path may carry packets; one whose link is down at both ends needs a sign of life."""
+    """Return whether packets may get through between two addresses.
+
+    If Corosync reports the link on this path as down, a ping or a test packet must show that the path works.
+
+    :param ends: ``{node: address}`` of the two nodes.
+    """
     has_answered = paths.check_path(cluster, ends)
     if has_answered is False or paths.is_unanswered(cluster, ends):
         return False
@@ -161,7 +177,10 @@ def _may_carry(cluster: Cluster, ends: dict[str, str], is_link_down: bool) -> bo
 
 
 def _is_proven_unstable(cluster: Cluster, peer: Node, ends: dict[str, str]) -> bool:
-    """Lost echoes alone keep no node out: a provider may limit them."""
+    """Return whether a path is unstable for Corosync, by stronger evidence than lost ICMP echoes.
+
+    Lost echoes alone must not keep a node from starting, because a provider may limit their rate.
+    """
     is_proof = any(row.get("udp") or row["limit"] for row in quality.list_bursts(cluster, ends))
     is_proof = is_proof or quality.is_loss_evident(cluster, ends)
     return is_proof and quality.is_disturbing(cluster, peer, ends)
@@ -170,9 +189,10 @@ def _is_proven_unstable(cluster: Cluster, peer: Node, ends: dict[str, str]) -> b
 def find_current_file(
     authoritative: dict[str, Node], all_nodes: dict[str, Node]
 ) -> tuple[Text | None, list[str]]:
-    """Return ``(the authoritative file, [])`` or ``(None, [the obstacle])``.
+    """Return ``(the cluster's current corosync.conf, [])``, or ``(None, [why it cannot be determined])``.
 
-    :param authoritative: the nodes whose daemons are authoritative; empty if no daemon runs.
+    :param authoritative: The nodes whose file counts. They must all have and run the same file. If this is
+        empty because no daemon runs, the newest file of ``all_nodes`` counts.
     """
     files = [file for file in list_local_files(authoritative or all_nodes) if file.version]
     if not files:
@@ -190,7 +210,7 @@ def find_current_file(
 def list_rejoinable(cluster: Cluster, view: Topology) -> list[str]:
     """Return the nodes without quorum that only need to start Corosync with the quorate nodes' file.
 
-    :param view: the topology of the same cluster, with its layout.
+    :param view: The topology of the same cluster, viewed against its layout.
     """
     quorate = [name for name, node in view.members.items() if node.quorate]
     if not quorate or len(quorate) == len(view.members):
@@ -212,10 +232,10 @@ def list_rejoinable(cluster: Cluster, view: Topology) -> list[str]:
 
 
 def list_contradicting(view: Topology) -> list[str]:
-    """Return the nodes that need a restart with the newest file before any node can have quorum.
+    """Return the nodes that need a restart with the newest corosync.conf before any node can have quorum.
 
-    Such a node has missed a failover, and has other addresses on a link's number. A master plans around that;
-    a node on its own can only add links.
+    Such a node has missed a failover, and runs a link number with other addresses than the newest file has. A
+    run from the master can plan around that conflict, but a masterless run can only add links.
     """
     if not view.running or any(node.quorate for node in view.members.values()):
         return []
@@ -232,7 +252,10 @@ def list_contradicting(view: Topology) -> list[str]:
 
 
 def _is_isolated(view: Topology, name: str) -> bool:
-    """Return whether every network is down for a node. ``Topology.carries`` has hope for a routed one."""
+    """Return whether a node reaches no peer on any network, and some routed network has not answered.
+
+    ``Topology.carries`` misses this case, because it assumes that such a routed network may still work.
+    """
     networks = NetworkView(view)
     return bool(networks.unanswered) and all(networks.is_cut_off(network, name) for network in networks.pairs)
 
@@ -242,7 +265,10 @@ def _is_running_file(node: Node, file: Text) -> bool:
 
 
 def _has_other_encryption(node: Node, file: Text) -> bool:
-    """Return whether a node's encryption differs from the file's, which alone keeps its links down."""
+    """Return whether a node's encryption settings differ from the file's.
+
+    That difference alone keeps the node's links down, even if the networks work.
+    """
     return startup_settings.derive_crypto(node.conf.totem, node.encrypts) != startup_settings.derive_crypto(
         file.view.totem, node.encrypts
     )

@@ -1,6 +1,7 @@
-"""Diagnosis of the last run, if it did not end well. Pure.
+"""Diagnosis of the last run, if it failed or was interrupted. Pure.
 
-The journal says what was meant. Whether that is still a good idea is decided by the cluster as it is now.
+The journal shows what the run was meant to do. The cluster's present state decides whether resuming the run
+is still advisable.
 """
 
 from __future__ import annotations
@@ -25,7 +26,10 @@ from pve_corosync.verification.acceptance import check_layout
 
 
 def diagnose_unfinished_run(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose a run that can go on: what it has left open is open also if the links are right."""
+    """Diagnose an unfinished run that can be resumed, and give the command that resumes it.
+
+    The rule applies even if the links match the layout, because the run's later phases may be missing.
+    """
     run = _find_unfinished_run(diagnosis)
     if not run or _is_superseded(diagnosis, run):
         return None
@@ -43,7 +47,10 @@ def diagnose_unfinished_run(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def diagnose_unfinished_failback(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose a failback that has left datacenter.cfg as the failover wrote it; this needs no journal."""
+    """Diagnose a failback that has not restored the migration or replication network in datacenter.cfg.
+
+    The nodes' facts show this, so the rule works without a journal.
+    """
     networks = list_replaced_networks(diagnosis.topology.cluster)
     if not networks or diagnosis.wanted not in diagnosis.active_layouts:
         return None
@@ -52,7 +59,10 @@ def diagnose_unfinished_failback(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def diagnose_backup_link(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose a change that has left its backup link; this needs no journal."""
+    """Diagnose a change that has not removed its temporary backup link.
+
+    The nodes' facts show this, so the rule works without a journal.
+    """
     layout = diagnosis.layout
     networks = [link.network for link in find_backup_links(diagnosis.observed, layout).values()]
     if not networks or not diagnosis.active_layouts or errors(diagnosis.findings):
@@ -62,7 +72,10 @@ def diagnose_backup_link(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def diagnose_rollback(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose nodes that roll back by themselves, or are about to while their guards keep writes going."""
+    """Diagnose nodes that are rolling a change back by themselves, or are about to.
+
+    Before the rollback starts, the write guards block the failed network, so that writes keep working.
+    """
     nodes = diagnosis.nodes
     if not diagnosis.quorate or any(node.write_hangs for node in nodes.values()):
         return None
@@ -85,7 +98,7 @@ def diagnose_rollback(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def describe_unfinished_run(diagnosis: Diagnosis) -> list[str]:
-    """Return the note on such a run below another verdict."""
+    """Return the note on an unfinished run, for a verdict that is about another problem."""
     run = _find_unfinished_run(diagnosis)
     if not run:
         return []
@@ -100,7 +113,10 @@ def describe_unfinished_run(diagnosis: Diagnosis) -> list[str]:
 
 
 def describe_fired_guards(diagnosis: Diagnosis) -> list[str]:
-    """Return the note on guards whose network has failed: their block looks like a link that is down."""
+    """Return the note on write guards that have seen the new network fail during a change.
+
+    A link that a write guard blocks looks as if it were down, even after the network is repaired.
+    """
     guards = {name: node.guard for name, node in diagnosis.nodes.items() if node.guard}
     fired = sorted(name for name, guard in guards.items() if guard.get("failed"))
     if not fired:
@@ -117,9 +133,11 @@ def _find_unfinished_run(diagnosis: Diagnosis) -> PastRun | None:
 
 
 def _is_completed(diagnosis: Diagnosis, run: PastRun) -> bool:
-    """Return whether a run has nothing left to do, as after a highstate, which no journal here has.
+    """Return whether the cluster has reached the goal of an unfinished run by other means.
 
-    Only the exit checklist shows that, with the certificates and services.
+    A highstate may have finished the work, and the master's journal does not record highstates. So the full
+    exit checklist decides, including certificates and services. Failed checks that no run can repair do not
+    count.
     """
     layout, nodes = diagnosis.layout, diagnosis.nodes.values()
     if not _is_to_layout(run) or not diagnosis.active_layouts or run["layout"] != layout.name:
@@ -135,27 +153,29 @@ def _is_completed(diagnosis: Diagnosis, run: PastRun) -> bool:
 
 
 def _is_to_layout(run: PastRun) -> bool:
+    """Return whether a run was a change of the layout, and not a reboot, a rebuild or the like."""
     return (run.get("does") or "apply") == "apply"
 
 
 def _is_superseded(diagnosis: Diagnosis, run: PastRun) -> bool:
-    """Return whether the cluster is not on the run's layout, but on the pillar's or that of a later run."""
+    """Return whether a run is obsolete, because the pillar's layout or a later run's is active instead."""
     active = diagnosis.active_layouts
     if not _is_to_layout(run) or run["layout"] in active:
         return False
-    record = diagnosis.position.record  # a console's run is in no journal here
+    # Use the nodes' layout record, because the master's journal lacks the runs from a console.
+    record = diagnosis.position.record
     is_overtaken = record is not None and record.layout in active and record.since > run["begun_at"]
     return is_overtaken or diagnosis.wanted in active
 
 
 def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> Command | None:
-    """Return the command that goes on with a run; None if it would be refused, do harm or come too late."""
-    typed = run.get("command") or ""  # journals of early releases do not have it
+    """Return the command that resumes a run; None if the run would be refused, do harm or come too late."""
+    typed = run.get("command") or ""  # journals of early releases lack the command
     if not _is_to_layout(run):
         if run["does"] == "reboot" and (diagnosis.unreachable or diagnosis.down_networks):
             return None
         if run["does"] in ("reboot", "rebuild") and not diagnosis.active_layouts:
-            return None  # they end with the checklist of the active layout
+            return None  # these runs end with the checklist of the active layout, so they need one
         subject = {"restart": run["layout"], "device": ""}.get(run["does"], run.get("node") or "")
         return Command(typed or commands.command(run["does"], subject))
     if (until := run.get("until")) and until <= diagnosis.now:
@@ -164,7 +184,8 @@ def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> Command | None:
     if not failover.layout:
         return None
     command = diagnosis.layout_command(failover.layout, skip=failover.skip)
-    # a failover that was typed without a layout would choose anew
+    # Repeat the typed command only if it leads to the same layout. A failover that was typed without a layout
+    # would choose its layout again.
     default = commands.FAILOVER if ".failover" in typed else diagnosis.wanted
     is_same_layout = failover.layout == default or failover.layout in typed
     if not (typed and is_same_layout) or set(_read_option(typed, "skip")) != set(failover.skip):
@@ -173,7 +194,10 @@ def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> Command | None:
 
 
 def _lacks_earlier_phase(diagnosis: Diagnosis, run: PastRun) -> bool:
-    """Return whether a phase that was typed alone would fail again, for the links or names that it needs."""
+    """Return whether a run of a single phase would fail again, because an earlier phase is not done.
+
+    The earlier phases are the change of the links, and the move of the node names.
+    """
     phase = next((row["phase"] for row in run.get("phases") or ()), journal.LINKS_PHASE)
     if phase == journal.LINKS_PHASE:
         return False
