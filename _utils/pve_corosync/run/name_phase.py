@@ -30,23 +30,34 @@ from pve_corosync.verification.acceptance import check_layout
 
 @phase
 def move_primary(run: Phase, test: bool = False, services: bool = True) -> Result:
-    """Have the names resolve to the layout's primary network, and PVE's pmxcfs publish it, node by node."""
+    """Move the node names, migration and replication to the layout's primary network.
+
+    The phase edits ``/etc/hosts``, restarts pve-cluster node by node so that pmxcfs publishes the new
+    addresses, and adjusts datacenter.cfg.
+
+    :param test: Whether to only report what would change.
+    :param services: Whether to reload the services that cache addresses. A failover passes False, because it
+        has a later phase for that.
+    """
     try:
-        observed, findings = run.gather()  # it adapts the layout
-    finally:  # the report has this key after an outage, too
+        observed, findings = run.gather()  # this also adapts run.request.layout to the cluster
+    finally:  # the report needs the key "primary" even if an outage interrupts the gathering
         network = run.request.layout.primary
         wanted = phases.wanted_primary(run.request.layout)
         run.report["primary"] = {"network": network, "addresses": wanted}
     observed, findings = _check_cluster(run, observed, findings)
-    if services and may_hide_delay(run.request, observed):  # in a failover, the plan has judged that
+    # Check that the new network is not too slow. In a failover (services=False), the plan has done that.
+    if services and may_hide_delay(run.request, observed):
         measured = run.request.view(complete_facts(run.request, run.backend, observed, Purpose.CHANGE))
         findings += [item for item in check_stability(measured) if "round_trip_ms" in item["data"]]
     if run.refused(findings):
-        # only the steps that restore quorum do without a member that the pillar lacks
+        # If the pillar lacks a member, report that first. Only the steps that restore quorum tolerate it.
         run.add_findings(*node_rules.members(run.request.view(observed)), first=True)
         return "refused"
     call = describe_name_move(run.request)
-    every = run.request.nodes  # a pmxcfs publishes what its name leads to at its start
+    # Edit /etc/hosts even on the nodes without a mounted /etc/pve. When their pmxcfs starts, it publishes the
+    # address that the node's name resolves to.
+    every = run.request.nodes
     unmounted = run.skip_unmounted(observed)
     names, bad = run.do(format_message("check-names"), every, "pve_node.names", call | {"test": True})
     run.mark_unchanged()
@@ -88,7 +99,7 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
         return run.ends("failed", format_message("names-to/stopped", node=stopped))
     followed = True
     has_data_settings = phases.may_have_data_settings(run.request.view(observed))
-    # a failback also checks the record of what a failover has replaced
+    # A failback always calls this, to check the record of what a failover has replaced in datacenter.cfg.
     if has_data_settings or run.request.layout.name == run.request.config.default_layout:
         moved_data, followed = _data_network(run, observed, changes)
         data += moved_data
@@ -109,7 +120,7 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
 
 
 def _check_cluster(run: Phase, observed: Cluster, findings: list[Finding]) -> Observation:
-    """Return the facts once the links work, and all findings that decide whether the names may move."""
+    """Wait for the links, and return the facts with all findings that decide whether the names may move."""
     observed = _wait_for_links(run, observed)
     if run.request.layout.wrong_addresses:  # only pings show an outage of a network without a link
         observed = complete_facts(run.request, run.backend, observed)
@@ -125,7 +136,7 @@ def _check_cluster(run: Phase, observed: Cluster, findings: list[Finding]) -> Ob
 
 
 def _wait_for_links(run: Phase, observed: Cluster) -> Cluster:
-    """Return the facts once the checks of the links pass, or the exit checklist's time is over."""
+    """Return the facts as soon as the links pass their checks, or when ``verify_timeout`` has expired."""
 
     def ready(cluster: Cluster) -> bool:
         return not _check_links(run.request, cluster)
@@ -168,9 +179,9 @@ def _describe_override(request: Request) -> dict[str, Any]:
 
 
 def _data_network(run: Phase, observed: Cluster, changes: Changes, test: bool = False) -> tuple[str, bool]:
-    """Have replication and migration follow the links in datacenter.cfg, which one node writes for all.
+    """Have one node adapt the migration and replication networks in datacenter.cfg to the layout.
 
-    Return what changes in it, as a part of the summary, and whether that went well; the diff is added to
+    Return the text for the run's summary, and whether the call succeeded. The file's diff is added to
     ``changes``.
     """
     request = run.request
@@ -194,7 +205,7 @@ def _data_network(run: Phase, observed: Cluster, changes: Changes, test: bool = 
 
 
 def _datacenter(run: Phase) -> list[Finding]:
-    """Return findings on networks of datacenter.cfg with which replication or migration fails."""
+    """Return findings on the networks in datacenter.cfg over which replication or migration would fail."""
     function = "pve_node.migration_network"
     good, bad = run.ask(run.request.nodes, function, {}, run.settings["gather_timeout"])
     findings = phases.datacenter_findings(good)
@@ -205,12 +216,15 @@ def _datacenter(run: Phase) -> list[Finding]:
 
 
 def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str], tasks: TaskWait) -> str:
-    """Restart pve-cluster node by node; return the node whose restart did not end well, or "".
+    """Restart pve-cluster node by node; return the node whose restart failed, or "" if all succeeded.
 
-    A node begins only when it sees the new addresses of those before it and can write, and it ends with a
-    write of its own. All nodes confirm the addresses at the end, and whenever a node cannot begin at once: a
-    long wait belongs in a job that is harmless if the run abandons it. Beside a node of an earlier release,
-    they confirm each restart.
+    A node restarts only when it can write, and sees the new addresses of the nodes before it. It tests a
+    write afterwards. All nodes confirm the new addresses at the end, and whenever a node cannot begin at
+    once. The long wait then happens in that confirming job, which is harmless if the run abandons it.
+
+    If a node's earlier release cannot make these checks itself, all nodes confirm each restart.
+
+    :param addresses: ``{node: new address}`` of the nodes to restart, in order.
     """
     limit = phases.RESTART_LIMIT_S
     has_own_gates = all(observed.node(name).combines_calls for name in addresses)
@@ -218,7 +232,7 @@ def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str], t
     moved: dict[str, str] = {}
 
     def restart(node: str, call: dict[str, Any]) -> tuple[dict, dict]:
-        """Restart a node's pve-cluster, once no task that has begun meanwhile would break."""
+        """Restart a node's pve-cluster, after waiting for any new task that the restart would break."""
         text = format_message("restart-pve-cluster")
         while True:
             spare = {"spare": tasks.kinds} if tasks.kinds else {}
@@ -251,7 +265,7 @@ def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str], t
 
 
 def _confirm_addresses(run: Phase, moved: dict[str, str]) -> bool:
-    """Return whether all nodes show the new addresses, and can write."""
+    """Wait until all nodes see the new addresses in ``/etc/pve/.members`` and can write; False if not."""
     limit = phases.RESTART_LIMIT_S
     text = format_message("members-show", node=[*moved], address=[*moved.values()])
     call = {"addresses": dict(moved), "timeout": limit}
@@ -262,8 +276,11 @@ def _confirm_addresses(run: Phase, moved: dict[str, str]) -> bool:
 
 
 def _report_closed_gates(run: Phase, restarted: str, gates: dict[str, dict]) -> bool:
-    """Fail the latest action on the nodes that miss an address or cannot write; return whether there are any.
+    """Report the nodes that do not see a new address or cannot write; return whether there are any.
 
+    Each such node gets a finding, and the latest action in the run's report is marked as failed.
+
+    :param restarted: The node whose pve-cluster was restarted last.
     :param gates: ``{node: result of corosync.primary_gate}``.
     """
     stale = {name: "; ".join(row["missing"]) for name, row in sorted(gates.items()) if not row["ok"]}

@@ -1,4 +1,8 @@
-"""The questions that status asks after the facts: pings, then the facts of the exit checklist."""
+"""Runs ``corosync.status``: asks the nodes for further measurements, and builds the report.
+
+The nodes' facts are gathered already. Pings come next, and then either a test write or the facts of the exit
+checklist.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +26,8 @@ from pve_corosync.run.guest_disks import add_missing_disks
 from pve_corosync.run.stalled_transfers import add_stalls
 from pve_corosync.run.survey import Purpose, add_pings, complete_facts, examine_writes, time_writes
 
-#: after so many seconds, status does not wait for a write that only confirms a fault. The wait for an
-#: offline node takes as long.
+#: once status has run for this many seconds, it omits a test write that would only confirm a known fault.
+#: Waiting for an offline node already takes this long.
 LATE_S = 5.0
 
 
@@ -37,9 +41,9 @@ def examine_cluster(
     skip: Collection[str] = (),
     **history: Any,
 ) -> tuple[Report, Cluster]:
-    """Return the report of ``corosync.status``, and the cluster with all that was asked for it.
+    """Return the report of ``corosync.status``, and the cluster with the measurements that were added.
 
-    The other parameters are those of ``diagnosis.status.build_status``.
+    Except for ``backend``, the parameters are those of ``diagnosis.status.build_status``.
     """
     if not pillar.config:
         return build_status(name, pillar, observed, findings, skip=skip, **history), observed
@@ -49,15 +53,17 @@ def examine_cluster(
     observed = complete_facts(request, backend, observed, is_patient=True)
     observed = add_missing_disks(backend, observed)
     report = build_status(name, pillar, observed, findings, skip=skip, **history)
-    # over a network that is down, the ssh of the exit facts would only time out
-    is_explained = report["retcode"] and report["verdict"]["kind"] != "last-run"  # that run may be complete
+    # The facts of the exit checklist are not needed if the report has a fault already. An unfinished run is
+    # the exception, because these facts may show that its work is complete. They are also omitted if a
+    # network is down, because their SSH test would only time out.
+    is_explained = report["retcode"] and report["verdict"]["kind"] != "last-run"
     if is_explained or reach.view_networks(observed.toward(request.layout, request.skip)).failed:
         purpose = Purpose.VERDICT if backend.elapsed() < LATE_S else Purpose.CHOICE
         examined = time_writes(request, backend, observed, purpose)
-        if report["verdict"]["kind"] not in DIRE:  # it may take seconds
+        if report["verdict"]["kind"] not in DIRE:  # the search for stalled transfers may take seconds
             examined = add_stalls(backend, examined)
     else:
-        examined = checks.add_exit_facts(request, backend, observed)  # they include a timed write
+        examined = checks.add_exit_facts(request, backend, observed)  # these facts include a test write
         examined = examine_writes(request, backend, examined)
         idle = list_idle_networks(config.layouts, request.view(examined))
         if idle and report["verdict"]["kind"] == "healthy":

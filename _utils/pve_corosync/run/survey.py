@@ -1,4 +1,7 @@
-"""The one place where commands have the networks measured. ``plan/gaps.py`` says what is missing."""
+"""Network measurements for all commands: pings, UDP tests and test writes to ``/etc/pve``.
+
+``plan/gaps.py`` decides which measurements are missing, and this file asks the nodes for them.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from pve_corosync.run import exchange
 from pve_corosync.run.backend import NodeCaller
 from pve_corosync.tools import salt_errors
 
-#: seconds to wait for the nodes; each gives up its pings long before.
+#: seconds to wait for the nodes' answers. A node's pings time out much sooner.
 WAIT_S = 3.0
 
 
@@ -27,9 +30,13 @@ def complete_facts(
     findings: Collection[Finding] = (),
     is_patient: bool = False,
 ) -> Cluster:
-    """Return the cluster with the measurements that its facts lack; the same object if they lack none.
+    """Run the measurements that the facts lack for a purpose, and return the cluster with the results.
 
-    :param findings: those that came with the facts. :param is_patient: as for ``gaps.list_late``.
+    If nothing is missing, ``observed`` itself is returned.
+
+    :param findings: The findings that were gathered with the facts.
+    :param is_patient: Whether to wait for late answers on the networks in use, too. This suits a caller that
+        only examines the cluster; see ``gaps.list_late``.
     """
     if not gaps.can_hurry(request, observed, purpose, findings):
         observed = _add_exchange(request, backend, add_pings(request, backend, observed))
@@ -42,7 +49,11 @@ def complete_facts(
 
 
 def _add_exchange(request: Request, backend: NodeCaller, observed: Cluster) -> Cluster:
-    """Measure the doubtful networks with UDP. A fault that only this shows makes the unused ones matter."""
+    """Test the networks of doubtful quality with UDP packets, and return the cluster with the results.
+
+    If this test is the first to show packet loss, the unused networks are pinged too, because a failover may
+    need them.
+    """
     measured = exchange.measure_doubtful(backend, observed, observed.toward(request.layout, request.skip))
     is_news = quality.has_lost_test_packets(measured) and not quality.has_lost_test_packets(observed)
     return add_pings(request, backend, measured) if is_news else measured
@@ -51,7 +62,12 @@ def _add_exchange(request: Request, backend: NodeCaller, observed: Cluster) -> C
 def add_pings(
     request: Request, backend: NodeCaller, observed: Cluster, networks: Collection[str] | None = None
 ) -> Cluster:
-    """Ping networks without a link. One that is up answers at once, one that is down takes 0.6 s."""
+    """Ping the networks whose state no link shows, and return the cluster with the results.
+
+    A network that is up answers at once. A network that is down takes 0.6 s.
+
+    :param networks: The networks of interest. By default, ``reach.choose_ping_targets`` selects them.
+    """
     cluster = observed.toward(request.layout, request.skip)
     targets = reach.choose_ping_targets(cluster, networks)
     if all(
@@ -67,7 +83,10 @@ def add_pings(
 
 
 def time_writes(request: Request, backend: NodeCaller, observed: Cluster, purpose: Purpose) -> Cluster:
-    """Have nodes time a write, and examine those that fail."""
+    """Have the nodes time a test write if the purpose needs that, and return the cluster with the results.
+
+    Failed writes are followed up with :func:`examine_writes`.
+    """
     nodes = gaps.list_writers(request, observed, purpose)
     return (
         examine_writes(request, backend, _ask_for_writes(request, backend, observed, nodes))
@@ -77,10 +96,11 @@ def time_writes(request: Request, backend: NodeCaller, observed: Cluster, purpos
 
 
 def examine_writes(request: Request, backend: NodeCaller, observed: Cluster) -> Cluster:
-    """Return the cluster with what explains the writes that have just failed.
+    """Investigate the test writes that have just failed, and return the cluster with the results.
 
-    After a short loss of quorum, pmxcfs refuses writes for up to 7 s, so only a second refusal counts.
-    A network on which all writes hang may lose UDP packets and spare the echoes.
+    A refused write is repeated, because pmxcfs refuses writes for up to 7 s after a short loss of quorum. If
+    the writes of all members hang, the networks are tested with UDP, because a network may lose UDP packets
+    and still pass ICMP echoes.
     """
     if refusing := [name for name, node in observed.answered.items() if node.write_refused]:
         observed = _ask_for_writes(request, backend, observed, refusing)
@@ -89,7 +109,10 @@ def examine_writes(request: Request, backend: NodeCaller, observed: Cluster) -> 
 
 
 def _ask_for_writes(request: Request, backend: NodeCaller, observed: Cluster, nodes: list[str]) -> Cluster:
-    """An earlier release lacks the function, which is no error."""
+    """Have these nodes time a test write, and return the cluster with their results or errors.
+
+    No error is recorded for a node whose earlier release lacks ``corosync.time_write``.
+    """
     responses = backend.call_nodes(nodes, "corosync.time_write", {}, writes.HANGING_S + WAIT_S)
     values, errors = phases.values(nodes, responses)
     for node in map(observed.node, nodes):
@@ -97,6 +120,7 @@ def _ask_for_writes(request: Request, backend: NodeCaller, observed: Cluster, no
         error = errors.get(node.name, unfit)
         if answer:
             observed = observed.with_nodes(node.with_timed_write(answer))
-        elif salt_errors.classify_error(error) != "unavailable" and not request.console:  # it asks only some
+        # A masterless run asks only some of the nodes, so a missing answer is no error there.
+        elif salt_errors.classify_error(error) != "unavailable" and not request.console:
             observed = observed.with_nodes(node.with_facts(write_error=error))
     return observed
