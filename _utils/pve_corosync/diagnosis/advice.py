@@ -54,7 +54,7 @@ def advise_failover(diagnosis: Diagnosis) -> Advice:
     advice = _advise_all(diagnosis)
     joined = _count_joined(diagnosis, advice.failover)
     if advice.need != "quorum" or advice.irreplaceable or joined == len(diagnosis.nodes):
-        return advice
+        return advice  # quorum is not the problem, only a repair helps, or the failover connects all nodes
     for lost in _list_minorities(diagnosis):
         rest = _advise_all(diagnosis.without(lost))
         failover = rest.failover
@@ -128,7 +128,8 @@ def _list_minorities(diagnosis: Diagnosis) -> list[list[str]]:
     minorities = []
     for group in sorted(groups, key=len):
         remaining = sum(votes.get(name, 0) for name in diagnosis.nodes if name not in group)
-        if group and group not in minorities and (diagnosis.quorate or 2 * remaining > sum(votes.values())):
+        can_rest_have_quorum = diagnosis.quorate or 2 * remaining > sum(votes.values())
+        if group and group not in minorities and can_rest_have_quorum:
             minorities.append(group)
     return minorities
 
@@ -140,6 +141,8 @@ def _cover_pairs(pairs: list[tuple[str, str]], skippable: set[str]) -> list[str]
         counts = collections.Counter(name for name in itertools.chain(*pairs) if name in skippable)
         if not counts:
             return []
-        chosen.append(max(sorted(counts, reverse=True), key=counts.__getitem__))
-        pairs = [pair for pair in pairs if chosen[-1] not in pair]
+        # On a tie, the last name in alphabetical order wins.
+        most_frequent = max(sorted(counts, reverse=True), key=counts.__getitem__)
+        chosen.append(most_frequent)
+        pairs = [pair for pair in pairs if most_frequent not in pair]
     return sorted(chosen)

@@ -310,11 +310,10 @@ class Diagnosis:
         """Return the words for how long all these networks have been up; "" unless all beacons report it."""
         uptimes = list_uptimes(self.networks, networks)
         known = [time for time in uptimes if time is not None]
-        return (
-            format_message("away/time", time=lasting(min(known)))
-            if known and len(known) == len(uptimes) and set(networks) <= set(self.topology.alive())
-            else ""
-        )
+        is_reported_by_all = bool(known) and len(known) == len(uptimes)
+        if is_reported_by_all and set(networks) <= set(self.topology.alive()):
+            return format_message("away/time", time=lasting(min(known)))
+        return ""
 
     def describe_active_layout(self) -> str:
         """Return the words for the failover's layout, and since when it is active; "" without a failover."""
@@ -376,10 +375,14 @@ class Diagnosis:
         if self.on_node and self.quorate:
             return self.masterless_command(layout, skipped)
         line = commands.to_layout(layout, self.wanted, start, skip=skipped)
-        if start or layout == self.wanted != commands.FAILOVER:
+        is_failback = layout == self.wanted and layout != commands.FAILOVER
+        if start or is_failback:
             return Command(line)
-        pillar = {} if layout == commands.FAILOVER != self.wanted else {"layout": layout}
-        return Command(line, failover=pillar | ({"skip": list(skipped)} if skipped else {}))
+        is_default_failover = layout == commands.FAILOVER and layout != self.wanted
+        pillar: dict[str, Any] = {} if is_default_failover else {"layout": layout}
+        if skipped:
+            pillar["skip"] = list(skipped)
+        return Command(line, failover=pillar)
 
     def apply_command(self, layout: str, skip: Iterable[str] = ()) -> Command:
         """Return the ``corosync.apply`` command for a layout; "" stands for the pillar's layout."""

@@ -38,8 +38,10 @@ class FailbackWait:
         """Return the sentences that say when highstate fails back."""
         if self.reason in ("", "until", "announced"):
             key = self.reason or "due"
+        elif self.remaining_s < self.required_s:
+            key = "counting"
         else:
-            key = "counting" if self.remaining_s < self.required_s else "after" if self.required_s else "soon"
+            key = "after" if self.required_s else "soon"
         return format_message(f"auto-failback/{key}", networks=self.networks, **self.describe_time())
 
     def describe_time(self) -> dict[str, str]:
@@ -128,7 +130,10 @@ def _find_period(
     has seen restarts the wait.
     """
     nodes = view.cluster.members
-    ends = {end: nodes[end[0]].measured.get(end[1], {}).get(end[2], {}) for end in _list_ends(view, networks)}
+    ends = {
+        (node, peer, link): nodes[node].measured.get(peer, {}).get(link, {})
+        for node, peer, link in _list_ends(view, networks)
+    }
     counts = [(row.get("pings") or 0, row.get("pongs") or 0) for row in ends.values()]
     fresh: StablePeriod = {
         "since": now,
@@ -143,8 +148,10 @@ def _find_period(
     has_beacon = uptimes and all(view.linked.get(name) for name in pin.list_left(config.networks))
     # Use the beacons' uptimes in two cases. Without ``failback: auto``, no highstate stores a period. Without
     # ``failback_after``, the first highstate after the repair may already fail back.
-    if config.failback != "auto" or (has_beacon and not config.failback_after and kept["marks"] is None):
-        return fresh | {"since": min(now, max([kept["since"], *(now - seconds for seconds in uptimes)]))}
+    are_uptimes_enough = has_beacon and not config.failback_after and kept["marks"] is None
+    if config.failback != "auto" or are_uptimes_enough:
+        up_since = [now - seconds for seconds in uptimes]
+        return fresh | {"since": min(now, max([kept["since"], *up_since]))}
     return extend_period(kept, fresh)
 
 

@@ -96,9 +96,8 @@ def ends_outage(diagnosis: Diagnosis, layout: str, force: Iterable[str] = ()) ->
     if not failover.layout or failover.strategy != "live" or failover.skip_reasons or failover.gaps:
         return False
     choice = _Choice(diagnosis, diagnosis.failed_networks)
-    return choice.has_sound_link(diagnosis.layouts[layout]) and not choice.has_side_effects(
-        diagnosis.layouts[layout]
-    )
+    target = diagnosis.layouts[layout]
+    return choice.has_sound_link(target) and not choice.has_side_effects(target)
 
 
 def has_traffic_on(diagnosis: Diagnosis, networks: Collection[str]) -> bool:
@@ -134,7 +133,9 @@ class _Choice:
         self.base = diagnosis.layouts.base
         # The base may have a network that the pillar lacks. The diagnosis names such a network by its subnet,
         # so find the base's name for it by address.
-        lost = {at for name in self.down if name in self.usage for at in self.usage[name].addresses.values()}
+        lost: set[str] = set()
+        for name in self.down & self.usage.keys():
+            lost.update(self.usage[name].addresses.values())
         unlisted = self.base.networks.keys() - self.usage.keys()
         self.down |= {name for name in unlisted if not lost.isdisjoint(self.base.networks[name].values())}
         self.suspect = self.down | self.networks.unanswered
@@ -148,8 +149,9 @@ class _Choice:
         """The layout record that the last run left on the nodes; None if another layout is active now."""
         diagnosis = self.diagnosis
         record = diagnosis.position.record
-        is_current = record and record.layout in (diagnosis.active_layouts or [record.layout])
-        return record if is_current else None
+        if record and diagnosis.active_layouts and record.layout not in diagnosis.active_layouts:
+            return None
+        return record
 
     @cached_property
     def announced(self) -> set[str]:
@@ -187,17 +189,14 @@ class _Choice:
         for group in groups:
             layouts = {name: layout for name, layout in group.items() if not self._is_in_vain(layout)}
             failover = self.diagnosis.search(layouts, first, force, needs_steps)
-            if (
-                failover.layout
-                and failover.strategy == "live"
-                and failover.complete
-                and not failover.skip_reasons
-                and not failover.gaps
-            ):
+            connects_all = not failover.skip_reasons and not failover.gaps
+            if failover.layout and failover.strategy == "live" and failover.complete and connects_all:
                 return failover
             if failover.layout:
                 candidates.append(failover)
             elif layouts.keys() <= {*defined, first} or not (has_fitting or reasons):
+                # Always keep the obstacles of the pillar's layouts. Keep those of a derived layout only if no
+                # layout of the pillar fits, and no obstacle is known yet.
                 reasons |= failover.reasons
         return min(candidates, key=_rank_failover, default=Failover(reasons=reasons))
 
@@ -272,7 +271,7 @@ class _Choice:
     def is_sufficient(self, layout: Layout) -> bool:
         """Return whether a layout keeps names, migration and replication off all networks that are down."""
         if layout.name == self.diagnosis.wanted and self.down.intersection(self.networks.left):
-            return False
+            return False  # a failback would return to a network that is still down
         if self._list_restored(layout):
             return False
         return layout.primary not in self.suspect and all(_is_abandoned(layout, row) for row in self.pinned)
@@ -331,11 +330,11 @@ class _Choice:
         for name, usage in self.usage.items():
             if name in self.down:
                 continue
-            if (
-                layout.primary != name
-                if usage.names
-                else _has_data_traffic(usage) and _is_abandoned(layout, usage)
-            ):
+            if usage.names:
+                is_moved = layout.primary != name
+            else:
+                is_moved = _has_data_traffic(usage) and _is_abandoned(layout, usage)
+            if is_moved:
                 return True
         if any(usage.links for name, usage in self.usage.items() if name in self.down):
             return False
@@ -356,7 +355,8 @@ class _Choice:
         base = self.base
         left = set(self.networks.left)
         used = {base.primary, *(link.network for link in base.links.values())}
-        avoided = self.down & (used | left) | {usage.network for usage in self.pinned}
+        avoided = self.down & (used | left)
+        avoided |= {usage.network for usage in self.pinned}
         avoided |= self._list_restored(base)
         if not avoided and self.diagnosis.layouts.is_edited:  # only the spare network has failed
             avoided = self.down & {self.diagnosis.layout.via}
@@ -365,6 +365,7 @@ class _Choice:
         doubtful = {name for name in left if not self._is_up(name)}
         earlier = set(self.record.list_avoided(base.networks) if self.record else ())
         layouts: dict[str, Layout] = {}
+        # Derive layouts that keep avoiding all networks which were left earlier, and then fewer and fewer.
         for kept in (doubtful | self.announced | earlier, doubtful | self.announced, doubtful, set()):
             candidates = derived_layouts.derive_layouts(base, avoided | kept)
             if any(_find_preferred_network(layout) in self.too_slow for layout in candidates):
@@ -413,7 +414,8 @@ class _Choice:
     def _leaves_working_network(self, layout: Layout) -> bool:
         """Return whether a layout takes a link or the names from a network that it need not avoid."""
         linked = {link.network for link in layout.links.values()}
-        working = self.base.networks.keys() & self.usage.keys() - self.down - set(layout.avoids)
+        known = self.base.networks.keys() & self.usage.keys()
+        working = known - self.down - set(layout.avoids)
         return any(
             (self.usage[name].links and name not in linked)
             or (self.usage[name].names and name != layout.primary)

@@ -87,7 +87,8 @@ def search_failover(
     inquorate = {name for name, node in included.answered.items() if not (node.quorate or node.fresh)}
     skippable = find_skippable(included)
     reasons = dict[str, tuple[Reason, ...]]()
-    for strategy in ("live", "restart") if _can_restart_help(included) else ("live",):
+    strategies = ("live", "restart") if _can_restart_help(included) else ("live",)
+    for strategy in strategies:
         candidates = []
         planner_args = {"force": force, "fast": fast}
         for name in sorted(layouts, key=lambda name: name != first):
@@ -120,7 +121,7 @@ def _can_restart_help(cluster: Cluster) -> bool:
     """
     nodes = cluster.nodes.values()
     stopped = any(not node.runs and not node.fresh for node in nodes)
-    return stopped and not any(node.quorate or node.armed and node.lost_quorum for node in nodes)
+    return stopped and not any(node.quorate or (node.armed and node.lost_quorum) for node in nodes)
 
 
 def find_skippable(cluster: Cluster) -> set[str]:
@@ -190,10 +191,13 @@ def _list_nodes_to_skip(reason: Reason) -> list[str]:
     if groups := data.get("groups"):
         return sorted(set().union(*groups).difference(max(groups, key=len)))
     if pairs := data.get("pairs"):
-        return [collections.Counter(itertools.chain.from_iterable(pairs)).most_common(1)[0][0]]
+        counts = collections.Counter(itertools.chain.from_iterable(pairs))
+        most_frequent, _count = counts.most_common(1)[0]
+        return [most_frequent]
     if places := data.get("places"):
         return sorted({node for node, _file in places})
-    return [node for node in [data.get("node") or data.get("viewer")] if node]
+    named = data.get("node") or data.get("viewer")
+    return [named] if named else []
 
 
 def _check_restores_quorum(view: Topology, inquorate: set[str]) -> Reason | None:

@@ -45,7 +45,9 @@ def diagnose_dropped_members(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def _list_dropped_links(node: Node) -> Iterator[Drop]:
-    for number, ends in node.running.items() if node.restrictions else ():
+    if not node.restrictions:
+        return
+    for number, ends in node.running.items():
         for member, address in ends.items():
             is_down = node.seen(member, number) is False and node.pings.get(address) is not False
             if is_down and is_dropped(node.restrictions, "corosync", address):
@@ -65,10 +67,14 @@ def _list_dropped_ssh(node: Node, nodes: dict[str, Node]) -> Iterator[Drop]:
     Only the addresses of the node names, of migration and of replication are checked.
     """
     subnets = datacenter.data_networks(node.datacenter)
-    for member, published in node.published.items() if node.restrictions else ():
+    if not node.restrictions:
+        return
+    for member, published in node.published.items():
+        if member == node.name:
+            continue
         own = nodes[member].own if member in nodes else {}
-        addresses = [published, *(at for at in own if any(ip.is_in(at, subnet) for subnet in subnets))]
-        for address in addresses if member != node.name else ():
+        data_addresses = [at for at in own if any(ip.is_in(at, subnet) for subnet in subnets)]
+        for address in [published, *data_addresses]:
             if is_dropped(node.restrictions, "ssh", address):
                 yield Drop(node.name, member, address)
 
@@ -92,7 +98,9 @@ def find_highstate(cluster: Cluster, edit: PillarEdit, pillar_skip: Collection[s
     :param pillar_skip: The nodes that the pillar skips. A highstate cannot skip any other node.
     """
     lacks_rules = any(node.manages_firewall is False for node in cluster.members.values())
-    if not lacks_rules or not any(change.new for change in edit.changes) or {*cluster.skip} - {*pillar_skip}:
+    has_new_link = any(change.new for change in edit.changes)
+    skips_other_nodes = bool({*cluster.skip} - {*pillar_skip})
+    if not lacks_rules or not has_new_link or skips_other_nodes:
         return None
     return Command(commands.salt(map(cluster.get_minion, cluster.members), APPLY_ALL))
 

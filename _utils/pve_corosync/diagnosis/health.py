@@ -51,13 +51,15 @@ def _check_networks(diagnosis: Diagnosis) -> Objections:
     # A node without a master can test only its own paths, so only the pairs with that node count.
     console = {diagnosis.on_node.node} if diagnosis.on_node else set()
     for name, usage in view.usage.items():
-        states = {state for pair, state in view.pairs[name].items() if console <= {*pair}} - {NetworkState.UP}
+        states = {state for pair, state in view.pairs[name].items() if console <= {*pair}}
+        states.discard(NetworkState.UP)
         needs_test = usage.ceph and not usage.ceph_storages & diagnosis.topology.cluster.active_storages
+        is_needed = (usage.links and name in linked) or usage.has_movable_users or needs_test
         if name not in view.harmful:
             states.discard(NetworkState.UNSTABLE)  # harmless instability is only a warning
         if name in view.disturbing:
             yield describe_instability(view, name), True
-        elif states and (usage.links and name in linked or usage.has_movable_users or needs_test):
+        elif states and is_needed:
             is_fault = states != {NetworkState.UNKNOWN}
             yield format_message("health/network" if is_fault else "health/untested", network=name), is_fault
 
@@ -117,9 +119,12 @@ def conclude(diagnosis: Diagnosis) -> Conclusion:
         notes.append(format_message("health/storages"))
     nodes = diagnosis.members
     fields = {"layout": diagnosis.wanted, "count": len(nodes), "networks": diagnosis.list_up_networks()}
-    key = "healthy" if not diagnosis.skip else "healthy/without" if nodes[1:] else "healthy/alone"
     if len(diagnosis.layout.nodes) == 1:
         key = "healthy/single"
+    elif diagnosis.skip:
+        key = "healthy/without" if len(nodes) > 1 else "healthy/alone"
+    else:
+        key = "healthy"
     text = diagnosis.format_message(key, **fields, between=nodes, skipped=diagnosis.skip)
     return Conclusion("healthy", text, notes=notes)
 
@@ -128,9 +133,8 @@ def _describe_skipped(diagnosis: Diagnosis) -> list[str]:
     """Return a note for each skipped node, on its membership or on the votes that are left without it."""
     quorum = next(iter(diagnosis.topology.members.values())).quorum if diagnosis.topology.members else {}
     fields = {"votes": quorum.get("total"), "needed": quorum.get("quorum")}
-    return [
-        format_message(
-            "skipped" + "/member" * (node in diagnosis.topology.unseen_members), node=node, **fields
-        )
-        for node in diagnosis.skip
-    ]
+    notes = []
+    for node in diagnosis.skip:
+        key = "skipped/member" if node in diagnosis.topology.unseen_members else "skipped"
+        notes.append(format_message(key, node=node, **fields))
+    return notes

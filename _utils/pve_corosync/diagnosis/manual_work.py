@@ -54,52 +54,54 @@ def is_pmxcfs_stopped(node: Node) -> bool:
     return not (node.mounted or node.fresh or pve.hangs(node.pmxcfs))
 
 
-def list_in_local_mode(case: Diagnosis) -> list[str]:
+def list_in_local_mode(diagnosis: Diagnosis) -> list[str]:
     """Return the members on which pmxcfs was started with ``-l`` and has a corosync.conf."""
-    nodes = map(case.observed.node, case.members)
+    nodes = map(diagnosis.observed.node, diagnosis.members)
     return [node.name for node in nodes if is_in_local_mode(node) and node.text("cluster_file")]
 
 
-def diagnose_local_mode(case: Diagnosis) -> Conclusion | None:
+def diagnose_local_mode(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose nodes on which pmxcfs runs in local mode (``pmxcfs -l``).
 
     Return None if a failover that skips these nodes restores quorum, because that failover is more urgent.
     """
-    local = list_in_local_mode(case)
+    local = list_in_local_mode(diagnosis)
     if not local:
         return None
-    advice = advise_failover(case)
+    advice = advise_failover(diagnosis)
     if advice.need == "quorum" and set(local) <= set(advice.failover.skip):
         return None
     # Starting pve-cluster would also start a stopped Corosync, even with an outdated corosync.conf.
-    runs = all(case.nodes[name].runs for name in local)
+    runs = all(diagnosis.nodes[name].runs for name in local)
     remedy = format_message("local-mode/end" if runs else "local-mode/end-stopped", nodes=local)
-    notes = [format_message("local-mode/one-side", nodes=local), remedy, *case.list_side_notes()]
-    return case.conclude(_choose_kind(case), "local-mode", Command(), notes, nodes=local)
+    notes = [format_message("local-mode/one-side", nodes=local), remedy, *diagnosis.list_side_notes()]
+    return diagnosis.conclude(_choose_kind(diagnosis), "local-mode", Command(), notes, nodes=local)
 
 
-def diagnose_stopped_pmxcfs(case: Diagnosis) -> Conclusion | None:
+def diagnose_stopped_pmxcfs(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a node on which pve-cluster and Corosync are both stopped, for a status without a master.
 
     Such a node cannot query the other nodes, because that needs ``/etc/pve``.
     """
-    stopped = [name for name in case.stopped_on if is_pmxcfs_stopped(case.nodes[name])]
-    if not case.on_node or not stopped:
+    stopped = [name for name in diagnosis.stopped_on if is_pmxcfs_stopped(diagnosis.nodes[name])]
+    if not diagnosis.on_node or not stopped:
         return None
-    return case.conclude("stopped", "both-stopped", case.node_command(stopped, REJOIN), nodes=stopped)
+    command = diagnosis.node_command(stopped, REJOIN)
+    return diagnosis.conclude("stopped", "both-stopped", command, nodes=stopped)
 
 
-def diagnose_copied_key(case: Diagnosis) -> Conclusion | None:
+def diagnose_copied_key(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose nodes without quorum that were given the others' authkey, but still run with the old key."""
-    nodes = [name for name in case.list_inquorate() if _awaits_key(case.topology.cluster, case.nodes[name])]
-    if not nodes or case.networks.unstable:
+    cluster = diagnosis.topology.cluster
+    nodes = [name for name in diagnosis.list_inquorate() if _awaits_key(cluster, diagnosis.nodes[name])]
+    if not nodes or diagnosis.networks.unstable:
         return None
-    newest = max(node.version for node in case.nodes.values())
-    if older := [name for name in nodes if case.nodes[name].conf.version < newest]:
-        stop = case.node_command(older, "service.stop corosync")
-        return case.conclude(_choose_kind(case), "new-key/old-file", stop, nodes=older)
-    restart = case.node_command(nodes, "service.restart corosync")
-    return case.conclude(_choose_kind(case), "new-key", restart, nodes=nodes)
+    newest = max(node.version for node in diagnosis.nodes.values())
+    if older := [name for name in nodes if diagnosis.nodes[name].conf.version < newest]:
+        stop = diagnosis.node_command(older, "service.stop corosync")
+        return diagnosis.conclude(_choose_kind(diagnosis), "new-key/old-file", stop, nodes=older)
+    restart = diagnosis.node_command(nodes, "service.restart corosync")
+    return diagnosis.conclude(_choose_kind(diagnosis), "new-key", restart, nodes=nodes)
 
 
 def _awaits_key(cluster: Cluster, node: Node) -> bool:
@@ -119,52 +121,52 @@ def _awaits_key(cluster: Cluster, node: Node) -> bool:
     return False
 
 
-def diagnose_expected_votes(case: Diagnosis) -> Conclusion | None:
+def diagnose_expected_votes(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose expected votes that were lowered with ``pvecm expected``, although quorum does not need that.
 
     The suggested command is ``pvecm expected`` too, because a run that changes no link would not reset the
     votes.
     """
-    if not (item := case.get_finding("expected-votes")):
+    if not (item := diagnosis.get_finding("expected-votes")):
         return None
     data = item["data"]
-    command = case.node_command([data["node"]], f"cmd.run 'pvecm expected {data['nodelist']}'")
-    return case.conclude("wrong", "votes-by-hand", command, why=item["text"])
+    command = diagnosis.node_command([data["node"]], f"cmd.run 'pvecm expected {data['nodelist']}'")
+    return diagnosis.conclude("wrong", "votes-by-hand", command, why=item["text"])
 
 
-def diagnose_split_risk(case: Diagnosis) -> Conclusion | None:
+def diagnose_split_risk(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose an option by which both sides would keep quorum in the next outage."""
-    outage = next_outage.predict_outage(case)
+    outage = next_outage.predict_outage(diagnosis)
     if not outage or not any(item["code"] == HALVES for item in outage.obstacles):
         return None
-    cluster = case.topology.cluster
+    cluster = diagnosis.topology.cluster
     option = "two_node" if "two_node" in list_enabled_options(cluster.view.quorum) else "expected_votes"
     notes = [format_message("split-risk/remedy", option=option, in_file=in_file(cluster))]
-    words = {"place": case.describe_active_layout(), "option": option, "network": outage.network}
-    return case.conclude("no-failover", "split-risk", Command(), notes, **words)
+    words = {"place": diagnosis.describe_active_layout(), "option": option, "network": outage.network}
+    return diagnosis.conclude("no-failover", "split-risk", Command(), notes, **words)
 
 
-def list_side_notes(case: Diagnosis, conclusion: Conclusion) -> list[str]:
+def list_side_notes(diagnosis: Diagnosis, conclusion: Conclusion) -> list[str]:
     """Return the notes on an operator's interventions that the conclusion does not mention already."""
     notes = []
-    forced = find_forced_quorum(case.topology.cluster)
+    forced = find_forced_quorum(diagnosis.topology.cluster)
     if forced and conclusion.kind not in ("wrong", "fresh", "halves", "busy"):
-        if case.on_node and conclusion.kind == "cut-off" and advise_failover(case).failover.layout:
+        if diagnosis.on_node and conclusion.kind == "cut-off" and advise_failover(diagnosis).failover.layout:
             notes.append(format_message("forced-quorum/last", **forced["data"]))
         else:
             notes.append(format_message("forced-quorum", **forced["data"]) + ".")
-    if conclusion.command.line and (local := list_in_local_mode(case)):
+    if conclusion.command.line and (local := list_in_local_mode(diagnosis)):
         notes.append(format_message("local-mode/besides", nodes=local))
-    unnamed = [network for network in case.down_networks if network not in case.layout.networks]
-    if unnamed and case.skip and conclusion.kind == "dead-link":
-        notes.append(format_message("kept-link", networks=unnamed, nodes=case.skip))
+    unnamed = [network for network in diagnosis.down_networks if network not in diagnosis.layout.networks]
+    if unnamed and diagnosis.skip and conclusion.kind == "dead-link":
+        notes.append(format_message("kept-link", networks=unnamed, nodes=diagnosis.skip))
     return notes
 
 
-def _choose_kind(case: Diagnosis) -> str:
-    if not case.quorate:
+def _choose_kind(diagnosis: Diagnosis) -> str:
+    if not diagnosis.quorate:
         return "no-quorum"
-    return "cut-off" if case.list_inquorate() else "wrong"
+    return "cut-off" if diagnosis.list_inquorate() else "wrong"
 
 
 def _expects_fewer_votes(peer: Node, member: str) -> bool:

@@ -22,7 +22,9 @@ def locate_master(boot: str, machine_ids: Collection[str], query: Query) -> dict
         if boot and isinstance(answer, dict) and answer.get("boot") == boot:
             return {"node": node}
     for node, guests in query("pve_guests.list", {}).items():
-        for vmid, guest in guests.items() if isinstance(guests, dict) else ():
+        if not isinstance(guests, dict):
+            continue
+        for vmid, guest in guests.items():
             if isinstance(guest, dict) and guest.get("runs") and {*machine_ids} & {*(guest.get("ids") or ())}:
                 return {"node": node, "guest": vmid}
     return {}

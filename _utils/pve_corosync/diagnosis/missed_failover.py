@@ -17,13 +17,13 @@ def diagnose_missed_failover(diagnosis: Diagnosis) -> Conclusion | None:
         return None
     home = diagnosis.layouts[diagnosis.wanted]
     primary = diagnosis.layout.primary_addresses
-    missed = [
-        name
-        for name, node in diagnosis.nodes.items()
-        if not node.reached
-        or name_recorded_layout(node.reached, diagnosis.layouts) != record.layout
-        or node.published.get(name) == home.primary_addresses.get(name) != primary.get(name)
-    ]
+    missed = []
+    for name, node in diagnosis.nodes.items():
+        has_record = node.reached and name_recorded_layout(node.reached, diagnosis.layouts) == record.layout
+        usual_address = home.primary_addresses.get(name)
+        has_unmoved_name = node.published.get(name) == usual_address and usual_address != primary.get(name)
+        if not has_record or has_unmoved_name:
+            missed.append(name)
     if not 0 < len(missed) < len(diagnosis.nodes):  # if all nodes missed it, the failover is just unfinished
         return None
     linked = [link.network for link in home.links.values() if not link.optional]

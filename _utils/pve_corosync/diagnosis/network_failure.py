@@ -82,10 +82,12 @@ def diagnose_absent_member(diagnosis: Diagnosis) -> Conclusion | None:
         for node in failover.skip
         if node in diagnosis.skip or node not in diagnosis.topology.unseen_members
     ]
-    function = (
-        f"{call('apply', failover.layout, skip)} degraded=True" if failover.layout else "corosync.status"
-    )
-    key = "dead-link/console" if failover.layout else "dead-link/ask"
+    if failover.layout:
+        function = f"{call('apply', failover.layout, skip)} degraded=True"
+        key = "dead-link/console"
+    else:
+        function = "corosync.status"
+        key = "dead-link/ask"
     fields = _describe_failure(diagnosis, down) | {
         "users": _list_services(diagnosis, down),
         "node": silent[0],
@@ -101,6 +103,7 @@ def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:
         return None
     failover = advise_failover(diagnosis).failover
     if not failover.layout:
+        # No failover helps, so advise the repair, with notes on what blocks each failover.
         repair = diagnose_failed_network(diagnosis)
         others = outage.describe_other_repairs(outage.group_obstacles(diagnosis, failover))
         return repair and replace(repair, notes=[*others, *repair.notes])

@@ -42,7 +42,9 @@ class NextOutage:
         """Whether all nodes survive the outage; None if there is no layout to fail over to."""
         if self.obstacles or (self.test and not self.test["ok"]):
             return False
-        return True if not self.failover or self.failover.layout else None
+        if self.failover and not self.failover.layout:
+            return None
+        return True
 
 
 @functools.lru_cache(maxsize=1)  # the verdict's rules and its report all need the same prediction
@@ -104,20 +106,13 @@ def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextO
         # The operator relies on the pillar's layouts. If an error blocks them, report that error now, even
         # though a derived layout would work.
         defined_failover = after_failure.search(layouts, diagnosis.wanted)
-        failover = (
-            defined_failover
-            if not defined_failover.layout and list_obstacles(after_failure, defined_failover)
-            else failover
-        )
-    blockers = [reason.finding for reason in failover.skip_reasons.values() if reason.finding]
+        if not defined_failover.layout and list_obstacles(after_failure, defined_failover):
+            failover = defined_failover
     if not failover.layout:
-        blockers = list_obstacles(after_failure, failover)
-    up = bool(failover.layout) and {*diagnosis.list_networks(failover.layout)} <= {
-        *diagnosis.list_up_networks()
-    }
-    test = (
-        find_last_test(diagnosis.past_runs, diagnosis.layouts[failover.layout]) if failover.layout else None
-    )
+        return NextOutage(network, tuple(lost), failover, tuple(list_obstacles(after_failure, failover)))
+    blockers = [reason.finding for reason in failover.skip_reasons.values() if reason.finding]
+    up = set(diagnosis.list_networks(failover.layout)) <= set(diagnosis.list_up_networks())
+    test = find_last_test(diagnosis.past_runs, diagnosis.layouts[failover.layout])
     if up and test and "port-filtered" in test["codes"]:
         test = None  # the port is open now
     return NextOutage(network, tuple(lost), failover, tuple(blockers), test, up)

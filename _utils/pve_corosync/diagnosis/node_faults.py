@@ -90,12 +90,10 @@ def _build_fault(cluster: Cluster, nodes: list[Node], text: str, call: str) -> N
 def diagnose_pauses(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose nodes whose Corosync process pauses, unless a failed network also requires a failover."""
     fault = find_pauses(diagnosis.topology.cluster)
-    if (
-        not fault
-        or diagnosis.is_split()
-        or failover_choice.has_traffic_on(diagnosis, diagnosis.failed_networks)
-    ):
+    if not fault:
         return None
+    if diagnosis.is_split() or failover_choice.has_traffic_on(diagnosis, diagnosis.failed_networks):
+        return None  # a later rule advises the failover
     command = diagnosis.node_command(fault.nodes, fault.call)
     kind = "paused" if diagnosis.quorate else "no-quorum"
     return diagnosis.conclude(kind, "paused", command, diagnosis.list_side_notes(), fault=fault.text)

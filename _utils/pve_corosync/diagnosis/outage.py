@@ -108,7 +108,8 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
         return _advise_start(diagnosis)
     command = diagnosis.layout_command(failover.layout, skip=failover.skip, start=not is_live)
     target = diagnosis.layouts[failover.layout]
-    networks = [*dict.fromkeys(filter(None, [*diagnosis.list_networks(failover.layout), target.via]))]
+    linked_and_spare = [*diagnosis.list_networks(failover.layout), target.via]
+    networks = [name for name in dict.fromkeys(linked_and_spare) if name]
     impaired = {*target.avoids, *diagnosis.down_networks, *diagnosis.networks.disturbing}
     networks = [network for network in networks if network not in impaired] or networks
     text = format_message("failover" if is_live else "failover/start", networks=networks)
@@ -194,16 +195,13 @@ def advise_restart(diagnosis: Diagnosis) -> tuple[str, Command]:
     newest = max(node.version for node in diagnosis.nodes.values())
     older = [name for name in diagnosis.hung if (diagnosis.nodes[name].copies["local"].version or 0) < newest]
     if older:
-        return format_message("hung/stop", nodes=older), diagnosis.node_command(
-            older, "service.stop corosync"
-        )
-    lost = quorum_loss.predict_loss(
-        diagnosis.topology.cluster, *(diagnosis.nodes[name] for name in diagnosis.hung)
-    )
+        stop = diagnosis.node_command(older, "service.stop corosync")
+        return format_message("hung/stop", nodes=older), stop
+    hung = [diagnosis.nodes[name] for name in diagnosis.hung]
+    lost = quorum_loss.predict_loss(diagnosis.topology.cluster, *hung)
     key = "hung/needed" if lost and lost.losers else "hung/restart"
-    return format_message(key, nodes=diagnosis.hung), diagnosis.node_command(
-        diagnosis.hung, "service.restart corosync"
-    )
+    restart = diagnosis.node_command(diagnosis.hung, "service.restart corosync")
+    return format_message(key, nodes=diagnosis.hung), restart
 
 
 def _advise_start(diagnosis: Diagnosis) -> tuple[str, Command]:
@@ -266,12 +264,14 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
         return format_message("blocked/code", nodes=diagnosis.without_code), diagnosis.sync_command()
     if diagnosis.keyless:
         return format_message("blocked/key"), diagnosis.accept_key_command()
-    (text, command), *others = [*_list_vote_sources(diagnosis)] or [
-        (format_message("repair/votes"), Command())
-    ]
+    sources = [*_list_vote_sources(diagnosis)] or [(format_message("repair/votes"), Command())]
+    text, command = sources[0]
     notes = [*command.notes]
-    for other_text, other in others:
-        notes += [other_text, *([f"  {other.line}"] if other.line else ()), *other.notes]
+    for other_text, other in sources[1:]:
+        notes.append(other_text)
+        if other.line:
+            notes.append(f"  {other.line}")
+        notes += other.notes
     return text, replace(command, notes=notes)
 
 
@@ -315,9 +315,8 @@ def _advise_on_unreachable(diagnosis: Diagnosis) -> tuple[str, Command]:
         return format_message("blocked/off", nodes=unknown), Command(notes=notes)
     console = Command(commands.Console().command("corosync.status"))
     notes = [] if diagnosis.on_node else console.format_note("blocked/console", nodes=running)
-    return format_message("blocked/member", nodes=running), replace(
-        diagnosis.ping_command(running), notes=notes
-    )
+    ping = replace(diagnosis.ping_command(running), notes=notes)
+    return format_message("blocked/member", nodes=running), ping
 
 
 def _advise_repair(diagnosis: Diagnosis) -> str:
@@ -414,15 +413,13 @@ def _describe_cause(diagnosis: Diagnosis) -> str:
         "hangs": diagnosis.hung,
         "installed": diagnosis.list_nodes(Presence.FRESH),
     }
-    causes = [
-        format_message(key, nodes=nodes) for key, nodes in known.items() if nodes
-    ] + diagnosis.describe_down_networks()
+    causes = [format_message(key, nodes=nodes) for key, nodes in known.items() if nodes]
+    causes += diagnosis.describe_down_networks()
     # nodes without quorum that run another configuration than the others
     versions = {node: diagnosis.topology.members[node].version for node in diagnosis.topology.running}
     quorate_version = max([versions[node] for node in versions if diagnosis.nodes[node].quorate], default=0)
-    other_versions = {
-        versions[node] for node in versions if quorate_version and not diagnosis.nodes[node].quorate
-    } - {quorate_version}
+    inquorate_versions = {versions[node] for node in versions if not diagnosis.nodes[node].quorate}
+    other_versions = inquorate_versions - {quorate_version} if quorate_version else set()
     for version in sorted(other_versions):
         nodes = [node for node in versions if versions[node] == version]
         causes.append(format_message("other-version", nodes=nodes, version=version, theirs=quorate_version))

@@ -86,15 +86,16 @@ def find_pillar_edit(config: ClusterConfig, observed: Cluster, skip: Iterable[st
     if position.active:
         return None
     layouts, pinned, record = position.layouts, position.enforced, position.record
-    cluster = observed.toward(
-        effective_layout.adapt_layout(observed.toward(layouts[pinned], skip), layouts[pinned]), skip
-    )
+    effective = effective_layout.adapt_layout(observed.toward(layouts[pinned], skip), layouts[pinned])
+    cluster = observed.toward(effective, skip)
     if not all(node.quorate for node in cluster.members.values()):
         return None
     changes = _find_link_changes(cluster)
     moves_names = bool(phases.movers(cluster))
     is_renumbered = any(change.old and change.old not in cluster.layout.networks for change in changes)
-    if not changes or (moves_names and not is_renumbered and not (record and record.layout == pinned)):
+    is_recorded = record and record.layout == pinned
+    may_be_manual_failover = moves_names and not is_renumbered and not is_recorded
+    if not changes or may_be_manual_failover:
         return None
     return PillarEdit(pinned, changes, moves_names)
 

@@ -133,16 +133,16 @@ def _list_cut_members(cluster: Cluster, name: str, quorate: Iterable[Node]) -> l
 
     If the node started in that state, Corosync's Totem protocol would drop some node from the membership.
     """
-    is_cut = {
-        member: all(
-            paths.check_path(cluster, {end: addresses.get(end, "") for end in (name, member)}) is False
-            for addresses in peer.running.values()
-        )
-        for peer in quorate
-        for member, row in peer.nodelist.items()
-        if member != name and row.get("nodeid") in peer.members
-    }
-    return [] if all(is_cut.values()) else sorted(filter(is_cut.__getitem__, is_cut))
+    is_cut = {}
+    for peer in quorate:
+        for member, row in peer.nodelist.items():
+            if member == name or row.get("nodeid") not in peer.members:
+                continue
+            links = [{end: link.get(end, "") for end in (name, member)} for link in peer.running.values()]
+            is_cut[member] = all(paths.check_path(cluster, ends) is False for ends in links)
+    if all(is_cut.values()):
+        return []  # a node that reaches no member disturbs no member
+    return sorted(member for member in is_cut if is_cut[member])
 
 
 def _would_stall(cluster: Cluster, name: str, peer: Node, without: Collection[int] = ()) -> bool:
@@ -198,7 +198,9 @@ def find_current_file(
     if not files:
         return None, [format_message("no-start-unread", nodes=sorted(authoritative or all_nodes))]
     newest = max(files, key=lambda file: file.version)
-    if any(file is not newest for file in files if authoritative or file.version == newest.version):
+    # If no daemon runs, a file with an older version is no conflict.
+    rivals = files if authoritative else [file for file in files if file.version == newest.version]
+    if any(file is not newest for file in rivals):
         names = sorted(name for name, node in (authoritative or all_nodes).items() if node.conf.version)
         return None, [format_message("no-start-differ", nodes=names)]
     behind = [name for name, node in authoritative.items() if node.version != newest.version]
@@ -269,9 +271,9 @@ def _has_other_encryption(node: Node, file: Text) -> bool:
 
     That difference alone keeps the node's links down, even if the networks work.
     """
-    return startup_settings.derive_crypto(node.conf.totem, node.encrypts) != startup_settings.derive_crypto(
-        file.view.totem, node.encrypts
-    )
+    of_node = startup_settings.derive_crypto(node.conf.totem, node.encrypts)
+    of_file = startup_settings.derive_crypto(file.view.totem, node.encrypts)
+    return of_node != of_file
 
 
 def _can_reach(view: Topology, name: str, peers: list[str]) -> bool:

@@ -146,7 +146,7 @@ def _is_completed(diagnosis: Diagnosis, run: PastRun) -> bool:
         return False
     in_use = [usage for usage in diagnosis.networks.usage.values() if usage.has_movable_users]
     if any(address in layout.abandoned_addresses for usage in in_use for address in usage.addresses.values()):
-        return False
+        return False  # names, migration or replication are still on a network that the layout leaves
     cluster = diagnosis.observed.toward(planner.aimed(diagnosis.topology.cluster).layout, diagnosis.skip)
     items = check_layout(cluster, full=True)[0]
     return checklist.passed(items) or bool(repairs.find_manual_repairs(cluster, items))
@@ -179,7 +179,7 @@ def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> Command | None:
         subject = {"restart": run["layout"], "device": ""}.get(run["does"], run.get("node") or "")
         return Command(typed or commands.command(run["does"], subject))
     if (until := run.get("until")) and until <= diagnosis.now:
-        return None
+        return None  # the planned failover would be over by now
     failover = failover_choice.try_layout(diagnosis, run["layout"], _read_option(typed, "force"))
     if not failover.layout:
         return None
