@@ -91,8 +91,10 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
         if not is_encrypted:
             return run.ends("failed", format_message("names-to/insecure"))
     wait = run.settings["phase_timeout"] + move_guard.ADMISSION_TIMEOUT
-    if hosts and run.do(format_message("names-to", network=network), hosts, "pve_node.names", call, wait)[1]:
-        return run.ends("failed", format_message("names-to/failed"))
+    if hosts:
+        _, bad = run.do(format_message("names-to", network=network), hosts, "pve_node.names", call, wait)
+        if bad:
+            return run.ends("failed", format_message("names-to/failed"))
     if movers:
         run.report["ha"] = {"action": "none", "text": format_message("ha-stays")}
     if stopped := _restart_in_turn(run, observed, {name: wanted[name] for name in movers}, tasks):
@@ -192,15 +194,16 @@ def _data_network(run: Phase, observed: Cluster, changes: Changes, test: bool = 
     )
     if test or not any(row["diff"] for row in good.values()):
         run.mark_unchanged()
+    suffix = "/test" if test else ""
     texts = []
     for row in good.values():
         changes["datacenter"] = changes.get("datacenter", "") + row["diff"]
         run.add_findings(*datacenter.report_forgotten_lines(row))
         for change in ("replaced", "restored"):
             if row[change]:
-                texts.append(format_message(f"data-network/{change}{'/test' * test}", networks=row[change]))
+                texts.append(format_message(f"data-network/{change}{suffix}", networks=row[change]))
         if encryption := row.get("encryption"):
-            texts.append(format_message(f"data-network/encryption-{encryption}{'/test' * test}"))
+            texts.append(format_message(f"data-network/encryption-{encryption}{suffix}"))
     return "".join(texts), not bad
 
 
@@ -259,7 +262,8 @@ def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str], t
         if has_own_gates and _report_closed_gates(run, node, {node: good[node]["gate"]}):
             return node
         moved[node] = address
-        if (moved == addresses or not has_own_gates) and not _confirm_addresses(run, moved):
+        is_last = moved == addresses
+        if (is_last or not has_own_gates) and not _confirm_addresses(run, moved):
             return node
     return ""
 

@@ -70,16 +70,22 @@ def add_pings(
     """
     cluster = observed.toward(request.layout, request.skip)
     targets = reach.choose_ping_targets(cluster, networks)
-    if all(
-        address in node.pings
-        for addresses in targets
-        for node in cluster.members.values()
-        for peer, address in addresses.items()
-        if node.name in addresses and peer != node.name
-    ):
+    if all(_is_pinged(cluster, addresses) for addresses in targets):
         return observed
     responses = backend.call_nodes([*cluster.members], "corosync.ping", {"networks": targets}, WAIT_S)
     return reach.record_pings(observed, {name: row.get("return") for name, row in responses.items()})
+
+
+def _is_pinged(cluster: Cluster, addresses: dict[str, str]) -> bool:
+    """Return whether each member on a network has pinged all other nodes on that network.
+
+    :param addresses: ``{node: address}`` of the network.
+    """
+    for node in cluster.members.values():
+        targets = [address for peer, address in addresses.items() if peer != node.name]
+        if node.name in addresses and any(address not in node.pings for address in targets):
+            return False
+    return True
 
 
 def time_writes(request: Request, backend: NodeCaller, observed: Cluster, purpose: Purpose) -> Cluster:
@@ -88,11 +94,10 @@ def time_writes(request: Request, backend: NodeCaller, observed: Cluster, purpos
     Failed writes are followed up with :func:`examine_writes`.
     """
     nodes = gaps.list_writers(request, observed, purpose)
-    return (
-        examine_writes(request, backend, _ask_for_writes(request, backend, observed, nodes))
-        if nodes
-        else observed
-    )
+    if not nodes:
+        return observed
+    timed = _ask_for_writes(request, backend, observed, nodes)
+    return examine_writes(request, backend, timed)
 
 
 def examine_writes(request: Request, backend: NodeCaller, observed: Cluster) -> Cluster:
