@@ -7,8 +7,9 @@ reconnects all nodes, it tries again without a minority of them. ``failover_choi
 layouts and the derived layouts into groups, by how well they fit the failure. ``failover_search.py`` runs the
 planner on each layout of a group, and finds the nodes that must be skipped.
 
-Status, the watch and ``corosync.failover`` without a layout all call :func:`advise_failover`, so that they
-agree.
+Status and the watch with ``failover: auto`` both get their failover from :func:`advise_failover`.
+``corosync.failover`` without a layout prefers the usual layout, and takes this advice only if that layout
+would not end the outage; see ``run/layout_choice.py``.
 """
 
 from __future__ import annotations

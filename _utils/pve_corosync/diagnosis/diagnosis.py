@@ -346,7 +346,9 @@ class Diagnosis:
         )
 
     def search_to(self, layout: str, without: Iterable[str] = ()) -> Failover:
-        """Plan a failover to one layout, and return the result; its ``layout`` is "" if it cannot work.
+        """Plan a failover to one layout, and return the result.
+
+        The result's ``layout`` is "" if the failover cannot work, or if its plan has no steps.
 
         :param without: Nodes to skip, in addition to the nodes that are skipped already.
         """

@@ -126,8 +126,9 @@ def _find_period(
 ) -> StablePeriod:
     """Return since when these networks have been stable, given that they are stable now.
 
-    Highstate stores such a period on each node. The period that began last counts, so a fault that any node
-    has seen restarts the wait.
+    With ``failback: auto``, highstate stores such a period on each node. The period that began last counts,
+    so a fault that a highstate has found on any node restarts the wait. The time before the failover, or
+    before its planned end, never counts.
     """
     nodes = view.cluster.members
     ends = {
@@ -146,8 +147,9 @@ def _find_period(
     kept = max([start, *notes], key=lambda note: (note["since"], note["marks"] is not None))
     uptimes = [seconds for seconds in list_uptimes(view, networks) if seconds is not None]
     has_beacon = uptimes and all(view.linked.get(name) for name in pin.list_left(config.networks))
-    # Use the beacons' uptimes in two cases. Without ``failback: auto``, no highstate stores a period. Without
-    # ``failback_after``, the first highstate after the repair may already fail back.
+    # The beacons' uptimes date the repair in two cases. Without ``failback: auto``, no highstate stores a
+    # period. Without ``failback_after``, the first highstate after the repair may already fail back, although
+    # no stable period is stored yet (``marks`` is None).
     are_uptimes_enough = has_beacon and not config.failback_after and kept["marks"] is None
     if config.failback != "auto" or are_uptimes_enough:
         up_since = [now - seconds for seconds in uptimes]

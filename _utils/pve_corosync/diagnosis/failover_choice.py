@@ -222,7 +222,7 @@ class _Choice:
         """Return whether a failover to a layout would do more than the failure requires.
 
         The side effects are: applying an edit of the pillar, returning to a network under maintenance, and
-        changing links where new priorities would be enough.
+        changing links while writes stall, although new priorities would be enough.
         """
         return self._applies_edit(layout) or self._ends_work(layout) or self._is_detour(layout)
 
@@ -287,7 +287,7 @@ class _Choice:
         }
 
     def is_helpful(self, layout: Layout) -> bool:
-        """Return whether a layout moves at least the names, migration or replication off a failed network."""
+        """Return whether a layout moves any of names, migration and replication off a failed network."""
         if layout.primary in self.suspect or self._list_restored(layout):
             return False
         has_names = any(usage.names for name, usage in self.usage.items() if name in self.down)
@@ -343,9 +343,9 @@ class _Choice:
     def list_derived(self) -> list[Layout]:
         """Return the derived layouts that avoid the failed networks, the best first.
 
-        A derived layout avoids only networks that were in use before the failover, because the failback waits
-        for the repair of each avoided network. A network that an earlier failover has left stays avoided,
-        unless the cluster needs that network now.
+        A failed network that nothing uses is not avoided, because the failback waits for the repair of each
+        avoided network. A network that an earlier failover has left preferably stays avoided. The list also
+        has layouts that return to such a network, in case the cluster needs that network now.
 
         If only the spare network of the active failover has failed, no layout is derived, because the remedy
         is a failback. The exception is a pending edit of the pillar, which the failback would apply.
@@ -376,9 +376,9 @@ class _Choice:
         return sorted(layouts.values(), key=lambda layout: self._rank_layout(layout, doubtful))
 
     def _is_up(self, network: str) -> bool:
-        """Return whether a network works between all pairs of nodes that have tested it, even if slowly.
+        """Return whether a network does not count as down, and was seen to be up or merely slow.
 
-        Untested pairs are ignored, because a node without a master can test only its own paths.
+        One tested pair of nodes is enough, because a node without a master can test only its own paths.
         """
         states = self.networks.pairs.get(network, {}).values()
         return network not in self.down and (reach.NetworkState.UP in states or network in self.networks.slow)

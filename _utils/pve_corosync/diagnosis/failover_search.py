@@ -1,9 +1,9 @@
 """The search for a failover among given layouts: which layout, which strategy, which nodes to skip. Pure.
 
-``failover_choice.py`` supplies the layouts, and this file runs the planner on each. If the planner reports an
-error about a node, the layout is planned again with that node skipped. This repeats until the plan works, or
-too few votes remain. The failover that skips the fewest nodes wins. A reload of Corosync is preferred to a
-restart.
+A caller such as ``failover_choice.py`` supplies the layouts, and this file runs the planner on each. If the
+planner reports an error about a node, the layout is planned again with that node skipped. This repeats until
+the plan works, or too few votes remain. The failover that skips the fewest nodes wins. A reload of Corosync
+is preferred to a restart.
 
 No node is skipped if that could cause a split brain: neither a node that has quorum now, nor any member of a
 cluster in which a minority of the votes can have quorum.

@@ -28,7 +28,7 @@ COUNTING = "link-counting"
 
 
 def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose an unstable network on which Corosync sends; advise a failover if a better one exists."""
+    """Diagnose an unstable network on which Corosync sends; advise a failover if a better network exists."""
     view = diagnosis.networks
     stalling = absent_members.find_stalling(view)
     networks = [*(view.disturbing | stalling)]
@@ -61,7 +61,8 @@ def diagnose_absent_member(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a network that is down only toward a member that does not answer, or is skipped.
 
     A failover from the master would move the other nodes, and leave that member on the failed network. A
-    failover from the member's console can move all nodes, so the advice is to type it there.
+    failover from the member's console can move all nodes, so the advice is to type it there. If the member is
+    skipped, or the network has no names, migration or replication, the advice is to repair the network.
     """
     faults = absent_members.find_faults(diagnosis.networks)
     down = diagnosis.networks.failed | faults

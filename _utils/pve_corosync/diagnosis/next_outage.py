@@ -208,7 +208,7 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
         return format_message("network-fails/unstable", network=network, networks=networks, fault=fault)
     if outage.up and outage.ok:
         return format_message("network-fails/up", network=network, networks=networks)
-    if not test:  # without a history, as at the end of a run, do not claim that it is untested
+    if not test:  # without the past runs, as at the end of a run, do not claim that the failover is untested
         key = "network-fails/untested" if diagnosis.past_runs else "network-fails"
         return format_message(key, network=network, networks=networks)
     fields = {"networks": networks, "ago": lasting(diagnosis.now - test["at"]), "why": test["summary"]}

@@ -80,7 +80,8 @@ def find_pillar_edit(config: ClusterConfig, observed: Cluster, skip: Iterable[st
     """Return the pillar edit that is not applied yet; None if a layout is active, or a node lacks quorum.
 
     Also return None if both the links and the node names differ from the layout, and no run has recorded that
-    layout on the nodes. Someone may then have failed over by hand to another network of the pillar.
+    layout on the nodes. Someone may then have failed over by hand to another network of the pillar. That is
+    ruled out if a link runs on addresses that the pillar lacks, as after renumbering.
     """
     position = locate(observed, config.layouts)
     if position.active:

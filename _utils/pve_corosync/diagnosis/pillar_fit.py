@@ -84,7 +84,7 @@ def _check_unlisted_networks(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _check_failover_layout(layout: Layout, cluster: Cluster) -> Iterator[Finding]:
-    """Yield a warning if all links are on one network, and the failover's layout depends on that network.
+    """Yield a warning if all links are on one network, and the usual failover layout depends on it.
 
     The layout depends on the network if it has no usable link elsewhere, or keeps the node names there. It
     also does if its links share that network's cards, although an independent spare network exists.

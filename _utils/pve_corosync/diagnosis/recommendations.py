@@ -19,7 +19,7 @@ from pve_corosync.tools.package_versions import OLD_FILE_FIX, is_older
 
 #: keys of ``quorum`` with which one of two nodes keeps quorum without an arbiter.
 TIE_BREAKERS = {"two_node", "auto_tie_breaker"}
-#: the highest latency that Proxmox allows for a link, in ms (pvecm(1), Network Requirements).
+#: Proxmox asks for a round trip below this many ms, for stable operation (pvecm(1), Network Requirements).
 SLOW_MS = 5
 #: a link that has gone down more often than this counts as unstable. Each reboot of a peer counts once.
 MAX_DOWNS = 10

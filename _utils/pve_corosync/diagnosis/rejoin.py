@@ -97,10 +97,12 @@ def list_network_obstacles(cluster: Cluster, name: str, layout: Layout) -> list[
 def must_lift_timers(cluster: Cluster, name: str, layout: Layout) -> bool:
     """Return whether the strict ping settings of ``leave_lossy_links`` must be removed before a node starts.
 
-    These settings delay the connection of the preferred link, so the node would start on a lossy fallback
-    link. The result is True only if two other nodes lack a stable fallback link too, because only then does a
-    run without this node remove the settings. It is False for a node whose HA watchdog is active, because
-    that node cannot wait for such a run.
+    These settings delay the connection of the preferred link, so a node starts on the fallback link. Removing
+    them helps if the node's fallback link would stall writes, and its preferred link would not.
+
+    The result is True only if two quorate nodes also lack a stable fallback link between them, because only
+    then does a run without this node remove the settings. The result is False for a node whose HA watchdog is
+    active, because that node cannot wait for such a run.
     """
     if cluster.node(name).armed:
         return False
