@@ -101,7 +101,7 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
         return run.ends("failed", format_message("names-to/stopped", node=stopped))
     followed = True
     has_data_settings = phases.may_have_data_settings(run.request.view(observed))
-    # A failback always calls this, to check the record of what a failover has replaced in datacenter.cfg.
+    # A failback always checks the record of what a failover has replaced in datacenter.cfg.
     if has_data_settings or run.request.layout.name == run.request.config.default_layout:
         moved_data, followed = _data_network(run, observed, changes)
         data += moved_data
@@ -219,7 +219,7 @@ def _datacenter(run: Phase) -> list[Finding]:
 
 
 def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str], tasks: TaskWait) -> str:
-    """Restart pve-cluster node by node; return the node whose restart failed, or "" if all succeeded.
+    """Restart pve-cluster node by node; return the node whose restart failed or was not confirmed, or "".
 
     A node restarts only when it can write, and sees the new addresses of the nodes before it. It tests a
     write afterwards. All nodes confirm the new addresses at the end, and whenever a node cannot begin at
