@@ -126,8 +126,8 @@ def _is_lasting(address: str, data: bytes, pillar: Any) -> bool:
     has a public address, as long as the pillar has another layout to return to.
 
     A failover that has become permanent keeps its entries, because the whole subnet of the spare network
-    would gain access without them. In that case the pillar has no layout to return to, and the entries admit
-    the address.
+    would gain access without them. In that case the pillar has no layout to return to, and the names are
+    still on the spare network.
 
     :param data: The content of cluster.fw.
     """
@@ -144,7 +144,7 @@ def _is_lasting(address: str, data: bytes, pillar: Any) -> bool:
     if layout.primary_addresses.get(node) != address:
         return False
     if all(other.primary_addresses.get(node) != end for other in config.layouts.values()):
-        return not (end and firewall_access.is_admitted(data, address))
+        return not (end and firewall_access.is_substitute(data, layout.primary_addresses.values()))
     return ip.private(address) and all(link.addresses.get(node) != end for link in layout.links.values())
 
 

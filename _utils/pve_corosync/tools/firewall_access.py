@@ -71,13 +71,17 @@ def list_sources(entries: Iterable[str]) -> list[str]:
     return [source for source in dict.fromkeys(sources) if firewall.parse_entry(source) and source != NOBODY]
 
 
-def is_admitted(data: bytes, address: str) -> bool:
-    """Return whether the set ``management`` accepts an address, by a failover's entry or a permanent one.
+def is_substitute(data: bytes, addresses: Collection[str]) -> bool:
+    """Return whether a failover has put the node names on the network with these addresses.
 
-    The result is also True if a permanent entry explicitly excludes the address.
+    The failover has added an entry for each address there, unless a permanent entry accepts that address. An
+    entry for a whole subnet does not count, because that is the subnet which the names have left.
     """
-    added = [network for entry in read_entries(data) if (network := firewall.parse_entry(entry))]
-    return firewall.is_covered(address, added) or not find_uncovered(data, [address])
+    networks = filter(None, map(firewall.parse_entry, read_entries(data)))
+    added = [network for network in networks if network.num_addresses == 1]
+    if not added:
+        return not find_uncovered(data, addresses)
+    return any(firewall.is_covered(address, added) for address in addresses)
 
 
 def is_filtering(data: bytes) -> bool:

@@ -281,6 +281,17 @@ def test_the_entries_end_when_the_network_returns_with_another_subnet(build):
     assert site.run("failback")["retcode"] == 0 and site.cluster_fw == ON
 
 
+@pytest.mark.parametrize("management", ["", "[IPSET management]\n10.0.0.0/8\n"], ids=["plain", "own set"])
+def test_the_entries_end_when_a_node_returns_with_another_address(build, management):
+    site = build()
+    site.configure(ON + management)
+    site.run("failover degraded")
+    site.pillar["nodes"]["pve2"]["addresses"]["private"] = "10.66.0.23"
+    site.sim.renumber("private", "pve2", "10.66.0.23")
+    site.world.settle()
+    assert site.run("failback")["retcode"] == 0 and site.cluster_fw == ON + management
+
+
 def test_a_new_primary_network_in_the_pillar_gets_the_access_and_preview_and_run_say_so(build):
     site = build("home lab, cable as link 1")
     site.pillar["layouts"]["nominal"]["primary"] = "cable"
