@@ -71,6 +71,19 @@ def test_a_swapped_server_needs_one_edit_and_then_only_the_screens(nodes, pillar
         assert premises.list_links() == [RING, "public"][:links] and not terminal.harm
 
 
+def test_the_warning_on_the_old_address_names_the_command_of_the_verdict():
+    with open_premises("3", "protect", has_ha=False, state="sound") as premises:
+        world = premises.world
+        premises.swap_server("pve2", RING, NEW[RING])
+        world.pillar["nodes"]["pve2"]["addresses"][RING] = NEW[RING]
+        world.settle()
+        status = world.run("corosync.status")
+        (item,) = [item for item in status["findings"] if item["code"] == "name-astray"]
+        assert item["command"] == status["verdict"]["command"]
+        assert world.follow(item["command"])["retcode"] == 0
+        assert world.ask_status()["kind"] == "healthy"
+
+
 @pytest.mark.parametrize("down", [[], ["public"]], ids=["one network", "both networks"])
 def test_an_address_that_the_interfaces_file_still_has_needs_only_the_repair(down):
     with open_cluster() as world:
