@@ -395,7 +395,7 @@ FACT_FORMS = {
     "problems portless dummies in_vrf no_carrier noout stopped_services": TEXTS,
     "code": {"core modules": text},
     "reached": plain,  # a later release may have another format; ``LayoutRecord.read`` checks it
-    "combines_calls lacks_exchange": flag,
+    "combines_calls secures_migration lacks_exchange": flag,
     "filtered": TEXTS,
     "write_error": text,
     "stalls_unknown": flag,

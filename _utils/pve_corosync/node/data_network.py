@@ -89,7 +89,7 @@ def switch_networks(
     if gone and (rows := datacenter.describe_gone_subnets(new, forgotten_subnets, own, networks)):
         result["gone"] = rows
     if encrypted != old:
-        result["encryption"] = "on" if secured else "off"
+        result["encryption"] = "on" if secured or stays_secure else "off"
     if stays_secure:
         result["stays_secure"] = stays_secure
     return result
@@ -105,13 +105,14 @@ def _locate_names(
 ) -> insecure_lines.NamePlaces:
     """Return the current addresses of the node names, and their addresses in the layout.
 
-    The preview of a failback assumes that all names have already moved back.
+    The preview of a failback assumes that the names of all online nodes have already moved back.
     """
     guard = primary_network.build_guard(names or (), ())
     listed = [address for network in networks for address in network.values()]
     places = insecure_lines.NamePlaces(guard.published, names or guard.names, layout, home, left, listed)
     is_preview = test and guard.node in places.moving and not places.is_failover
-    return replace(places, published=places.wanted) if is_preview else places
+    returning = {node: at for node, at in places.wanted.items() if node not in guard.offline}
+    return replace(places, published=guard.published | returning) if is_preview else places
 
 
 def _is_down(addresses: Addresses) -> bool:

@@ -131,6 +131,7 @@ def gather_facts(
     if not mail.has_sendmail():
         report["lacks_sendmail"] = True
     report["guards_moves"] = True
+    report["secures_migration"] = True
     report[COMBINES_CALLS] = True
     if runs.is_locked(runs.GOING_BACK):
         report["rolls_back"] = True

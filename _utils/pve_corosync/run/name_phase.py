@@ -188,6 +188,7 @@ def _data_network(run: Phase, observed: Cluster, changes: Changes, test: bool = 
     """
     request = run.request
     writers = [name for name in request.nodes if observed.node(name).writable] or request.nodes
+    writers = [name for name in writers if observed.node(name).secures_migration] or writers
     call = describe_data_move(request)
     good, bad = run.do(
         format_message("data-network"), writers[:1], "pve_node.data_network", call | {"test": test}

@@ -48,8 +48,13 @@ class NamePlaces:
         return any(address in self.left or self.layout == FAILOVER for address in self.moving.values())
 
     def have_returned(self, row: dict) -> bool:
-        """Return whether all node names are back on their original network, as a row of the record has it."""
-        return _has_address(row, self.wanted.values()) and not self.moving
+        """Return whether all node names are back on their original network, as a row of the record has it.
+
+        After a restart of pve-cluster, ``.members`` has no address for a node that is offline. That node's
+        name may still be away.
+        """
+        are_all_known = self.wanted.keys() <= self.published.keys()
+        return _has_address(row, self.wanted.values()) and are_all_known and not self.moving
 
     def stay_away(self, row: dict) -> bool:
         """Return whether the pillar has permanently moved the names off the network that a row records."""
@@ -95,7 +100,8 @@ def follow_names(
         if names.have_returned(row):
             value = row["value"]
         elif names.stay_away(row):
-            given_up += [key] if present == datacenter.parse_value(secure) else []
+            value = secure if names.is_failover else value
+            given_up += [key] if datacenter.parse_value(value) == datacenter.parse_value(secure) else []
         else:
             value = secure
             rows[key] = row

@@ -107,6 +107,68 @@ def test_the_line_stays_secure_with_a_warning_if_the_names_stay(open_cluster):
     assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (SECURE, {})
 
 
+def forget_offline_addresses(world):
+    """Have ``.members`` lack the address of an offline node, as it does after a restart of pve-cluster."""
+    members = world.sim.members
+
+    def read_members(name, group=None):
+        file = members(name, group)
+        for row in file["nodelist"].values():
+            if not row["online"]:
+                row["ip"] = None
+        return file
+
+    world.sim.members = read_members
+
+
+def test_the_line_waits_for_a_node_that_the_failback_has_skipped(open_cluster):
+    world = open_cluster()
+    forget_offline_addresses(world)
+    set_down(world, "private")
+    world.run("corosync.failover")
+    world.power_off("pve3")
+    set_down(world)
+    assert world.run("corosync.failback", skip="pve3")["retcode"] == 0
+    assert world.nodes.datacenter_cfg == SECURE
+    world.boot("pve3")
+    world.settle()
+    assert world.run("corosync.failback")["retcode"] == 0
+    assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (INSECURE, {})
+
+
+def run_earlier_release(world, names):
+    """Give some nodes the facts of 0.14.0, and its ``pve_node.data_network``, which leaves the line alone."""
+    report_facts = world.nodes.report_facts
+
+    def report_earlier_facts(name):
+        facts = report_facts(name)
+        if name in names:
+            facts.pop("secures_migration", None)
+        return facts
+
+    world.nodes.report_facts = report_earlier_facts
+    for name in names:
+        world.nodes.returns["pve_node.data_network", name] = datacenter.changed("", "")
+
+
+def test_a_failover_warns_if_no_node_can_secure_the_line(design_world):
+    world = design_world("guide/3/generated")
+    world.nodes.datacenter_cfg = INSECURE
+    run_earlier_release(world, ["pve1", "pve2", "pve3"])
+    set_down(world, "private")
+    assert "migration-clear" in list_codes(world.type("salt-run corosync.failover test=True")[0])
+    report = world.run("corosync.failover")
+    assert report["retcode"] == 0 and "migration-clear" in list_codes(report)
+
+
+def test_one_upgraded_node_is_enough_to_secure_the_line(open_cluster):
+    world = open_cluster()
+    run_earlier_release(world, ["pve1", "pve2"])
+    set_down(world, "private")
+    assert world.run("corosync.failover")["retcode"] == 0
+    assert (list_name_networks(world), world.nodes.datacenter_cfg) == ({"public"}, SECURE)
+
+
 def test_no_name_moves_if_the_line_cannot_be_changed(open_cluster):
     world = open_cluster()
     world.nodes.returns["pve_node.data_network", "pve1"] = "the lock of datacenter.cfg is held"

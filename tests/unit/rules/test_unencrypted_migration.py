@@ -16,6 +16,7 @@ def having(text, world=None):
     world = world or observed()
     for row in world["nodes"].values():
         row["datacenter"] = datacenter.settings(text)
+        row["secures_migration"] = True
     return world
 
 

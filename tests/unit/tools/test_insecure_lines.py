@@ -55,6 +55,11 @@ def test_a_move_that_is_no_failover_changes_no_line():
     )
 
 
+def test_a_failover_whose_pillar_lacks_the_old_network_secures_the_line_for_good():
+    names = NamePlaces(VRACK, PUBLIC, "degraded", "degraded", (), PUBLIC.values())
+    assert follow_names(INSECURE, {}, names) == (SECURE, {}, ["migration"])
+
+
 def test_what_somebody_has_set_meanwhile_stays():
     rows = follow_names(INSECURE, {}, LEAVING)[1]
     edited = "migration: secure,network=10.77.0.0/24\n"
