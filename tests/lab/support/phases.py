@@ -47,8 +47,11 @@ def orchestrate(lab, name):
 
 
 def flat(text):
-    """Return a text with its lines joined: a phrase may go on in the next line of a screen."""
-    return " ".join(text.split())
+    """Return a text with its lines joined: a phrase may go on in the next line of a screen.
+
+    A command that goes on has a backslash, which a shell drops too.
+    """
+    return " ".join(text.replace(" \\\n", " ").split())
 
 
 def heal(lab):
