@@ -43,7 +43,8 @@ def preload() -> dict:
         _import_tree(f"pve_corosync.{name}")
     try:
         importlib.import_module("pve_corosync.node.files").digest_core()
-    except Exception:  # a sync may be replacing the files
+    except Exception:
+        # A sync may be replacing the files that the digest covers. Preloading is optional, so go on.
         log.debug("the digest is not preloaded", exc_info=True)
     return {}
 

@@ -175,7 +175,8 @@ def _try_facts(arguments: dict) -> dict | None:
 def _save_layout_record(reached: dict) -> None:
     try:
         runs.keep_reached(reached)
-    except OSError as exc:  # the run is over; the other nodes have the record too
+    except OSError as exc:
+        # Only log the failed write: the run is over, and the other nodes store the layout record too.
         log.warning("%s", files.why(exc))
 
 
@@ -202,7 +203,9 @@ def outcome(
     """
     end = time.monotonic() + min(wait, MAX_WAIT_S)
     while True:
-        is_running = bool(wait) and runs.is_locked("step")  # checked first: the step may end in between
+        # Test the step lock before reading the outcome. In the other order, a step that ends between the two
+        # would look as if it had never started.
+        is_running = bool(wait) and runs.is_locked("step")
         stored = runs.outcome(txn, number, phase)
         if stored is not None or not is_running:
             return stored
@@ -221,7 +224,8 @@ def keep_undo(txn: Txn, entries: Rows) -> bool:
 
     Raises CommandExecutionError if the write fails. The caller must then do nothing that needs undoing.
     """
-    # written before the action itself, because the run may be killed in between
+    # The run stores this record before it makes the change that needs undoing, so that the record exists even
+    # if the run is killed right after the change.
     files.write_json(files.path(runs.UNDO), {"txn": txn, "since": time.time(), "undo": list(entries)})
     return True
 
@@ -274,7 +278,7 @@ def disarm_back(txn: Txn | None = None) -> str | None:
     Cancel this node's pending rollback, and return the layout that it would have restored, or None.
 
     Without ``txn``, the function also stops the node's write guard, and unblocks the links that the guard has
-    blocked. If the rollback has already started, it raises CommandExecutionError instead.
+    blocked. If the rollback has already started, a call without ``txn`` raises CommandExecutionError instead.
 
     txn
         Cancel only the rollback of the run with this ID. Default: any rollback.

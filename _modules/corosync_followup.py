@@ -58,8 +58,8 @@ def refresh_services(always: Flag = False) -> dict:
 
     :param always: Reload the services even if no reload is due.
 
-    Returns ``{"due": text, "done": as pve_node.reload_services | None}``; raises if they need a reload and
-    there is no quorum.
+    Returns ``{"due": text, "done": as pve_node.reload_services | None}``; raises if a reload is to be done
+    without quorum, or if it fails for a service.
     """
     due = __salt__["pve_node.services_due"]()
     if not due and not always:

@@ -237,7 +237,8 @@ def apply(
         IDs of runs that are known to have ended. Their locks on the nodes are ignored. The rollback timer
         passes the ID of the run that it undoes.
     """
-    moving = NameScope.OWN if shell.over_ssh() else NameScope.ALL  # salt-ssh fails over on every node
+    # salt-ssh runs this function on every node, so each node then moves only its own node names.
+    moving = NameScope.OWN if shell.over_ssh() else NameScope.ALL
     scope = moving if ((degraded and not hold) if names is None else names) else NameScope.NONE
     options: dict[str, Any] = {"degraded": degraded, "test": test, "patience": min(patience, 600.0)}
 
@@ -310,7 +311,9 @@ def _run(
         )
         report = apply_on_node(build_run(request, local))
         if any(item in report["findings"] for item in last_good.list_validation_errors(warnings)):
-            report["retcode"] = exit_codes.USAGE  # an invalid pillar, even if a stored one was used
+            # The report has errors of an invalid pillar. Exit as for wrong input, even though the run could
+            # use the stored last good pillar.
+            report["retcode"] = exit_codes.USAGE
     except (RunError, reader.LayoutError) as exc:
         report = {
             "findings": minion.explain_refusal([*last_good.list_validation_errors(warnings), *exc.findings]),

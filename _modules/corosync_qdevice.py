@@ -34,7 +34,7 @@ from salt.exceptions import CommandExecutionError, SaltInvocationError
 __virtualname__ = "corosync"
 
 TOOL = "corosync-qdevice-net-certutil"
-#: the tool's names for the certificates in the store.
+#: the names under which corosync-qdevice-net-certutil stores the CA's and the node's certificate.
 CA_CERTIFICATE = "QNet CA"
 NODE_CERTIFICATE = "Cluster Cert"
 #: timeout for generating a key, and for the service to report that it is ready (systemd itself waits 90 s).
@@ -59,9 +59,9 @@ def device() -> dict:
     Return the state of the quorum device (QDevice) on this node.
 
     Returns ``{"installed", "active", "enabled": bool, "authority": PEM, "cluster": name, "arbiter":
-    address, "tie_breaker": text, "store": bool}``. ``authority`` and ``cluster`` come from the node's
-    certificate for the device. ``arbiter`` and ``tie_breaker`` are the values that the running service
-    uses.
+    address, "tie_breaker": text, "store": bool}``. ``authority`` is the arbiter's CA certificate in the
+    node's certificate store, and ``cluster`` is the name in the node's own certificate. ``arbiter`` and
+    ``tie_breaker`` are the values that the running service uses.
 
     CLI Example:
 

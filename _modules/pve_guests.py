@@ -121,7 +121,9 @@ def interrupted() -> dict:
         stopped = {vmid for vmid, row in list_().items() if not row["runs"]} - of_ha
         unstarted = [vmid for vmid in unstarted if vmid in stopped]
     locks = guest_tasks.find_stale_locks(texts)
-    if locks:  # a task may have ended since the files were read
+    if locks:
+        # Read the locked guests' configurations again. A task may have removed its lock and ended since the
+        # first read, and that lock would wrongly count as stale.
         texts = {vmid: text for (_node, _folder, vmid), text in _read_own_configs().items() if vmid in locks}
         locks = guest_tasks.find_stale_locks(texts)
     locked = {vmid: programs[vmid] for vmid, lock in locks.items() if lock == "migrate"}

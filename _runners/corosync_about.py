@@ -46,5 +46,7 @@ def about() -> Report:
     report = installation.describe(master.opts) | {"salt": salt.version.__version__, "retcode": exit_codes.OK}
     try:
         return report | {"nodes": installation.query_node_versions(master)}
-    except (RunError, SaltException, OSError, ValueError) as exc:  # ValueError: Salt's options have no role
+    except (RunError, SaltException, OSError, ValueError) as exc:
+        # The nodes cannot be asked, so report only on the master. Salt raises ValueError if its options have
+        # no role.
         return report | {"nodes": {}, "summary": str(exc)}
