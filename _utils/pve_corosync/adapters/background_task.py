@@ -17,7 +17,9 @@ class BackgroundTask:
     def __init__(self, work: Callable[[], Any]):
         self._value: Any = None
         self._error: BaseException | None = None
-        context = contextvars.copy_context()  # Salt's loader keeps __opts__ etc. in context variables
+        # Run the thread in a copy of the caller's context, where Salt's loader keeps __opts__ and its other
+        # globals.
+        context = contextvars.copy_context()
         self._thread = threading.Thread(target=context.run, args=(self._run, work), daemon=True)
         self._thread.start()
 

@@ -26,8 +26,11 @@ PAUSE_S = 0.5
 def gather_until_settled(gather: Callable[[], tuple[Cluster, list]]) -> tuple[Cluster, list]:
     """Repeat a check until every running Corosync has responded or the time is up, and return its result.
 
-    It is retried at least once even if the first check used up the time: on an overloaded node, a tool that
-    was too slow once may succeed now.
+    A Corosync that does not respond and has a failing link is not waited for: it gets a presumed state
+    (``cluster.busy_daemon``).
+
+    For any other Corosync, the check is repeated at least once even if the first check used up the time: on
+    an overloaded node, a tool that was too slow once may succeed now.
     """
     deadline = time.monotonic() + SETTLE_S
 
@@ -65,7 +68,10 @@ class BaseBackend:
         return False
 
     def report_progress(self, text: str) -> None:
-        """Write a progress line to standard error. A closed terminal or pipe does not stop the run."""
+        """Write a progress line to standard error, if the run shows its progress.
+
+        A closed terminal or pipe turns the progress output off, and does not stop the run.
+        """
         if not self.progress:
             return
         try:

@@ -12,7 +12,7 @@ from pve_corosync.report import Report
 from pve_corosync.rules.stored_files import report_damaged
 from pve_corosync.run.status import examine_cluster
 
-#: how many past runs are read.
+#: how many of the latest runs status reads from the journals, not counting rehearsals.
 MAX_PAST_RUNS = 20
 
 
@@ -32,6 +32,8 @@ def query_status(
     report, observed = examine_cluster(
         managed.name, managed.parsed_pillar, managed, observed, findings, **context
     )
-    if report["verdict"]["ok"]:  # skipped while something is wrong: the check would delay the report
+    # Check whether the master runs inside the cluster only if the cluster is healthy. The check may call the
+    # nodes, which would delay the report of a fault.
+    if report["verdict"]["ok"]:
         report["findings"] = ordered([*report["findings"], *master_checks.check_place(managed, observed)])
     return report, observed

@@ -151,7 +151,8 @@ def prune_journals(folder: str) -> None:
 
     A journal that was written recently stays, because it may be in use.
     """
-    with contextlib.suppress(OSError):  # the next run prunes again
+    # Ignore a journal that cannot be removed: the next run prunes the folder again.
+    with contextlib.suppress(OSError):
         for path in list_journals(folder)[MAX_JOURNALS:]:
             if os.stat(path).st_mtime < time.time() - RECENT_S:
                 files.remove(path)

@@ -118,7 +118,8 @@ class JobPublisher:
             call = Call(self, fun, kwarg)
             if not call.publish(ids):
                 return {}
-            # the wait begins now: a master that is overloaded takes its time to publish
+            # Start the deadline only after the job is published, because an overloaded master is slow to
+            # publish.
             patience = 0.0 if fun in POLLED + SAMPLED else max(SLOW_S, float(self.opts.get("timeout") or 0))
             deadline = Deadline(wait, patience)
             liveness = LivenessCheck(call, min(ALIVE_S, wait / 2) if patience > wait else ALIVE_S, on_silence)
@@ -131,8 +132,8 @@ class JobPublisher:
                 if connecting and time.monotonic() >= call.repeat_at:
                     call.publish(missing)
                 left = deadline.seconds_left()
-                # Only calls that read wait longer for minions to reconnect. The effect of a call that changes
-                # something is queried separately.
+                # After a restart of the master, extend the wait until the minions can have reconnected, but
+                # only for calls that read. The effect of a call that changes something is queried separately.
                 if fun in READS or (fun in SAMPLED and not events):
                     left = max(left, connecting)
                 if left <= 0:
@@ -283,7 +284,9 @@ class LivenessCheck:
         if answer.event.get("return") or not answer.event.get("success", True):
             del self.doubts[minion]
         else:
-            if self.call.fun in READS:  # a minion that was reconnecting has never got the call
+            # The minion says that it is not running the job. It may have missed the call while it was
+            # reconnecting, so send a read-only call again.
+            if self.call.fun in READS:
                 self.call.publish([minion])
             self.doubts[minion] += DENIAL
             self.due = min(self.due, time.monotonic() + AGAIN_S)
@@ -292,7 +295,8 @@ class LivenessCheck:
         """Return which of these pending minions are only slow, and not gone.
 
         A minion is slow if it has replied to a recent question, or if its machine is up. An overloaded minion
-        is late with that reply too, but its machine still acknowledges the master's packets.
+        is late with that reply too, but its machine still acknowledges the master's packets. A minion that
+        was too slow for an earlier call is never returned.
         """
         left = set(minions) - self.call.publisher.stuck
         late = self.responsive & left

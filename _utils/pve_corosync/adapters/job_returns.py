@@ -17,8 +17,8 @@ log = logging.getLogger(__name__)
 LEAST_S = 0.01
 MOST_S = 1.0
 BACKOFF = 1.2
-#: Salt functions whose answers grant access. Even on a full disk, such an answer counts only if it is in the
-#: job cache.
+#: Salt functions whose answers grant access. If the job cache is enabled and lacks such an answer, the answer
+#: does not count, even if the disk is full.
 GRANTING = ("corosync.device_request", "corosync.rebuild_wanted", "pvecm.identity")
 
 
@@ -68,7 +68,10 @@ class AnswerReader:
         self.poll_s = LEAST_S
 
     def read_next(self, wait: float) -> Answer | None:
-        """Return the next answer; None after any other event, and after ``wait`` seconds at the latest."""
+        """Return the next answer, or None if there is none yet.
+
+        The method waits for one event, for at most ``wait`` seconds and at most :data:`MOST_S`.
+        """
         if answer := self._take_proven():
             return answer
         wait = max(LEAST_S, min(wait, self.poll_s if self.announced else MOST_S))

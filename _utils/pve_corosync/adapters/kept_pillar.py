@@ -50,16 +50,18 @@ def save(folder: str, pillar: dict, digests: dict[str, str], read_sent: ReadSent
     own = compute_digest(pillar)
     if own == compute_digest(kept.get("pillar")) and digests == kept["digests"]:
         behind = [minion for minion in digests if digests[minion] != own]
-        # These minions lack an edit that the stored copy has. If one of them was sent its old pillar after
-        # the copy was stored, the edit was reverted in between and has been made again. The copy then needs
-        # a new date, or is_outdated would prefer that minion's pillar.
+        # The pillar to save equals the stored copy, so the file is normally left as it is. The minions in
+        # ``behind`` still have an older pillar. If Salt sent one of them that older pillar after the copy was
+        # stored, an edit was reverted and has now been made again. Then store the copy with a new date, or
+        # is_outdated would prefer that minion's pillar.
         was_taken_back = any(read_sent(minion, kept["since"]) == digests[minion] for minion in behind)
         if not was_taken_back:
             return
     record = {"since": time.time(), "digests": digests, "pillar": pillar}
     try:
         files.write_json(os.path.join(folder, FILE), record)
-    except (OSError, TypeError) as exc:  # YAML has more types than JSON
+    except (OSError, TypeError) as exc:
+        # TypeError means that the pillar has a YAML value that JSON cannot represent.
         log.warning("the pillar is not kept for an outage: %s", exc)
 
 

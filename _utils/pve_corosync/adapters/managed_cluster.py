@@ -74,8 +74,9 @@ class ManagedCluster(MasterRunBackend):
         #: ``{minion: digest of its pillar}``, for minions whose pillar is not newer than :attr:`pillar`
         self._digests: dict[str, str] = {}
         if reader.map_minions(kept_pillar.load(self.folder).get("pillar")) == self.minions:
-            # Not every command asks the nodes, so update the stored pillar now. It has the same nodes and
-            # minions, and has matched the cluster before.
+            # The stored last good pillar has the same nodes and minions as the current pillar, and has
+            # matched the cluster before. So store the current pillar now, without facts of the nodes: not
+            # every command asks for them.
             self._keep_pillar(Cluster())
 
     @property
@@ -111,7 +112,8 @@ class ManagedCluster(MasterRunBackend):
     def _gather_once(self, quick: bool, offline: set[str]) -> tuple[Cluster, list[Finding]]:
         """Ask all nodes except the ``offline`` ones for their facts; add nodes that time out to ``offline``.
 
-        With ``quick``, no call is made if all these nodes have just sent their facts with another answer.
+        With ``quick``, no call is made if all these nodes have just returned their facts from
+        ``corosync.finish``.
         """
         wait = self.settings["gather_timeout"]
         call = build_facts_call(self.settings, quick)
@@ -149,8 +151,8 @@ class ManagedCluster(MasterRunBackend):
         nodes = cluster.answered
         self.is_admitted |= bool(nodes) and not errors(findings)
         self.reported = {name: node.facts.keys() for name, node in nodes.items()}
-        # With a broken pillar, do not compare the nodes' pillars: a refresh would replace the good copy in
-        # their memory.
+        # Warn about nodes whose pillar differs from the master's, unless the master's pillar is broken. A
+        # pillar refresh would then replace the good pillar in the minions' memory.
         if not has_pillar_error(self.findings):
             findings += sync_state.check_pillar(self.minions, nodes, self.pillar, self.skip)
         if nodes:
@@ -166,8 +168,9 @@ class ManagedCluster(MasterRunBackend):
         is_first = not self._digests
         news = {}
         for name, node in observed.answered.items():
-            # After the first check, a node's change to any other pillar means that the pillar was edited
-            # later.
+            # Record each node's pillar digest at this command's first check, and later only if the node has
+            # this command's pillar. A node that changes to any other pillar has received an edit that is
+            # newer than this command's pillar.
             if is_first or node.pillar == own:
                 news[self.minions[name]] = own if node.pillar is None else node.pillar
         is_due = is_first or news.items() - self._digests.items()
@@ -307,7 +310,9 @@ def load_for_failover(master: Master, *wanted: Any) -> tuple[ManagedCluster, Req
         return None if pillars.is_late and _can_wait(*loaded) else loaded
 
     managed, request = pillars.run(load, accept)
-    if pillars.has_arrived:  # the pillar finished compiling during the check for an outage
+    if pillars.has_arrived:
+        # The slow pillar finished compiling during the check for an outage, so load again and use it instead
+        # of the last good copy.
         managed, request = pillars.run(load, accept)
     if pillars.is_late:
         refresh = commands.salt(sorted(managed.minions.values()), "saltutil.refresh_pillar")

@@ -159,7 +159,11 @@ class MasterRunBackend(base.BaseBackend):
         return [path for path in cluster_store.list_journals(self.folder) if path != self.journal]
 
     def read_origin_layouts(self) -> list[str]:
-        """Return the layouts that were active before this master's last run, if that run stopped halfway."""
+        """Return the layouts that were active before an earlier run that failed or was interrupted.
+
+        Only the newest run whose journal records such layouts counts. The list is empty if that run
+        succeeded, or if there is no such run.
+        """
         for rows in map(cluster_store.read_journal, self._earlier_journals()):
             planned = [row["origin"] for row in rows if row["event"] == "planned" and "origin" in row]
             if planned:
@@ -208,7 +212,8 @@ class MasterRunBackend(base.BaseBackend):
         try:
             self.master.fire(row, f"corosync/{self.name}/run/{self.jid}/{tag}")
         except Exception as exc:
-            # the line is on disk; a master that was killed must not end the run in the middle
+            # The event could not be fired, but the line is in the journal. Warn once and go on: a killed
+            # salt-master must not end the run halfway.
             if not self.bus_gone:
                 self.warn(f"the master's bus cannot be reached ({exc!r}); the run goes on")
             self.bus_gone = True

@@ -45,7 +45,8 @@ def await_restarts(publisher: JobPublisher, mines: Mapping[str, Mapping[str, Any
     log.warning(format_message("minion-restarting", minions=sorted(deadlines)))
     with publisher.subscribe() as answers:
         asked: set[str | None] = set()
-        jid = None  # reused for repeats: a minion runs each job id once, so a slow minion is not flooded
+        # Repeats of the question reuse its job id. A minion runs each id once, so a slow one is not flooded.
+        jid = None
         ask_at = now
         while pending := sorted(minion for minion, end in deadlines.items() if time.time() < end):
             if time.time() >= ask_at:
@@ -55,7 +56,9 @@ def await_restarts(publisher: JobPublisher, mines: Mapping[str, Mapping[str, Any
             answer = answers.read_next(ASK_S / 4)
             if not answer or answer.jid not in asked or answer.minion not in pending:
                 continue
-            if answer.event.get("return") is True:  # the mark exists, so the restart is still pending
+            if answer.event.get("return") is True:
+                # The file MARK still exists, so the minion has not restarted yet. Ask again under a new job
+                # id.
                 jid = None
             else:
                 del deadlines[answer.minion]

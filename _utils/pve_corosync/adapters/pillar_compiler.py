@@ -55,7 +55,9 @@ class PillarCompiler:
         return self.is_late and self._tasks[self._latest].wait(0)
 
     def is_outdated(self, copy: object) -> bool:
-        """Return whether the late pillar has been compiled since, and its key ``corosync`` differs.
+        """Return whether the late pillar has been compiled since, and differs from the copy in use.
+
+        The result is False if the compilation raised an error, or had errors and lacks ``corosync``.
 
         :param copy: The last good pillar ``corosync`` that is in use.
         """
@@ -106,7 +108,9 @@ class PillarCompiler:
         self._is_hurried = True
         try:
             loaded = load()
-            if self.has_arrived:  # the pillar was compiled while the nodes were asked for their copies
+            if self.has_arrived:
+                # The late pillar finished compiling while the nodes were asked for their copies. Load again,
+                # so that the real pillar is used.
                 self.is_late = False
                 loaded = load()
         finally:
@@ -115,7 +119,9 @@ class PillarCompiler:
 
     def _get_pillar(self, minion: str) -> dict:
         if minion not in self._tasks and self._await_latest():
-            self.master.collect_inputs([minion])  # only this thread may publish
+            # Ask the minion for its grains and environments before the background thread starts, because only
+            # the calling thread may publish jobs.
+            self.master.collect_inputs([minion])
             self._tasks[minion] = self.master.start_task(functools.partial(self._compile, minion))
             self._latest = minion
         if minion in self._tasks and (minion != self._latest or self._await_latest()):
@@ -125,7 +131,11 @@ class PillarCompiler:
         return {"_errors": [last_good.LATE]}
 
     def _await_latest(self) -> bool:
-        """Wait for the latest compilation within this attempt's time limit; return whether it finished."""
+        """Wait for the pillar that is being compiled, and return whether the compilation has finished.
+
+        While ``load`` runs, the wait ends at the attempt's time limit, or when ``has_news`` returns true. At
+        any other time it has no limit.
+        """
         if self._is_hurried and self.is_late:
             return False
         task = self._tasks.get(self._latest)

@@ -93,7 +93,7 @@ class PillarInputs:
         """Return ``saltenv`` and ``pillarenv`` of a minion.
 
         For an offline minion, these are the values that it reported last, or else the values on which all
-        other minions agree.
+        other minions agree. If they disagree, or none has answered, both values are None.
         """
         known = self.stored | self.reported
         others = [_parse_environments(row) or {} for row in self.reported.values() or known.values()]
@@ -117,15 +117,23 @@ class PillarInputs:
             if row := _parse_environments(value):
                 self.reported[name] = row | {"asked": asked}
             else:
-                self.offline.add(name)  # its answer is invalid, and asking again would not change that
+                # The minion's answer has no valid environments. Treat it as offline, so that it is not asked
+                # again.
+                self.offline.add(name)
         stored = self.stored | self.reported
         if one_is_enough and answers and lacking[0] in self.offline:
-            stored.pop(lacking[0], None)  # it did not answer, so the next command prefers another minion
+            # The preferred minion gave no valid answer, but another minion answered. Drop its stored
+            # environments, so that the next command prefers another minion.
+            stored.pop(lacking[0], None)
         if stored != self.stored:
             lookup.put(self.state_dir, lookup.ENVIRONMENTS, stored)
 
     def _find_valid_answers(self, minions: list[str]) -> dict[str, dict]:
-        """Return the stored answers that are newer than the last pillar request of all these minions."""
+        """Return the stored environments that were asked for after these minions' latest pillar request.
+
+        Only minions with known grains count. The result is empty if the time of the last request is unknown
+        for one of them.
+        """
         requests = {name: self.read_request_time(name) for name in minions if self.get_grains(name)}
         times = [at for at in requests.values() if at is not None]
         if not times or len(times) < len(requests):

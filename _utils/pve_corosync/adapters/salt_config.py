@@ -69,7 +69,7 @@ def format_yaml(data: Mapping[str, Any]) -> str:
 
 
 def parse_yaml(path: Path) -> Any:
-    """Return the data of a file that is plain YAML; None if it needs a renderer, or has an error."""
+    """Return the data of a file, read as plain YAML without Jinja; None if it cannot be read or parsed."""
     try:
         return salt.utils.yaml.safe_load(path.read_bytes())
     except (OSError, salt.utils.yaml.YAMLError):
@@ -91,7 +91,8 @@ def check_drop_in(opts: Mapping[str, Any]) -> list[Finding]:
         if not (path.is_file() or get_served_folder(opts).exists()):
             return []
         files = MasterFiles(opts)
-    except (OSError, RunError):  # Salt reports what it cannot read
+    except (OSError, RunError):
+        # A configuration file cannot be read or parsed. Salt reports that itself, so add no warning.
         return []
     with contextlib.suppress(OSError, RunError):
         if files.build_drop_in() == files.present:
@@ -107,7 +108,8 @@ class MasterFiles:
         self.main = Path(opts["conf_file"])
         self.path = self.main.parent / DROP_IN
         self.root = str(get_served_folder(opts) / "states")
-        self.present = _read_file(self.path)  #: the settings of the drop-in
+        #: the settings that setup's drop-in has on the disk now; empty if the file does not exist
+        self.present = _read_file(self.path)
         #: the settings of each of the administrator's files, in the order in which Salt reads them
         self.contents: dict[Path, dict[str, Any]] = {}
         self.settings = self._merge({})

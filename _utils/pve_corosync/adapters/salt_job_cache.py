@@ -28,7 +28,8 @@ class Outcome(enum.Enum):
     """What became of the cache."""
 
     ABSENT = "absent"
-    KEPT = "kept"  #: the administrator's configuration enables the cache, or cannot be read
+    #: the cache is not deleted: the administrator's configuration enables it, or cannot be read
+    KEPT = "kept"
     RUNNING = "running"  #: a deletion that an earlier call started is still running
     STARTED = "started"
 
@@ -38,8 +39,9 @@ def locate_cache(opts: Mapping[str, Any]) -> str:
 
 
 def clear_cache(opts: Mapping[str, Any], test: bool) -> Outcome:
-    """Start deleting the cache in the background, unless the minion's configuration asks for it.
+    """Start deleting the job cache in the background, unless the minion's configuration enables the cache.
 
+    :param test: Delete nothing, and return the outcome that a real call would have.
     :raises files.Failed: the unit did not start.
     """
     if not os.path.isdir(locate_cache(opts)):
@@ -60,8 +62,12 @@ def clear_cache(opts: Mapping[str, Any], test: bool) -> Outcome:
 
 
 def _is_configured(conf_file: str) -> bool:
-    """Return whether the files on the disk turn the cache on; the running minion may have read older ones."""
+    """Return whether the minion's configuration files turn the job cache on, or cannot be parsed.
+
+    The files are read from the disk, because the running minion may have read older ones.
+    """
     try:
         return bool(salt.config.minion_config(conf_file, ignore_config_errors=False)["cache_jobs"])
-    except SystemExit:  # Salt's reaction to a file that it cannot parse
+    except SystemExit:
+        # Salt exits if it cannot parse a file. The setting is then unknown, so keep the cache.
         return True

@@ -35,10 +35,10 @@ class LocalJobCache:
         self._is_restart_pending: bool | None = None
 
     def is_enabled(self, jid: str) -> bool:
-        """Return whether the configuration has Salt store the returns of a job here."""
+        """Return whether Salt is configured to store returns in this cache, and has a folder for the job."""
         opts = self.opts
         is_local = opts.get("master_job_cache") == "local_cache" and not opts.get("ext_job_cache")
-        # in a cluster of masters, a peer may receive the return
+        # With ``cluster_id``, the cache counts as off, because another master may receive the return.
         if not (is_local and opts.get("job_cache")) or opts.get("cluster_id"):
             return False
         return os.path.isdir(self._get_job_folder(jid))
@@ -92,7 +92,8 @@ class LocalJobCache:
         paths = self.folder.glob(f"*/*/*/{RETURN_FILE}")
         try:
             return any(path.parent.name in minions and files.changed(str(path)) >= since for path in paths)
-        except OSError:  # Salt is deleting old jobs
+        except OSError:
+            # Salt has deleted an old job's folder during the search. Report that no return was found.
             return False
 
     def _is_disk_full(self) -> bool:

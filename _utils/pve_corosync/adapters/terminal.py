@@ -31,7 +31,7 @@ Handler = Callable[[int, FrameType | None], Any] | int | None
 
 #: the signals that end a command; ``adapters.base.ignore_hangup`` lets a run outlive its terminal.
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-#: the summary of an interrupt while no node was working.
+#: the report's summary if the operator interrupts a command while no node is changing anything.
 IDLE = "interrupted; no node is changing anything"
 
 
@@ -118,7 +118,8 @@ def exit_on_interrupt(command: str) -> None:
     def hook(kind: type[BaseException], exc: BaseException, trace: TracebackType | None) -> None:
         if isinstance(exc, Interrupted):
             print(str(exc) or "\n".join(progress.format_interruption(IDLE, command)), file=sys.stderr)
-            logging.disable()  # Salt's loader complains while the process ends
+            # Turn logging off, or Salt's loader would log complaints while the process ends.
+            logging.disable()
         else:
             previous_hook(kind, exc, trace)
 
@@ -126,7 +127,8 @@ def exit_on_interrupt(command: str) -> None:
 
 
 def _raise_interrupted(*_: object) -> None:
-    # Salt's interrupted event loop logs a traceback for each socket that is closed from now on
+    # Silence Tornado's log. After the interrupt, Salt's event loop would log a traceback for each socket that
+    # is closed.
     logging.getLogger("tornado.application").disabled = True
     raise Interrupted
 
