@@ -10,7 +10,10 @@ from pve_corosync.findings import Finding, found
 
 
 def refuse_unknown(function: str, names: Iterable, allowed: Collection[str]) -> None:
-    """Raise RunError for arguments that a function does not have. Salt's own ``__pub_*`` are ignored."""
+    """Raise RunError for arguments that a function does not have.
+
+    Names that start with ``__``, such as Salt's own ``__pub_*``, are ignored.
+    """
     if unknown := [str(key) for key in names if key not in allowed and not str(key).startswith("__")]:
         details = {"function": function, "given": [*map(repr, unknown)]}
         raise RunError(

@@ -46,7 +46,9 @@ class PublicFunction:
         if len(args) <= position or _is_valid(args[position], self.argument_types[inserted][0]):
             return args, kwargs
         named = dict(zip(names[position + 1 :], args[position:]))
-        if len(args) >= len(names) or named.keys() & kwargs.keys():  # wrong in either order
+        # Without the inserted parameter, the call would have too many values, or two values for one
+        # parameter. It is wrong in both orders, so leave it unchanged for the validation to reject.
+        if len(args) >= len(names) or named.keys() & kwargs.keys():
             return args, kwargs
         return args[:position], named | kwargs
 
@@ -58,9 +60,12 @@ class PublicFunction:
         """
         bound = self.signature.bind(*args, **kwargs)
         problems = []
-        bound.apply_defaults()  # so that None, the default of a required argument, is rejected below
+        # Validate the defaults too. A required argument can have the default None, which the loop then
+        # rejects.
+        bound.apply_defaults()
         for name, value in bound.arguments.items():
-            argument_type, optional = self.argument_types.get(name, (None, True))  # **kwargs has no type
+            # Only the parameter **kwargs has no argument type. Its values are not validated.
+            argument_type, optional = self.argument_types.get(name, (None, True))
             if argument_type is None or (value is None and optional):
                 continue
             is_list = self.signature.parameters[name].kind is inspect.Parameter.VAR_POSITIONAL
