@@ -15,7 +15,11 @@ from pve_corosync.cluster.networks.reach import NetworkView
 
 
 def find_faults(view: NetworkView) -> dict[str, list[Pair]]:
-    """Return ``{network: pairs}`` of the needed networks that are down only toward absent members."""
+    """Return ``{network: pairs}`` of the needed networks that are down only toward absent members.
+
+    A network is needed if the layout requires a link on it, if it is the primary network, if a failover has
+    moved away from it, or if Ceph or traffic that can be moved uses it.
+    """
     topology = view.topology
     linked = [link.network for link in topology.layout.links.values() if not link.optional]
     needed = {*view.left, *linked, topology.layout.primary}

@@ -32,8 +32,8 @@ class Fate(TypedDict):
     """What a reboot does to one address."""
 
     fate: str
-    #: Why it is lost: ``absent``, ``card``, ``no-port``, ``no-slave``, ``down``, ``vids``, ``tag``,
-    #: ``prefix`` or ``refused``.
+    #: Why a reboot loses the address: ``absent``, ``card``, ``no-port``, ``no-slave``, ``down``, ``vids``,
+    #: ``tag``, ``prefix`` or ``refused``. It is "" if the address is not lost.
     cause: str
     #: The interfaces that the cause is about, or ifupdown2's error.
     names: list[str]
@@ -160,7 +160,7 @@ def list_by_interface(config: Config, fates: dict[str, Fate], links: list[NetDev
 
 
 def make_fate(fate: str, cause: str = "", names: Iterable[str] = ()) -> Fate:
-    """Return the record of a fate."""
+    """Return the record of what a reboot does to an address; ``fate`` is BACK, LOST or ELSEWHERE."""
     return {"fate": fate, "cause": cause, "names": sorted(names)}
 
 
@@ -181,7 +181,9 @@ class _Boot:
         holders = [name for name, row in self.started.items() if address.host in row.addresses]
         if holders:
             losses = [self._find_loss(name, address, link) for name in holders]
-            if losses[0] and all(losses):  # the address works on none of its interfaces
+            # The file may give the address to several interfaces. It is lost only if it works on none of
+            # them.
+            if losses[0] and all(losses):
                 return losses[0]
             return make_fate(BACK)
         name = self._find_next_name(link)
@@ -302,7 +304,9 @@ class _Boot:
         link = self.links.get(name)
         if link is None or link.kind in CARD_KINDS:
             return False
-        return link.kind not in CONFIGURED_KINDS  # a script or a service creates it
+        # The interface exists now, but the interfaces file does not create it. A bridge, bond or VLAN is then
+        # gone after a reboot. Any other kind is taken to be created by a script or a service.
+        return link.kind not in CONFIGURED_KINDS
 
 
 def _walk(top: str, list_lower: Callable[[str], list[str]]) -> Iterator[str]:
@@ -318,7 +322,8 @@ def _filter_tags(bridge: Interface, port: Interface, tags: Tags) -> list[Tags]:
     if not (bridge.is_vlan_aware and tags):
         return [tags]
     if tags[-1] == (port.pvid or bridge.pvid or 1):
-        # The frame leaves untagged. ``ip`` does not show whether it does so now, so both forms count.
+        # The outer tag is the port's default VLAN (PVID), so the bridge removes it. ``ip`` does not show
+        # whether the bridge does that now, so return the tags both with and without the outer one.
         return [tags, tags[:-1]]
     return [tags] if any(first <= tags[-1] <= last for first, last in port.vids or bridge.vids) else []
 

@@ -16,7 +16,11 @@ from pve_corosync.cluster.node import Node
 
 
 def presume_busy_daemons(cluster: Cluster) -> Cluster:
-    """Return the cluster with a presumed state for each unresponsive daemon that has an unstable link."""
+    """Return the cluster with a presumed state for each unresponsive Corosync that has a failing link.
+
+    A link is failing if it is unstable for a reason other than a long round trip. The daemon is presumed to
+    have no quorum, and to run its local corosync.conf.
+    """
     busy = [
         node
         for node in cluster.answered.values()

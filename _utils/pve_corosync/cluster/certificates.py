@@ -24,7 +24,8 @@ def is_kept_by_pillar(pillar: object) -> bool:
 def find_keep_reason(answer: Answer, keep: bool) -> KeepReason | None:
     """Return why the certificate must not be renewed, or None if it may be.
 
-    The pillar does not keep a missing, damaged or expired certificate: no client can use it.
+    ``keep``, which is the pillar's ``certificates: keep``, does not apply to a missing, damaged or expired
+    certificate, because no client can use it.
     """
     certificate = answer.get("certificate")
     if not certificate:

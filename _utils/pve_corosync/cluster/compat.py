@@ -81,7 +81,9 @@ def split_call(
     # older code refuse it.
     if not any(groups) or (kwarg.get("back") or {}).get("confirm"):
         return [(names, kwarg)]
-    if function == "corosync.stage":  # all nodes arm a rollback, or none
+    if function == "corosync.stage":
+        # Either all nodes arm a rollback timer, or none does. A node's code does not accept ``back``, so omit
+        # that argument for all nodes.
         return [(names, {name: value for name, value in kwarg.items() if name not in required})]
     return [
         (groups[unknown], {name: value for name, value in kwarg.items() if name not in unknown})
@@ -109,7 +111,8 @@ def convert_facts(answer: dict[str, Any]) -> dict[str, Any]:
 def derive_fates(listed: dict[str, list[str]], own: dict[str, tuple[str, str]]) -> dict[str, Fate] | None:
     """Return what happens to each of a node's addresses at the next boot, or None if that is unknown.
 
-    Up to release 05c8d87c, a node reports only the addresses in its interfaces file.
+    Up to release 05c8d87c, a node reports only the addresses in its interfaces file. If every address would
+    count as lost by that list, the result is None.
 
     :param listed: ``{interface: addresses}`` of that file.
     :param own: ``{address: (interface, address with prefix)}`` of the addresses that the node has now.
@@ -189,7 +192,8 @@ def convert_journal(lines: list[dict[str, Any]]) -> list[dict[str, Any]]:
 def _derive_state(partitions: list[list[str]], regained: bool) -> list[dict[str, Any]]:
     """Derive the nodes' state before the first step from their partitions.
 
-    If the run restored quorum, every partition without a majority started without it. The rest is unknown.
+    If the run restored quorum, every partition without a majority started without quorum. In all other cases,
+    only the node's name is returned.
     """
     count = sum(map(len, partitions))
     state = []

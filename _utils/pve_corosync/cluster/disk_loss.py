@@ -30,7 +30,7 @@ def supersedes(copies: Copies, others: Copies) -> bool:
 
 
 def compute_age(copies: Copies, now: float) -> int | None:
-    """Return the seconds since the oldest replication of some copies, if any was replicated."""
+    """Return the seconds since the least recently replicated disk was replicated; None if none ever was."""
     times = [row["synced"] for row in copies.values() if row["synced"]]
     return max(0, int(now - min(times))) if times else None
 
@@ -55,7 +55,8 @@ class DiskLoss:
     #: the holder's disks whose first replication may have been cut off. Such a copy may end at an old
     #: snapshot of the guest.
     unfinished: list[str] = field(compare=False)
-    chosen: str | None = field(default=None, compare=False)  #: the holder, if the operator has named it
+    #: the node to recover from, if the operator has named one; ``holder`` is then the same node
+    chosen: str | None = field(default=None, compare=False)
 
     @property
     def held(self) -> Copies:
