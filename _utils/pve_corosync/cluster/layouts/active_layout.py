@@ -33,13 +33,16 @@ def rebase_layouts(layouts: Layouts, cluster: Cluster) -> Layouts:
     layouts = correct_layouts(layouts, cluster)
     record = cluster.find_newest_note(layouts.home.cluster_name)
     if record and (record.base or record.list_avoided(layouts.home.networks)):
-        # an earlier release derived its failover from the pillar
+        # A record without a base is from an earlier release, which derived its failover from the pillar's
+        # layout. That layout is then the base.
         recorded = layouts.with_base(resolve_base(record.base, layouts) if record.base else layouts.home)
         failover = _derive_recorded(record, recorded)
         if failover and runs_links_of(cluster, failover):
             return recorded
         if record.base and not any(runs_exactly(cluster, layout) for layout in layouts.values()):
-            return recorded  # a run has stopped halfway, or the links have drifted
+            # The running links match no layout of the pillar, because a run has stopped halfway or the links
+            # have drifted. So keep the recorded base.
+            return recorded
     running = read_running_base(cluster, layouts)
     return layouts.with_base(resolve_base(running, layouts)) if running else layouts
 
@@ -63,7 +66,8 @@ def find_record(cluster: Cluster, layouts: Layouts) -> LayoutRecord | None:
 def name_recorded_layout(record: LayoutRecord, layouts: Layouts) -> str:
     """Return the name of a record's layout under the present pillar, which may have renamed networks.
 
-    If the layout can no longer be derived, the recorded name is returned.
+    If the layout is not a derived one, or can no longer be derived, the recorded name is returned. If none of
+    the networks that it avoids exists any more, the name of the base is returned.
     """
     if not record.derived:
         return record.layout
@@ -91,8 +95,9 @@ def list_regained_networks(cluster: Cluster) -> list[str]:
     """
     layout = cluster.layout
     record = cluster.find_newest_note(layout.cluster_name)
-    # Either a failback has already changed the links, or the pillar's ``layout`` now names the failover's
-    # layout.
+    # If the record already names this layout, and it is the pillar's layout, only the networks to restore in
+    # datacenter.cfg count. Either a failback has already changed the links, or the pillar's ``layout`` now
+    # names the failover's layout.
     if record and record.layout == layout.name and layout.name in (record.wanted, layout.home):
         return list_replaced_networks(cluster)
     if not record or (record.derived is False and record.layout == layout.name):
@@ -145,7 +150,8 @@ def match_links(cluster: Cluster, layout: Layout) -> Layout | None:
 def runs_exactly(cluster: Cluster, layout: Layout) -> bool:
     """Return whether all running daemons have exactly the layout's link numbers and addresses.
 
-    The addresses of a node that the layout lacks are ignored, because a separate rule reports that node.
+    The result is False if no daemon runs. The addresses of a node that the layout lacks are ignored, because
+    a separate rule reports that node.
     """
     running = [node.running.items() for node in cluster.answered.values() if node.runs]
     known = layout.nodes

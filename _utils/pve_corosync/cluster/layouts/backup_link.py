@@ -19,7 +19,10 @@ from pve_corosync.pillar.layout import Layout, Link
 
 
 def find_backup_links(cluster: Cluster, layout: Layout) -> dict[int, Link]:
-    """Return the running backup links: those with priority 0 whose numbers the layout does not use."""
+    """Return the running backup links: those with priority 0 whose numbers the layout does not use.
+
+    A link that has its priority 0 from the pillar, according to the layout record, is no backup link.
+    """
     links = {}
     for node in cluster.nodes.values():
         for number in node.running.keys() - layout.links.keys():
@@ -43,8 +46,9 @@ def _is_from_pillar(cluster: Cluster, layout: Layout, node: Node, number: int) -
     is_unchanged = node.version == record.version
     if record.layout != layout.name:
         return is_unchanged
-    # ``lowest`` has the links to which the pillar gives priority 0. A record without ``finishing`` is from a
-    # release before 0.7.0, which keeps no backup link.
+    # The link is an ordinary one if the record lists it in ``lowest``, the links to which the pillar gives
+    # priority 0. It is also ordinary if corosync.conf is unchanged since a record without ``finishing``. Such
+    # a record is from a release before 0.7.0, which keeps no backup link.
     return number in (record.lowest or ()) or (is_unchanged and record.finishing is None)
 
 

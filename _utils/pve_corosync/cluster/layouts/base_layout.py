@@ -73,7 +73,7 @@ def read_running_base(cluster: Cluster, layouts: Layouts) -> StoredBase | None:
 
 
 def _list_failed(cluster: Cluster, running: dict[int, Addresses]) -> set[int]:
-    """Return the links that are down or lose packets between two nodes that answer."""
+    """Return the numbers of the links that are down or unstable between any two nodes that answer."""
     failed = set()
     for number, addresses in running.items():
         for pair in itertools.combinations(addresses.keys() & cluster.answered.keys(), 2):
@@ -166,7 +166,11 @@ def _has_links(layout: Layout, running: dict[int, Addresses]) -> bool:
 def _describe_link(
     number: int, addresses: Addresses, view: View, defined: Layout, layouts: Layouts
 ) -> StoredLink:
-    """Return a running link as a ``StoredLink``, without the fast ping settings of an unfinished run."""
+    """Return a running link as a ``StoredLink``, for the base of a failover.
+
+    The options omit the strict ping settings, and the settings of ``layouts.fast_ping`` that an unfinished
+    run has left on the link.
+    """
     options = read_own_options(view, number, addresses, defined)
     same = next((link for link in defined.links.values() if _is_same(link.addresses, addresses)), None)
     fast = link_options.to_conf(layouts.fast_ping)
@@ -220,7 +224,8 @@ def _add_network(networks: dict[str, Addresses], stored: StoredNetwork, defined:
         known = networks.get(candidate, {})
         if known.keys() == defined.nodes.keys() and _is_same(known, addresses):
             return candidate
-    # every node needs an address, also one that has not joined yet
+    # Every node needs an address on the added network, even a node that has not joined yet. So fill the gaps
+    # from the pillar's network of the same name, or else from its primary network.
     filled = defined.primary_addresses | networks.get(name, {}) | addresses
     name = find_free_name(f"old-{name}" if name in networks else name, networks)
     networks[name] = filled

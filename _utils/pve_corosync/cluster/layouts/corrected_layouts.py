@@ -18,7 +18,7 @@ from pve_corosync.pillar.layout import Layout, WrongAddress
 def correct_layouts(layouts: Layouts, observed: Cluster) -> Layouts:
     """Return the layouts with each wrong address replaced by the node's actual address.
 
-    If no address is wrong, the same object is returned.
+    If no address is wrong, or ``layouts.is_verbatim`` is set, the same object is returned.
     """
     record = observed.find_newest_note(layouts.home.cluster_name)
     running = layouts.get(record.layout, layouts.home) if record else layouts.home

@@ -189,7 +189,7 @@ def _lacks_file(node: Node, text: str) -> bool:
 
 
 def keep_running_options(cluster: Cluster, layout: Layout) -> Layout:
-    """Return the layout with the running link options and totem settings in place of the pillar's.
+    """Return the layout with the running link options and no totem settings, so that a run changes neither.
 
     :param layout: A result of :func:`adapt_layout`.
     """
@@ -199,7 +199,7 @@ def keep_running_options(cluster: Cluster, layout: Layout) -> Layout:
 
 
 def _relax_new_backups(cluster: Cluster, layout: Layout) -> Layout:
-    """Return the layout with each new link on an abandoned network made optional.
+    """Return the layout with each new link made optional that is on a network which the layout leaves.
 
     A link is new if no daemon uses its addresses. Such a link exists only to show when the network is
     repaired. A failover must not wait for the very network that it leaves.
@@ -235,8 +235,9 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
         is_unanimous = all(node.running.get(number) == addresses for node in running)
         is_needed = _is_down(cluster, running, number) or _was_kept(layout, running[0], number)
         if is_unanimous and set(addresses) == set(layout.nodes) and is_needed:
-            # The planner adapts a layout that is already adapted. The second pass must keep the options of
-            # the first, so that the plan and the checklist use the same layout.
+            # If the layout already has this link as a kept link, reuse its options instead of those in
+            # corosync.conf. The planner adapts a layout a second time, and the plan and the checklist must
+            # still use the same layout.
             known = layout.links.get(number)
             is_adapted = known and known.kept and known.addresses == addresses
             options = known.options if known and is_adapted else cluster.view.interfaces.get(number, {})
@@ -294,7 +295,10 @@ def _was_kept(layout: Layout, node: Node, number: int) -> bool:
 
 
 def _is_down(cluster: Cluster, running: list[Node], number: int) -> bool:
-    """Return whether a link is down between any two of these nodes, or to every peer of a single node."""
+    """Return whether a link is down between any two nodes of ``running``, and not about to reconnect.
+
+    If ``running`` has only one node, the link must be down toward all of that node's peers.
+    """
     if len(running) == 1:
         return not any(links.get(number) for links in running[0].links.values())
     pairs = itertools.combinations([node.name for node in running], 2)

@@ -88,7 +88,7 @@ class _StoredBase(TypedDict):
 class StoredBase(_StoredBase, total=False):
     """The configuration that ran before a failover; ``cluster.layouts.base_layout`` makes a layout of it."""
 
-    leaves_lossy_links: bool  #: this key is stored only if it is true
+    leaves_lossy_links: bool  #: ``leave_lossy_links`` was in effect; the key is stored only if it is true
 
 
 @dataclass(frozen=True)
@@ -112,12 +112,12 @@ class LayoutRecord:
     left: dict[str, list[str]] | None = None
     via: dict[str, list[str]] | None = None
     derived: bool | None = None
-    #: for a derived layout: the configuration that ran before, and ``{avoided network: cause}``. Both are
-    #: None in a record from before 0.6.0.
+    #: for a derived layout, ``base`` is the configuration that ran before, and ``causes`` is
+    #: ``{avoided network: why it was left}``. Both are None in a record from before release 0.6.0.
     base: StoredBase | None = None
     causes: dict[str, str] | None = None
-    #: "" unless a failover from a node's console has moved the node names; then "chosen". Only release 0.6.0
-    #: writes "named", and that release may then fail back without being asked.
+    #: "chosen" if a failover from a node's console has moved the node names, and otherwise "". Only release
+    #: 0.6.0 writes the value "named", and that release may then fail back without being asked.
     console: ConsoleChoice | None = None
     #: the operator has announced work on a network, by giving the failover a reason while the pillar had
     #: ``failback: auto``.
@@ -149,7 +149,11 @@ class LayoutRecord:
         return _locate({name: self.left[name] for name in names}, networks)
 
     def list_announced(self, networks: Networks, now: float) -> list[str]:
-        """Return the present names of the networks that the operator has taken out of use for maintenance."""
+        """Return the present names of the networks that the operator has taken out of use for maintenance.
+
+        These are the networks that were left on request, or else all that a planned failover has left. The
+        list is empty once the planned failover has expired.
+        """
         asked = self.list_avoided(networks, ASKED)
         if not self.is_planned(now):
             return [] if self.until else asked
@@ -162,7 +166,7 @@ class LayoutRecord:
         return next(iter(_locate(self.via, networks)), "")
 
     def can_describe(self, layout: Layout) -> bool:
-        """Return whether the record and a layout avoid the same networks, and agree on the spare network."""
+        """Return whether a layout avoids the same networks as the record, and uses no other spare network."""
         substitutes = ("", self.find_substitute(layout.networks))
         return self.list_avoided(layout.networks) == list(layout.avoids) and layout.via in substitutes
 
@@ -216,7 +220,8 @@ def _describe_base(base: Layout) -> StoredBase:
         "totem": base.totem,
         "abandoned": base.abandoned_addresses,
     }
-    # The key is omitted if false. The record then equals that of an earlier release, and is not rewritten.
+    # Store ``leaves_lossy_links`` only if it is true. Without the key, the record equals the record of an
+    # earlier release, and so is not rewritten.
     if base.leaves_lossy_links:
         stored["leaves_lossy_links"] = True
     return stored
@@ -230,7 +235,7 @@ def _locate(recorded: Mapping[str, list[str]], networks: Networks) -> list[str]:
     names: set[str] = set()
     for name, addresses in recorded.items():
         same = [other for other, rows in networks.items() if not set(addresses).isdisjoint(rows.values())]
-        if same and name not in same:  # the network was renamed
+        if same and name not in same:  # the pillar now has the recorded addresses under another name
             names.update(same)
         elif name in networks:
             names.add(name)

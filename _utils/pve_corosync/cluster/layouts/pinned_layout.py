@@ -45,7 +45,7 @@ def find_unknown_layout(config: ClusterConfig, cluster: Cluster) -> str:
 
 
 def is_record_outdated(config: ClusterConfig, cluster: Cluster, named: str | None = None) -> bool:
-    """Return whether the nodes' layout record must be written anew.
+    """Return whether the nodes have a layout record that must be written anew.
 
     That is so if the configured layout has changed since the record was written, or if the pillar no longer
     has the recorded layout. The record is renewed even if the configured layout is already active. Otherwise
@@ -141,12 +141,14 @@ def build_record(
 def _count_relapses(before: LayoutRecord, is_home: bool, by: str, has_fault: bool) -> int | None:
     """Return the next record's ``relapses``: how many automatic failbacks in a row did not last.
 
-    A failback by the operator resets the count to None. So does a failover without a fault, such as a drill.
+    A failback by the operator resets the count to None. So does a failover without a fault, such as a drill,
+    and a failover later than :data:`RELAPSE_S` after the failback.
 
     :param is_home: Whether the run has reached the pillar's layout.
     """
     was_home = before.layout == before.wanted
-    if is_home == was_home:  # neither a failback, nor a failover from the pillar's layout
+    # The count stays if the run has neither left the pillar's layout, nor returned to it.
+    if is_home == was_home:
         return before.relapses
     if is_home:
         return (before.relapses or 0) if by in (WATCH, HIGHSTATE) else None

@@ -107,9 +107,9 @@ def is_active(cluster: Cluster, layout: Layout) -> bool:
     evidence = _weigh(cluster, layout, record) if is_described else None
     if not evidence:
         return False
-    # A failover layout needs neither of these two signs. Without them, ``_weigh`` has checked that Corosync
-    # prefers no link on a network that the layout leaves. That check proves nothing for the pillar's layout,
-    # which leaves no network.
+    # The pillar's layout is active only if it was just recorded, or if Corosync prefers the same link. For a
+    # failover layout, ``_weigh``'s check is enough: Corosync prefers no link on a network that the layout
+    # leaves. That check proves nothing for the pillar's layout, which leaves no network.
     return evidence.is_just_recorded or evidence.is_preferred or layout.name != layout.home
 
 
@@ -138,8 +138,8 @@ def _weigh(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> Lay
     if evidence.is_just_recorded:
         return evidence
     if is_latest:
-        # While a node is missing, a failover can leave the links as they are, and just move the node names or
-        # migration. So matching links do not show that the layout which the failover left is active.
+        # Rule out a layout that the recorded failover has left, even though its links still run. While a node
+        # is missing, a failover can leave the links as they are, and just move the node names or migration.
         may_run = evidence.is_preferred and not _has_left(record, layout)
     else:
         may_run = evidence.is_preferred or _may_be_edited(cluster, matched, record)
@@ -157,14 +157,20 @@ def _may_be_edited(cluster: Cluster, layout: Layout, record: LayoutRecord | None
     if any(layout.abandons(link) for link in preferred):
         return False
     if record and record.derived and record.wanted == layout.name != record.layout:
-        return False  # a failover has set the priorities, and the next one may have died without a record
+        # The record is of a derived failover away from this layout, so a failover has set the priorities, and
+        # not an edit. A later failover may have changed them again, and died without a record.
+        return False
     if record and _has_left(record, layout):
         return any(link.network in record.list_left(layout.networks) for link in preferred)
     return True
 
 
 def _is_twin(layout: Layout, recorded: Layout, record: LayoutRecord) -> bool:
-    """Return whether the record fits ``layout`` as well as it fits ``recorded``, which has the same links."""
+    """Return whether the record fits ``layout`` as well as it fits ``recorded``, which has the same links.
+
+    That is so if both have the same primary network, ``recorded`` is not a derived layout, and ``layout`` was
+    not the pillar's layout when the record was written.
+    """
     return not recorded.avoids and layout.primary == recorded.primary and layout.name != record.wanted
 
 
