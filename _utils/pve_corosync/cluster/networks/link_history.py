@@ -83,14 +83,18 @@ class LinkHistory:
         """
         before = self.states
         self.states = {}
-        has_gap = now - self.at > GAP_S  # this node may have paused
+        # After a long gap between two checks, as when this node has paused, the time of a link's last answer
+        # is not known. The time of this check is used instead.
+        has_gap = now - self.at > GAP_S
         for peer, rows in node.measured.items():
             for number, row in rows.items():
                 was_up, since, pongs, answered = before.get((peer, number), (None, now, None, now))
                 answered = answered if row["pongs"] == pongs and not has_gap else now
                 if row["connected"]:
                     since = since if was_up else now
-                elif was_up is not False:  # knet waits for its timeout before it calls a link dead
+                elif was_up is not False:
+                    # The link is newly down. Date the failure back, because knet waits for its ping timeout
+                    # before it reports a link as down.
                     since = now - look.get("silent", {}).get(str(number), 0)
                     if row["pongs"] is not None:
                         since = min(since, answered + look.get("interval", {}).get(str(number), math.inf))
@@ -114,7 +118,9 @@ class LinkHistory:
         ping.
         """
         ends = samples.trace_link([self.samples[0], self.samples[-1]], peer, number)
-        is_steady = len(ends) > 1 and ends[0].downs == ends[1].downs  # the usual case must be cheap
+        # Usually the link has not gone down between the first and the last sample. To save time, the samples
+        # in between are then not read.
+        is_steady = len(ends) > 1 and ends[0].downs == ends[1].downs
         readings = ends if is_steady else samples.trace_link(self.samples, peer, number)
         failures = [new.at for old, new in itertools.pairwise(readings) for _ in range(old.downs, new.downs)]
         if not flapping.is_flapping(failures, self.at):

@@ -33,7 +33,10 @@ def list_full(view: NetworkView) -> list[str]:
 
 
 def is_only_full(view: NetworkView) -> bool:
-    """Return whether a network is full, and no other fault calls for a failover."""
+    """Return whether heavy traffic explains a network's faults, and no other fault calls for a failover.
+
+    Every failed network that carries node names, migration or replication must be in :func:`list_full`.
+    """
     full = list_full(view)
     stranded = {name for name, usage in view.usage.items() if usage.has_movable_users and name in view.failed}
     return bool(full) and stranded.issubset(full)
@@ -50,14 +53,17 @@ def can_failback_wait(view: NetworkView) -> bool:
 
 
 def list_loaded(view: NetworkView) -> list[str]:
-    """Return the networks whose only fault is moderate packet loss, while transfers make progress on them."""
+    """Return the networks whose only fault is moderate packet loss, while transfers make progress on them.
+
+    The list is empty in an outage, if writes are not known to work, or if any transfer may hang.
+    """
     nodes = view.cluster.members.values()
     if view.is_outage or not _do_writes_pass(view) or any(n.stalls or n.stalls_unknown for n in nodes):
         return []
     kinds = {"replication" if row["job"] else row["kind"] for node in nodes for row in node.transfers}
     loaded = []
     for name in view.harmful:
-        # nothing shows which network a backup takes
+        # A running backup counts as a transfer on every network, because its actual network is not known.
         has_transfer = not kinds.isdisjoint(["backup", *view.usage[name].bulk_users])
         if has_transfer and _is_loss_below(view, name, HEAVY_LOSS):
             loaded.append(name)

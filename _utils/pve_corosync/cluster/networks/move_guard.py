@@ -42,7 +42,8 @@ class MoveGuard:
     names: Addresses  #: the addresses of the node names in this node's hosts file
     published: Addresses  #: the addresses in this node's ``/etc/pve/.members``
     offline: Collection[str]  #: the nodes outside this node's quorum, which get no traffic and no ping
-    ping: Callable[[list[Addresses], float], Mapping[str, bool | None]]  #: ``ping_all`` on this node
+    #: pings the peers from this node, as ``ping_all`` does, and returns ``{address: whether it answers}``
+    ping: Callable[[list[Addresses], float], Mapping[str, bool | None]]
     force: Collection[str] = ()
     admission: Admission = Admission.UNFILTERED
 
@@ -56,7 +57,7 @@ class MoveGuard:
         return self._check(format_message("move-refused/names"), self.names, wanted)
 
     def list_unanswered(self, addresses: Addresses) -> list[str]:
-        """Return the peers whose SSH port is silent on a network that is not known to be down."""
+        """Return the peers behind a router whose SSH port is silent, although their network may be up."""
         peers = [peer for peer in addresses if peer != self.node and peer not in self.offline]
         return [peer for peer, answer in self._ping(addresses, peers).items() if answer is None]
 
@@ -118,6 +119,9 @@ class MoveGuard:
     def _check(self, users: str, source: Addresses, target: Addresses, subnet: str = "") -> str:
         """Return the refusal if this node reaches a peer on the source network, but not on the target.
 
+        A move from a working network to a ``subnet`` with unknown addresses is refused too. The result is ""
+        if the move may go ahead, or if ``force`` overrides the check.
+
         :param users: The words for the traffic that moves, such as "the node names".
         :param subnet: The target's subnet in ``datacenter.cfg``; "" if the target is the names' network.
         """
@@ -133,10 +137,12 @@ class MoveGuard:
             for peer in peers
             if peer in target and any(source.get(end) != target[end] for end in (self.node, peer))
         ]
-        # A failover opens the firewall only on the names' network, so silence on another subnet counts.
+        # A failover opens the firewall only on the network of the node names. So on a subnet of
+        # datacenter.cfg, a silent peer always counts as unreachable.
         answers = self._ping(target, moving) if subnet else self._ping_target(target, moving)
         lost = self._list_reachable(source, [peer for peer in moving if not answers.get(peer)])
-        late = self._ping(target, lost, FIRST_ANSWER_S)  # wait for late answers only before a refusal
+        # Before refusing the move, ping the missing peers again, and wait longer for their answers.
+        late = self._ping(target, lost, FIRST_ANSWER_S)
         lost = [peer for peer in lost if not late.get(peer)]
         if not lost:
             return ""
@@ -157,7 +163,10 @@ class MoveGuard:
         return key if key == "move-refused/subnet" else "move-refused/ssh"
 
     def _ping_target(self, addresses: Addresses, peers: list[str]) -> dict[str, bool | None]:
-        """Ping on the names' new network. Silence counts as an answer while the admission is only planned."""
+        """Return ``{peer: whether it answers}`` on the network to which the node names move.
+
+        Silence behind a router counts as an answer if the failover has yet to open the firewall there.
+        """
         silence = True if self.admission is Admission.PLANNED else None
         answers = self._ping(addresses, peers)
         return {peer: silence if answer is None else answer for peer, answer in answers.items()}

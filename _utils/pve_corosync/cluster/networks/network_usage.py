@@ -134,7 +134,8 @@ def _add_links(networks: _Networks, node: Node) -> None:
 def _add_names_and_data(networks: _Networks, node: Node) -> None:
     address = node.published.get(node.name) or next(iter(node.resolved(node.name)), "")
     name_networks = networks.find_in(node, address)
-    # After an edit of /etc/hosts, this differs from the published address until pve-cluster has restarted.
+    # The address in /etc/hosts counts for the node names too. After an edit of that file, it differs from the
+    # address in /etc/pve/.members until pve-cluster has restarted.
     resolved = next(iter(node.resolved(node.name)), "")
     for usage in [*name_networks, *networks.find_in(node, resolved)]:
         usage.names = True
@@ -151,7 +152,8 @@ def _add_servers(networks: _Networks, node: Node) -> None:
         for usage in networks.find_in(node, subnet):
             usage.ceph = True
             usage.ceph_storages.update(name for name, row in storages.items() if not row["servers"])
-    # storage.cfg names only one portal of an iSCSI target, even if the target has several.
+    # Mark the storages on iSCSI and NVMe-oF targets, because they may have a second path. storage.cfg names
+    # only one portal of a target, even if the target has several.
     portals = [row["servers"] for row in storages.values() if row["type"] in ("iscsi", "nvmeof")]
     for name, row in storages.items():
         for usage in networks.find_toward(node, row["servers"]):
@@ -176,7 +178,10 @@ class _Networks:
         }
 
     def find_in(self, node: Node, subnet: str) -> list[Usage]:
-        """Return the networks on which a node has an address in ``subnet``, which may be a single address."""
+        """Return the networks on which a node has an address in ``subnet``, which may be a single address.
+
+        If the node has such an address on no known network, a network is added and named by its subnet.
+        """
         known = [row for row in self.usage.values() if ip.is_in(row.addresses.get(node.name, ""), subnet)]
         if known:
             return known
@@ -184,7 +189,8 @@ class _Networks:
             if ip.is_in(address, subnet) and not ip.unusable(address):
                 name = ip.network(subnet if "/" in subnet else with_prefix)
                 if interface != "lo" and (same_interface := self.find_on(node, interface)):
-                    return same_interface  # a second address of one interface
+                    # A further address on the interface of a known network belongs to that network.
+                    return same_interface
                 usage = self.usage.setdefault(name, Usage(name))
                 usage.addresses[node.name] = address
                 return [usage]

@@ -22,7 +22,9 @@ def check_path(cluster: Cluster, ends: Mapping[str, str]) -> bool | None:
 
     Linux answers ARP for its addresses on any card, so a neighbour's reply may have come over another cable.
     A reply therefore does not count if the ping in the other direction has failed, or if a card has lost its
-    carrier.
+    carrier and no ping shows a route around it.
+
+    A path with a round trip of at least :data:`LATE_MS` always counts as up, because its pings may time out.
 
     :param ends: ``{node: address}`` of the two nodes.
     """
@@ -102,6 +104,6 @@ def is_unplugged(node: Node, address: str) -> bool:
 
 
 def list_addresses_near(node: Node, addresses: Collection[str]) -> list[str]:
-    """Return a node's addresses that share a subnet with any of these."""
+    """Return a node's usable addresses whose subnet contains any of ``addresses``."""
     usable = [(own, subnet) for own, (_interface, subnet) in sorted(node.own.items()) if not ip.unusable(own)]
     return [own for own, subnet in usable if any(ip.is_in(address, subnet) for address in addresses)]

@@ -68,7 +68,7 @@ class Quality:
 
     @property
     def is_slight(self) -> bool:
-        """Whether the path's faults, if any, are so small that only Corosync would suffer from them."""
+        """Whether the path's faults are so small that only Corosync would suffer. Round trips are ignored."""
         return self.loss < SLIGHT_LOSS and not (self.limit or self.has_outages or self.stalls)
 
     @property
@@ -78,7 +78,7 @@ class Quality:
 
     @property
     def severity(self) -> float:
-        """0 for a stable path, up to 1 for one on which every write hangs."""
+        """How bad the path is: from 0 if it is stable or only slow, to 1 if writes or large packets fail."""
         if self.loss >= UNSTABLE_LOSS and not self.limit:
             return self.loss
         if self.limit or self.stalls:
@@ -181,12 +181,13 @@ def is_held_back(node: Node, peer: str, number: int) -> bool:
 def blame_down_link(cluster: Cluster, ends: Mapping[str, str]) -> Culprit:
     """Return why a link between two nodes is down.
 
-    The network is blamed, unless Corosync has paused on one of the two nodes and no packet loss was seen.
+    The network is blamed, unless Corosync has just paused on one of the two nodes, and nothing else shows
+    that the path loses packets or is down.
 
     :param ends: ``{node: address}`` of the two nodes.
     """
     measured = rate_bursts(list_bursts(cluster, ends))
-    loses_packets = None  # unknown
+    loses_packets = None  # None means that it is not known whether the path loses packets
     if measured:
         loses_packets = measured.is_unstable
     elif _is_cut(cluster, ends):
@@ -240,7 +241,7 @@ def _blame_hanging_writes(cluster: Cluster, node: Node, peer: str, number: int) 
     ends = {name: node.running[number].get(name, "") for name in (node.name, peer)}
     is_lossy = are_pings_lost(list_ping_counts(cluster, ends))
     has_passed_tests = list_bursts(cluster, ends) and not is_slow(cluster, ends)
-    loses_packets = None  # unknown
+    loses_packets = None  # None means that it is not known whether the path loses packets
     if is_lossy:
         loses_packets = True
     elif has_passed_tests:
@@ -285,7 +286,8 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
             ]
             chosen = traffic.choose_links(node, traffic.list_usable(node, peer, ends, unstable))
             measured += [ends[number] for number in chosen if number in unstable]
-            # the peer's links have only just gone down
+            # If no link is usable but the peer is still a member, its links have only just gone down. Then
+            # check each link for a long delay, except the links with a high pong count.
             if not chosen and cluster.node(peer).nodeid in node.members:
                 chosen = [number for number in ends if number not in node.slow_links]
             stalled += [ends[number] for number in chosen if _is_split_by_delay(cluster, ends[number])]
@@ -480,7 +482,8 @@ def _find_limit(bursts: list[Burst]) -> int | None:
     lost_sizes = 1 + sum(limit < size < tried for size in SIZES)
     lost_large_packets = MTU_ROUNDS * len(limits) * lost_sizes
     lost_share = sum(row["lost"] for row in bursts) / sum(row["sent"] for row in bursts)
-    if lost_share**lost_large_packets > CHANCE:  # random loss may explain the limit
+    # Report no limit if the path's random loss may have taken all the large packets by chance.
+    if lost_share**lost_large_packets > CHANCE:
         return None
     smallest_lost_size = min(_get_lost_size(limit), tried)
     return limit if limit < smallest_lost_size <= mtu else None
@@ -499,7 +502,8 @@ def is_disturbing(cluster: Cluster, node: Node, ends: Mapping[str, str]) -> bool
     measured = _measure_packets(cluster, ends) or Quality()
     if not measured.limit or replace(measured, limit=None).is_unstable:
         return measured.is_unstable
-    if fixed := parse_integer(node.conf.totem.get(KNET_MTU)):  # ``knet_mtu`` replaces knet's MTU discovery
+    # If corosync.conf sets ``knet_mtu``, knet uses that packet size instead of discovering the MTU.
+    if fixed := parse_integer(node.conf.totem.get(KNET_MTU)):
         return fixed >= _get_lost_size(measured.limit)
     if measured.limit < LOW_MTU:
         return True

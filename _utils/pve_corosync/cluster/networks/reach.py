@@ -106,7 +106,7 @@ class NetworkView:
         return {state for pair, state in self.pairs[network].items() if node in pair} == {NetworkState.DOWN}
 
     def list_unplugged(self, network: str) -> list[str]:
-        """Return the nodes whose cards on a network have no carrier."""
+        """Return the nodes whose interfaces on a network have no carrier, or are bridges without a port."""
         addresses = self.usage[network].addresses if network in self.usage else {}
         members = self.cluster.members
         return sorted(
@@ -173,7 +173,10 @@ class NetworkView:
 
     @property
     def needs_failover(self) -> bool:
-        """Whether there is an outage, or a network of node names, migration or replication is down."""
+        """Whether there is an outage, or node names, migration or replication use a network to avoid.
+
+        :attr:`down` has the networks to avoid. A cluster in which no node has quorum counts as an outage.
+        """
         if not self.cluster.with_quorum or self.is_outage:
             return True
         return any(self.usage[name].has_movable_users for name in self.down)
@@ -269,7 +272,8 @@ class NetworkView:
             is_missed = is_preferred or network in self.failed
             return is_deaf and not is_pinged and is_missed and not self.linked[network][pair]
 
-        # Right after a pause of Corosync, only pings can show that a network is down.
+        # Add the networks whose state a pause of Corosync has left unknown. The pause explains their down
+        # links, so only pings can show whether such a network is down.
         in_doubt = {name for name, pair in self.excused if self.pairs[name][pair] is NetworkState.UNKNOWN}
         return [
             name
@@ -397,7 +401,7 @@ class NetworkView:
         return [(self._subnets.get(name, name), pair, n) for name, pair, n in self.topology.networks()]
 
     def list_failed(self) -> list[str]:
-        """Return the networks that are down and in use."""
+        """Return the names of the networks that are needed, but down or to be avoided (:attr:`failed`)."""
         return [*self.failed]
 
     def _list_pairs(self, usage: Usage) -> list[Pair]:
@@ -410,7 +414,9 @@ class NetworkView:
             for name, usage in self.usage.items():
                 if all(node in addresses and usage.addresses.get(node) == addresses[node] for node in pair):
                     linked[name][pair] = linked[name].get(pair) or number in self.topology.connected[pair]
-                    # a link with a node's former address says nothing about that node's new one
+                    # A link that matches no network of the pillar takes the name of this network, unless the
+                    # link has another address for some node. A link with a node's former address says nothing
+                    # about that node's new address.
                     is_outdated = any(usage.addresses.get(node, at) != at for node, at in addresses.items())
                     if link_name not in self.usage and not is_outdated:
                         self._subnets[link_name] = name
@@ -421,7 +427,8 @@ class NetworkView:
         for name, usage in self.usage.items():
             for pair in self._list_pairs(usage):
                 ends = _get_ends(usage, pair)
-                # A paused daemon reports no links, so the links of either node count.
+                # It is enough that one node of the pair reports a link on this network, because a paused
+                # daemon reports no links.
                 links = (row for node in pair for row in self.cluster.node(node).running.values())
                 has_link = any(ends.items() <= row.items() for row in links)
                 if has_link and blame_down_link(self.cluster, ends) is Culprit.PAUSE:
@@ -443,7 +450,8 @@ class NetworkView:
         # Node names, migration and replication need SSH, so for them a blocked SSH port is as bad as a cut
         # cable.
         needs_ssh = usage.has_movable_users or usage.network in self._avoided
-        # If other pairs of nodes reach each other on Ceph's network, no firewall explains the silence.
+        # On Ceph's network, an unanswered SSH port also counts as down if other pairs of nodes reach each
+        # other there, because then no firewall explains the silence.
         if usage.ceph and not needs_ssh:
             others = (_get_ends(usage, other) for other in self._list_pairs(usage))
             needs_ssh = any(paths.check_path(self.cluster, row) for row in others)

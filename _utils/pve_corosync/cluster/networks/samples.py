@@ -64,8 +64,8 @@ def collect_evidence(samples: Sequence[Sample], addresses: Mapping[str, str], ha
     node = next((row.node for row in reversed(samples) if row.node.links), samples[-1].node)
     numbers = {number for number, ends in node.running.items() if ends.items() & addresses.items()}
     links = [*itertools.product(node.links.keys() & addresses.keys(), numbers)]
-    # A daemon that does not answer may be paused. So a link's downtime counts only from the last such sample
-    # on.
+    # Measure a link's downtime only since the last sample in which the daemon did not answer, because the
+    # daemon may have been paused then.
     unbroken = [*itertools.takewhile(lambda sample: sample.node.links, reversed(samples))][::-1]
     is_down = any(_stays_down(trace_link(unbroken, *link), _get_token_s(node)) for link in links)
     evidence = Evidence(has_link_failed=is_down, has_paused=pauses.has_just_paused(node))
@@ -185,7 +185,7 @@ def _are_echoes_lost(node: Node, addresses: Mapping[str, str]) -> bool | None:
     bad = [row for ends, row in rated if row and quality.is_disturbing(cluster, node, ends)]
     if any(not row.is_slight for row in bad):
         return True
-    if bad:  # the loss is too slight for one burst to prove it
+    if bad:  # some path looks unstable, but its loss is too slight for one burst to prove that
         return None
     is_measured = any(row for _ends, row in rated)
     return False if is_measured else None

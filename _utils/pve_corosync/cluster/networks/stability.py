@@ -45,11 +45,14 @@ def date_boots(nodes: Iterable[Node], now: float) -> dict[str, float]:
 def extend_period(kept: StablePeriod | None, fresh: StablePeriod) -> StablePeriod:
     """Return the stored period ``kept`` if the links have been stable since it began; otherwise ``fresh``.
 
+    If the clock has jumped ahead, the start of the stored period is moved ahead by as much.
+
     :param fresh: A period that begins now, with the links' current counters.
     """
     if not kept or kept["marks"] != fresh["marks"] or kept["since"] > fresh["since"]:
         return fresh
-    period = fresh | kept  # an earlier release kept no pings
+    # Take missing keys from ``fresh``, because a period that an earlier release stored has no ``pings``.
+    period = fresh | kept
     if any(map(_is_interrupted, period["pings"], fresh["pings"])):
         return fresh
     before, after = period.get("booted") or {}, fresh.get("booted", {})
@@ -62,7 +65,8 @@ def extend_period(kept: StablePeriod | None, fresh: StablePeriod) -> StablePerio
 def compute_wait(required_s: float, relapses: int, stable_s: float = 0) -> float:
     """Return the seconds for which the networks must still stay stable before an automatic failback.
 
-    :param relapses: The number of failbacks in a row that did not last. Each doubles the required time.
+    :param relapses: The number of failbacks in a row that did not last. Each doubles the required time, up to
+        :data:`MAX_DOUBLINGS` times. A required time of 0 is then replaced by :data:`RELAPSE_BASE_S`.
     """
     if relapses:
         required_s = (required_s or RELAPSE_BASE_S) * 2 ** min(relapses, MAX_DOUBLINGS)
@@ -72,7 +76,7 @@ def compute_wait(required_s: float, relapses: int, stable_s: float = 0) -> float
 def _is_interrupted(before: list[int], after: list[int]) -> bool:
     """Return whether a link has lost many pings, or a restart of Corosync has reset its counters."""
     sent, lost = (new - old for old, new in zip(before, after))
-    if sent < 0:  # the counters were reset
+    if sent < 0:  # the count of sent pings has fallen, so a restart of Corosync has reset it
         return True
     if not FEW_PINGS <= lost <= sent:
         return False

@@ -126,7 +126,8 @@ def list_spares(cluster: Cluster) -> list[str]:
 def _leads_only_to_storage(cluster: Cluster, network: str) -> bool:
     """Return whether a network is only a cable to a storage server on some node.
 
-    That node's subnet has a storage server, but neither another node nor the default route.
+    That node's subnet has a storage server, but neither another node nor the default route. The result is
+    False if links, node names, migration, replication or Ceph use the network.
     """
     addresses = _get_addresses(cluster, network)
     for name, interface in _find_interfaces(cluster, network).items():

@@ -27,7 +27,8 @@ from pve_corosync.pillar.link_options import rank_links
 #: seconds for which a node waits for the run to roll back, before it rolls back by itself. This applies while
 #: writes work over another link.
 RUN_FIRST_S = 60.0
-#: the same wait as RUN_FIRST_S, if no other link can take over.
+#: seconds for which a node waits for the run to roll back, before it rolls back by itself. This applies if no
+#: other link can take over from the failed network.
 STRANDED_S = 30.0
 #: seconds that a node's rollback may take to start Salt.
 START_S = 15.0
@@ -36,8 +37,13 @@ LIFETIME_S = 900.0
 #: the number of samples that a guard keeps: enough for two token timeouts of the largest cluster.
 KEPT_SAMPLES = 60
 
-#: ``stranded``: the network has failed, and no other link can take over.
-#: ``ended``: Corosync prefers another network, or has no other.
+#: the state of a write guard.
+#: ``waiting``: Corosync does not send on the guarded network yet.
+#: ``watching``: Corosync sends on the guarded network, which has not failed.
+#: ``blocking``: the guarded network has failed, and the guard blocks it so that another link takes over.
+#: ``stranded``: the guarded network has failed, and the links on other networks reach too few peers.
+#: ``ended``: the guard exits, because Corosync has moved on to another network, or because no other network
+#: has a link.
 State = Literal["waiting", "watching", "blocking", "stranded", "ended"]
 
 
@@ -160,14 +166,21 @@ def is_interrupted(guard: dict[str, Any], lock: dict[str, Any]) -> bool:
 
 
 def is_rollback_due(guard: dict[str, Any], state: State, lock: dict[str, Any] | None, now: float) -> bool:
-    """Return whether a node whose guarded network has failed must roll back by itself, as no run has."""
+    """Return whether a node whose guarded network has failed must roll back by itself, as no run has.
+
+    The node first waits for :data:`RUN_FIRST_S` or :data:`STRANDED_S`. It does not roll back if the guard's
+    record has no ``back``, or while the node is locked by a run that does not move to the failed network.
+    """
     if not guard.get("back") or (lock and not is_interrupted(guard, lock)):
         return False
     return now - guard["failed"] >= (RUN_FIRST_S if state == "blocking" else STRANDED_S)
 
 
 def count_down_to_rollback(guard: dict[str, Any], now: float) -> int:
-    """Return the seconds until a blocking guard has started its rollback at the latest; 0 if it will not."""
+    """Return the seconds until a blocking guard has started its rollback at the latest.
+
+    The result is 0 if that time has passed, or if the guard does not block or has no rollback to start.
+    """
     if not (guard.get("blocked") and guard.get("back")):
         return 0
     return max(0, math.ceil(guard["failed"] + RUN_FIRST_S + START_S - now))
