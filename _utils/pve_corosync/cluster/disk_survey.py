@@ -21,19 +21,21 @@ VOLUMES_SCHEMA = {text: maybe({text: {"synced!": maybe(number), "is_written! is_
 
 @dataclass(frozen=True)
 class GuestSurvey:
-    """Some guests, and the volumes of their storages on each node."""
+    """An inventory of guests, plus the volumes that each node has reported on the guests' storages."""
 
     inventory: Inventory
     volumes: dict[str, NodeVolumes]
-    #: why a node did not report its volumes, or not all of them.
+    #: ``{node: why it has not reported its volumes, or not all of them}``
     errors: dict[str, str] = field(default_factory=dict)
-    #: the ZFS pools that are attached to a node and not imported; asked only of a node that lacks one.
+    #: ``{node: the ZFS pools that are attached to it, but not imported}``. Only a node that lacks a pool is
+    #: asked.
     importable: dict[str, list[str]] = field(default_factory=dict)
     now: float = 0.0
     #: the nodes with release 0.8.0 that lack a pool or have an empty directory storage. That release does not
     #: report whether a pool could be imported, or whether a directory is mounted.
     outdated: list[str] = field(default_factory=list)
-    #: the answers of some nodes to ``pve_guests.check_needs``.
+    #: ``{node: {path or volume group that a guest needs: whether the node has it}}``, as
+    #: ``pve_guests.check_needs`` reports it.
     provided: dict[str, dict[str, bool | None]] = field(default_factory=dict)
 
     def _find_volumes(self, disks: list[str], node: str) -> dict[str, Volume]:
@@ -121,7 +123,7 @@ class GuestSurvey:
         }
 
     def list_lacking_pools(self, vmid: str, node: str) -> list[str]:
-        """Return the guest's storages that a node is known to lack, or must not use."""
+        """Return the guest's local storages that a node cannot read, or that storage.cfg forbids it."""
         reported = self.volumes.get(node, {})
         return [
             name
@@ -135,9 +137,12 @@ class GuestSurvey:
     def _list_unfinished(self, vmid: str, node: str) -> list[str]:
         """Return a guest's disks on a node whose first replication may have been cut off.
 
-        Once ``zfs receive`` has ended, the only sign is a copy that has no replication snapshot, on a node of
-        one of the guest's replication jobs. A disk with ``replicate=0`` has no such snapshot either. That
-        disk is not listed if it was written to, and another disk of the guest has a replication snapshot.
+        These are ZFS disks without a replication snapshot. Either they have a partly received stream, or the
+        node belongs to one of the guest's replication jobs. Once ``zfs receive`` has ended, the missing
+        snapshot is the only sign.
+
+        A disk with ``replicate=0`` has no such snapshot either. So without a partial stream, a disk is not
+        listed if it was written to, and another disk of the guest has a replication snapshot.
         """
         copies = self.find_copies(vmid, node)
         on_zfs = [disk for disk in copies if self.inventory["pools"][get_storage(disk)]["type"] == "zfspool"]
@@ -193,7 +198,8 @@ class GuestSurvey:
 def _choose_holder(copies: Mapping[str, Copies]) -> str | None:
     """Return the node to recover a guest from: the node that has copies of the most disks.
 
-    In a tie, the node wins whose copies contain all the data of the most other nodes.
+    In a tie, the node wins whose copies contain all the data of the most other nodes. Next, copies that were
+    written to win, and then the newer copies. The result is None if no node has a copy.
     """
 
     def rank(node: str) -> tuple[int, int, bool, int]:

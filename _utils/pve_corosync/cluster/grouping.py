@@ -9,8 +9,9 @@ from pve_corosync.cluster.node import Node
 def group_minions(nodes: dict[str, Node]) -> list[list[str]]:
     """Return the minion ids of each cluster.
 
-    Two machines belong together if both a link address and the Corosync key match. One of the two is enough
-    for a machine that has the name of a disconnected member, unless any two machines have the same node name.
+    Two machines belong together if one lists a link address of the other, and they have the same Corosync
+    key. For a machine that has the name of a disconnected member, either the address or the key is enough,
+    unless any two machines have the same node name. Different cluster names rule out a match.
 
     :param nodes: ``{minion id: node}``.
     """

@@ -28,11 +28,12 @@ class JobRecord(TypedDict):
     deletes_replica: bool
 
 
-# A node with 0.8.0 does not report the keys of the classes with ``total=False``.
+# The classes with ``total=False`` hold the keys that a node with release 0.8.0 does not report.
 class _Restriction(TypedDict, total=False):
     rule: str  #: the name of the service's node affinity rule
     is_strict: bool  #: the service's group or rule allows only its preferred nodes
-    # A node with 0.9.0 does not report the following keys. ``ha_rules.Affinity`` explains them.
+    # A node with release 0.9.0 does not report the keys from ``avoided`` to ``unknown``.
+    # ``ha_rules.Affinity`` explains those that have no comment here.
     avoided: list[str]
     is_balanced: bool
     partner_rules: list[str]
@@ -44,7 +45,7 @@ class _Restriction(TypedDict, total=False):
 class ServiceRecord(_Restriction):
     """A guest's HA service."""
 
-    name: str  #: as ``vm:100``
+    name: str  #: HA's ID of the service, such as ``vm:100``
     requested: str  #: the state in ``resources.cfg``
     #: the state in the HA manager's status, but ``starting`` until the guest runs; "" if the status lacks it
     state: str
@@ -82,7 +83,7 @@ class Inventory(_Surroundings):
     """The answer of ``pve_guests.describe``."""
 
     guests: dict[str, GuestRecord]
-    pools: dict[str, storage.Pool]  #: the local storages that these guests use, by name
+    pools: dict[str, storage.Pool]  #: the local storages that the inventory's guests use, by name
     is_disarmed: bool  #: HA is disarmed, and so carries out no request
 
 

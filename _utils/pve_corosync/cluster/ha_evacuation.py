@@ -12,11 +12,11 @@ from typing import Any
 
 from pve_corosync.cluster.ha_services import MOVING
 
-#: the number of failed migrations of one guest after which waiting is useless. A container gets only one,
-#: because it is down during each attempt.
+#: the number of failed migrations of a VM or a container after which waiting for HA is useless. A container
+#: is allowed only one failure, because it is down during each attempt.
 MAX_FAILURES = {"vm": 3, "ct": 1}
-#: seconds in maintenance mode without any move, after which the evacuation counts as stalled. These are six
-#: rounds of the HA manager, which decides in the first.
+#: seconds in maintenance mode without any move, after which the evacuation counts as stalled. The HA manager
+#: makes six rounds in that time, and normally orders the moves in the first round.
 STALL_S = 60
 
 
@@ -36,7 +36,10 @@ class Evacuation:
         self._last_move = now
 
     def observe(self, report: Mapping[str, Any], now: float) -> None:
-        """Process the next answer. Earlier releases send no ``attempts`` and no ``state``."""
+        """Update ``failing`` and ``is_stalled`` from the node's next answer to ``ha_manager.at_reboot``.
+
+        Earlier releases send no ``attempts`` and no ``state``.
+        """
         attempts = report.get("attempts") or {}
         for service, uid in attempts.items():
             self._attempts[service].add(uid)

@@ -24,7 +24,7 @@ from pve_corosync.tools.storage import is_allowed
 
 @dataclass(frozen=True)
 class HaMove:
-    """A move that HA will try, and what the guest lacks on its target."""
+    """A move of a guest that HA may try, and what the guest lacks on the target node."""
 
     target: str
     is_for_load: bool  #: no rule demands the move, but HA's load balancer may make it
@@ -102,7 +102,7 @@ def list_unknown(service: ServiceRecord) -> list[str]:
 
 
 def describe_certainty(service: ServiceRecord) -> str:
-    """Return the verb with which a message calls a predicted move certain, or only possible."""
+    """Return a message's verb for a predicted move: certain, or only possible if HA has unknown rules."""
     return format_message("ha-move/possible" if list_unknown(service) else "ha-move/certain")
 
 
@@ -167,7 +167,10 @@ def format_hold(inventory: Inventory, service: ServiceRecord, source: str) -> tu
 
 
 def plan_start(service: ServiceRecord, holder: str, recover: str, start: str) -> tuple[list[str], list[str]]:
-    """Return the commands that recover a guest and start it on ``holder``, and the options that undo them.
+    """Return the commands that recover an HA guest and start it on ``holder``, and a list of options.
+
+    The commands change HA's settings, so that HA leaves the guest on ``holder``. The options are those of
+    ``ha-manager`` that restore the settings later.
 
     A service without its disks can reach the state ``error`` at any time. ``ha-manager set`` then refuses
     every change that does not also disable the service (``check_service_state`` in ``API2/HA/Resources.pm``).
@@ -190,8 +193,8 @@ def plan_start(service: ServiceRecord, holder: str, recover: str, start: str) ->
     if is_outside:
         commands.append(_format_rule_change("node-affinity", service.get("rule", ""), "--strict", "0"))
         undo.append("--strict 1")
-    # Disable the resource affinity rules. If only this guest were kept in place, HA would move the other
-    # guests of these rules instead.
+    # If a start on ``holder`` would break the guest's resource affinity rules, disable the rules. If only
+    # this guest were kept in place, HA would move the rules' other guests instead.
     if holder in service.get("separate_on", ()) or {*service.get("together_on", ())} - {holder}:
         for rule in service.get("partner_rules", ()):
             commands.append(_format_rule_change("resource-affinity", rule, "--disable", "1"))

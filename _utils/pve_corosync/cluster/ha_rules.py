@@ -15,7 +15,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.tools.section_config import parse_sections, split_list
 
 RESOURCES = "ha/resources.cfg"
-#: restrictions of services to nodes: rules in Proxmox VE 9, groups before that.
+#: the files that restrict HA services to nodes: RULES in Proxmox VE 9, and GROUPS in earlier versions.
 RULES = "ha/rules.cfg"
 GROUPS = "ha/groups.cfg"
 #: HA's priority of a node that a service's group or rule does not prefer.
@@ -182,7 +182,7 @@ def _build_affinity(
     unknown = [text for section in (resource, group, *applying) if section for text in section.list_unknown()]
     has_several_priorities = len(set(nodes.values())) > 1
     is_together_and_apart = any(len(services & bundle) > 1 for services in separating)
-    # HA drops rules that conflict, so their effect is unknown.
+    # If the service's rules conflict, report their effect as unknown, because HA drops conflicting rules.
     if len(node_rules) > 1 or (partner_rules and has_several_priorities) or is_together_and_apart:
         unknown.append(format_message("ha-unknown/conflict", rules=[rule.name for rule in applying]))
     return Affinity(

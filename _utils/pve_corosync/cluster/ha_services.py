@@ -45,7 +45,7 @@ _STATUS = {
 
 @dataclass(frozen=True)
 class Service:
-    name: str  #: as ``vm:100``
+    name: str  #: HA's ID of the service, such as ``vm:100``
     state: str  #: the manager's state; ``starting`` until the service is seen running
     node: str
     target: str  #: the node to which the service is moving
@@ -59,7 +59,7 @@ class Services:
 
     rows: tuple[Service, ...]
     disarmed: str  #: the mode, ``freeze`` or ``ignore``, if HA is disarmed or about to be
-    active: bool  #: whether a manager is running
+    active: bool  #: whether a manager is running, judged by the age of its status
     nodes: Mapping[str, str]  #: ``{node: online, maintenance, unknown, …}``
     in_maintenance: frozenset[str]  #: nodes for which an operator requested maintenance mode
     master: str  #: the node of the manager
@@ -136,7 +136,7 @@ class Services:
         return sorted(name for name, state in self.nodes.items() if state == "online" and name != node)
 
     def list_stuck(self, node: str) -> list[str]:
-        """Return all services on a node if HA cannot move them; otherwise an empty list.
+        """Return the services that run on or move to a node, if HA cannot move them; else an empty list.
 
         HA cannot move them if no manager is running, HA is disarmed, or no other node is online.
         """
@@ -144,11 +144,14 @@ class Services:
         return [] if can_move else list(self.list_on_node(node))
 
     def list_attempts(self, node: str) -> dict[str, str]:
-        """Return the uid of each migration away from a node."""
+        """Return ``{service: uid of the attempt}`` for the services that are moving away from a node."""
         return {row.name: row.uid for row in self.rows if row.node == node and row.target}
 
     def list_staying(self, node: str) -> dict[str, str]:
-        """Return ``{service: its node}`` for the services that left a node for maintenance and stay away."""
+        """Return ``{service: its node}`` for the services that left a node for maintenance and do not return.
+
+        The result is empty until that node is online again and HA is armed, because only then does HA decide.
+        """
         if self.disarmed or self.nodes.get(node) != "online":
             return {}
         evacuated = [row for row in self.rows if row.origin == node != row.node]

@@ -27,7 +27,11 @@ TRUSTED_S = 86400
 
 
 def is_undo_pending(node: Node) -> bool:
-    """Return whether a node has a valid undo record, so that a run may put HA back in service."""
+    """Return whether a node has a valid undo record, so that a run may put HA back in service.
+
+    A record is not valid if it is older than :data:`TRUSTED_S`, or if it would arm HA although an operator
+    has disarmed HA in another mode than :data:`OWN_MODE`.
+    """
     if not node.undo or _measure_age(node) > TRUSTED_S:
         return False
     is_operators_mode = (node.disarmed or {}).get("mode") not in (None, OWN_MODE)
@@ -59,5 +63,8 @@ def is_undo_fulfilled(node: Node, active_units: Collection[str]) -> bool:
 
 
 def _measure_age(node: Node) -> float:
-    """Return the age of the undo record in seconds, by the node's own clock, which may have been set back."""
+    """Return the age of the undo record in seconds, by the node's own clock; 0 if its time is not known.
+
+    The age is an absolute value, because the clock may have been set back.
+    """
     return abs(node.time - node.undo["since"]) if node.time else 0.0

@@ -135,7 +135,10 @@ def _check_identity(layout: Layout, node: Node) -> Mismatch | None:
 
 
 def _is_member(node: Node) -> bool:
-    """Return whether a node belongs to any cluster. Debian's example file has one node, on the loopback."""
+    """Return whether a node belongs to any cluster: it has a link address that is not a loopback address.
+
+    Debian's example corosync.conf has one node on the loopback, and so does not count as a cluster.
+    """
     addresses = [at for link in (node.running or node.configured).values() for at in link.values()]
     return not all(ip.unusable(address) == "loopback" for address in addresses)
 
@@ -155,7 +158,8 @@ class _AddressCheck:
             lacking = [node for node in suspects if node.lacks(addresses[node.name])]
             if len(addresses) == 2 and (lacking or len(nodes) < 2):
                 suspects = lacking
-            # the two nodes' addresses do not match, but only one of them is wrong
+            # On a network of two nodes, one wrong address makes both nodes suspect. Blame only the node whose
+            # links and name agree less with the pillar.
             elif len(addresses) == len(suspects) == 2:
                 suspects = [min(reversed(suspects), key=self._count_agreements)]
             for node in suspects:
@@ -186,7 +190,8 @@ class _AddressCheck:
         peers = {name: address for name, address in addresses.items() if name != node.name}
         if value in node.own:
             return list_addresses_near(node, peers.values()) if self._is_misplaced(node, value, peers) else []
-        # the address is right, but the node has lost its card
+        # The node lacks the pillar's address. If a link or the node's name still uses that address, the
+        # pillar is right, and the node has lost its card.
         if any(row.get(node.name) == value for row in self.in_use):
             return []
         used = [row.get(node.name, "") for row in self.in_use if row.items() & peers.items()]

@@ -34,6 +34,8 @@ class Loss:
 def predict_loss(cluster: Cluster, *nodes: Node) -> Loss | None:
     """Return the effect on the other nodes' quorum if these nodes leave, or None if it is unknown.
 
+    The :class:`Loss` is empty if no node with quorum has any of ``nodes`` as a member.
+
     :param cluster: The cluster with its active layout.
     """
     leaving = {node.nodeid or cluster.layout.nodes[node.name].nodeid for node in nodes}

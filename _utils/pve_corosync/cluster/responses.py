@@ -19,6 +19,8 @@ from pve_corosync.tools import salt_errors
 def decode_error(answer: dict[str, Any]) -> NodeError | None:
     """Return the error in a minion's answer, without control characters; None if there is no error.
 
+    A returned value that is not a dict always counts as an error.
+
     :param answer: ``{"return", "retcode", "success"}`` of a job's return event. If a minion is late although
         its machine is up, the master makes up an event whose ``code`` is ``slow``.
     """
@@ -37,7 +39,8 @@ def decode_error(answer: dict[str, Any]) -> NodeError | None:
         return NodeError(text, "no-code")
     if compat.is_upgrade_error(text):
         return NodeError(compat.UPGRADE_ERROR, "upgrade")
-    if kind == "import-failed":  # the minion's process has mixed the modules of two releases
+    # A failed import means that the minion's process has mixed the modules of two releases of this project.
+    if kind == "import-failed":
         return NodeError(format_message("answer/two-releases", error=text))
     return NodeError(text.splitlines()[0] if kind == "bad-arguments" else text)
 

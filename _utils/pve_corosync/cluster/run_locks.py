@@ -35,8 +35,8 @@ def drop_dead_locks(
 def is_stranded(node: Node) -> bool:
     """Return whether a node without quorum is locked by a run that was started on that very node.
 
-    Such a run needs quorum, so it counts as dead. Local steps and rollbacks need no quorum. Their run IDs
-    have a suffix, and so do not match here.
+    Such a run needs quorum, so it counts as dead. The result is False for the lock of a local step or a
+    rollback, because these need no quorum. Their run IDs have a suffix after the node's name.
     """
     own_run = rf"\d{{8}}T\d{{6}}-{re.escape(node.called)}"
     return node.lost_quorum and bool(re.fullmatch(own_run, node.busy.get("txn") or ""))

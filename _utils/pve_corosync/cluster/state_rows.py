@@ -56,12 +56,14 @@ def list_node_states(cluster: Cluster, has_stalled: bool = False) -> list[dict]:
         elif row["writable"]:
             any_write_hangs = any(other.write_hangs for other in fellows)
             has_unstable_path = any(other.name in disturbed for other in fellows)
-            # Corosync still reports quorum for some seconds after a member is cut off.
+            # Look for members that are cut off, because Corosync still reports quorum for some seconds after
+            # it has lost a member.
             is_cut = any(map(writes.list_unheard_members, fellows))
             if node.write_hangs is None:  # this node has made no test write
                 is_in_doubt = has_stalled or has_paused or is_cut or any_write_hangs or has_unstable_path
             else:
-                # On a bad network, the write that stalls the others can still succeed on its own node.
+                # This node's test write has succeeded. Doubt it only if another member's write hangs on an
+                # unstable path, where the write that stalls the others can still succeed on its own node.
                 is_in_doubt = any_write_hangs and has_unstable_path
             row["writable"] = None if is_in_doubt else True
         rows.append(row | ({"error": refusals[name].text} if name in refusals else {}))
@@ -147,14 +149,15 @@ def _judge_links(cluster: Cluster, node: Node, numbers: set[int]) -> str:
     """Return the state of a node's links on one network: ``up``, ``DOWN`` or ``?``.
 
     Links that are down only toward a peer that no node reaches count as ``up``, unless they are down toward
-    all peers.
+    all peers. The state is ``?`` if the node has peers, but reports no link to any that may be running.
 
     :param numbers: The numbers of the node's links on that network.
     """
     peers = [peer for peer in node.links if cluster.may_run(peer)]
     if not peers:
         return "?" if len(node.nodelist) > 1 else "up"
-    # after a broken-off run, a node may have a second link on the network, which its peers lack
+    # One connected link per peer is enough. After an interrupted run, a node may have a second link on the
+    # network, which its peers lack.
     unseen = [peer for peer in peers if not any(node.seen(peer, n) for n in numbers)]
     lost = [peer for peer in unseen if any(cluster.is_path_down(node.name, peer, n) for n in numbers)]
     others = cluster.answered.values()
