@@ -31,7 +31,9 @@ class ObservedState(TypedDict, total=False):
 
 class _OptionalKeys(TypedDict, total=False):
     code: str  #: the cause of ``error`` as a code, if callers act on it; ``corosync.step`` lists the codes
-    delivery_s: float  #: added by the caller: the elapsed time minus the work on the node
+    #: the seconds that the call and its response spent in transit: the elapsed time minus the work on the
+    #: node. The caller of the step adds this key.
+    delivery_s: float
     # The following keys exist only if the node has executed the step itself.
     txn: str
     started: float  #: in seconds since the epoch
@@ -51,7 +53,7 @@ class StepOutcome(_OptionalKeys):
     ok: bool
     error: str
     seen: ObservedState
-    missing: list[str]  #: the unmet conditions
+    missing: list[str]  #: the conditions that the step waited for, and that were not met
     seconds: dict[str, float]  #: ``{milestone: seconds since the start of the step}``
 
 

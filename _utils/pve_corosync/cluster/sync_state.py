@@ -43,7 +43,8 @@ def check_code(
     severity = "warning" if is_admitted or _has_outage(nodes) else None
     do_all_differ = len(digests) > 1 and len(differing) == len(digests)
     do_nodes_agree = len(set(formatted.values())) == 1
-    if do_all_differ and do_nodes_agree and digests[differing[0]]:  # the master is the odd one out
+    # If all nodes have the same code and only the master differs, report one finding on the master.
+    if do_all_differ and do_nodes_agree and digests[differing[0]]:
         ids = [minions[name] for name in differing]
         words = {"master": master_digest, "theirs": formatted[differing[0]], "minions": ids}
         variant = "master-package" if commands.IS_PACKAGE else "master"
@@ -57,7 +58,10 @@ def check_code(
 
 
 def _has_outage(nodes: dict[str, Node]) -> bool:
-    """Return whether quorum is lost, or a link is down or stalls writes between two running daemons."""
+    """Return whether all nodes have lost quorum, or a link is down or stalls writes.
+
+    A link counts as down only between two nodes on which Corosync runs.
+    """
     if list_disturbing_paths(Cluster(nodes)):
         return True
     running = [node for node in nodes.values() if node.runs]

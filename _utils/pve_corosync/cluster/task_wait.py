@@ -28,8 +28,8 @@ from pve_corosync.findings import TASK_AT_RISK, Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.tools.tasks import MOVE_DISK, START_ALL, read_guest, read_node_and_type
 
-#: the kinds of awaited work besides ``START_ALL``. A master of 0.11.0 accepts only ``START_ALL`` and
-#: ``MIGRATION``.
+#: the kinds of work for which a move of the node names can wait, besides ``START_ALL``. A master with release
+#: 0.11.0 accepts only ``START_ALL`` and ``MIGRATION``.
 MIGRATION, OTHER_TASK, PACKAGES = "migration", "task", "packages"
 #: the code of the finding on tasks that still run when the wait ends. Passing it in ``force`` skips the wait.
 TASKS_RUNNING = "tasks-running"
@@ -64,7 +64,9 @@ def leaves_failed_network(cluster: Cluster) -> bool:
     """Return whether a move of the node names leaves a network that is down or unstable.
 
     The result is also True if a fault has caused a failover to this layout within :data:`FAULT_S`. Only the
-    record of a derived layout has that cause.
+    layout record of a derived layout stores the cause of its failover.
+
+    Otherwise, a failback does not count if the network that it leaves only loses single pings.
 
     :param cluster: The cluster, with the target of the move as its ``layout``.
     """
