@@ -64,7 +64,8 @@ def is_hidden(text: str) -> bool:
 def _make_placeholder(value: str) -> str:
     marks = "".join(mark for mark in _SYNTAX_MARKS if mark in value)
     text = f"secret{marks}-{hashlib.sha256(value.encode('latin-1')).hexdigest()[:16]}"
-    # corosync rejects an overlong line, so it must still be too long with the placeholder
+    # If the key's line is too long for Corosync, pad the placeholder to the key's length, so that the file is
+    # still rejected.
     return text.ljust(len(value), ".") if len(value) > MAX_LINE - len("key: ") else text
 
 

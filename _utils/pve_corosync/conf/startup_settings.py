@@ -31,7 +31,8 @@ class Obstacle(NamedTuple):
     values: dict[str, Any] = {}
 
 
-@functools.lru_cache(maxsize=32)  # a cluster's copies are nearly always identical
+# The result is cached, because the copies of corosync.conf in a cluster are nearly always identical.
+@functools.lru_cache(maxsize=32)
 def find_obstacles(text: str, encrypts: bool = False) -> tuple[Obstacle, ...]:
     """Return the obstacles to starting Corosync with a file that ``corosync -t`` accepts.
 
@@ -63,7 +64,8 @@ def _check_votequorum(quorum: dict[str, str], votes: list[int], device: dict[str
     if has_odd_votes and "auto_tie_breaker" in enabled and not waits_for_all(quorum):
         if "last_man_standing" in enabled:
             return [Obstacle("quorum.auto_tie_breaker", "odd")]
-        enabled -= {"auto_tie_breaker"}  # Corosync disables it
+        # With an odd number of votes and no wait_for_all, Corosync turns auto_tie_breaker off and starts.
+        enabled -= {"auto_tie_breaker"}
     if not device.get("model"):
         return []
     problems = [
