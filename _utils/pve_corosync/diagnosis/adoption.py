@@ -32,7 +32,9 @@ def follow_renumbering(pillar: dict, cluster: Cluster, call: Callable[..., dict[
         answers = call([*minions.values()], "pve_node.configured_addresses", {})
         configured = {name: checked(answers.get(minion), TEXTS)[0] for name, minion in minions.items()}
         if any(link.addresses[name] in (own or ()) for name, own in configured.items()):
-            continue  # the address is still configured, so only the network cards have failed
+            # Keep the link: a node's network configuration still has its address, so only the network cards
+            # have failed.
+            continue
         new = _find_network_of_names(cluster)
         is_taken = any(row["network"] == new for row in layout["links"].values())
         old = [*link.addresses.values()]

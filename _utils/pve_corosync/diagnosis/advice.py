@@ -55,12 +55,14 @@ def advise_failover(diagnosis: Diagnosis) -> Advice:
     advice = _advise_all(diagnosis)
     joined = _count_joined(diagnosis, advice.failover)
     if advice.need != "quorum" or advice.irreplaceable or joined == len(diagnosis.nodes):
-        return advice  # quorum is not the problem, only a repair helps, or the failover connects all nodes
+        # Do not try to skip a minority if quorum is not the problem, if only a repair helps, or if the
+        # failover already connects all nodes.
+        return advice
     for lost in _list_minorities(diagnosis):
         rest = _advise_all(diagnosis.without(lost))
         failover = rest.failover
-        # If both failovers skip the same nodes, take this one. It may use a network that is down only toward
-        # the skipped nodes.
+        # If the failover without the minority skips the same nodes as the failover for the whole cluster,
+        # prefer the former. It may use a network that is down only toward the skipped nodes.
         is_as_good = set(failover.skip) == set(advice.failover.skip) and joined
         is_better = _count_joined(diagnosis, failover) > joined
         if failover.layout and failover.strategy == "live" and (is_better or is_as_good):
@@ -77,10 +79,12 @@ def _advise_all(diagnosis: Diagnosis) -> Advice:
         position = locate(diagnosis.observed.as_seen_by(*diagnosis.with_quorum), diagnosis.layouts)
         first = position.current if position.active else diagnosis.wanted
         return Advice("quorum", down, failover_choice.choose_failover(diagnosis, first))
-    if diagnosis.networks.disturbing:  # writes stall, so even a move of the names would hang
+    # Corosync sends on an unstable network, and no other network is better. Advise no failover: writes stall,
+    # so even a move of the node names would hang.
+    if diagnosis.networks.disturbing:
         return Advice("quorum", down, irreplaceable=tuple(diagnosis.networks.disturbing))
-    # A network that is down only toward an unreachable node does not count here. That fault needs a failover
-    # from the node's console.
+    # Advise a move if names, migration or replication are on a failed network. A network that is down only
+    # toward an unreachable node does not count, because that fault needs a failover from the node's console.
     if failover_choice.has_traffic_on(diagnosis, diagnosis.networks.failed):
         # Also avoid the networks that are down toward a skipped or unreachable member. The nodes refuse to
         # move their names to such a network.
@@ -112,7 +116,10 @@ def _explain_loss(diagnosis: Diagnosis, node: str) -> Reason:
 
 
 def _count_joined(diagnosis: Diagnosis, failover: Failover) -> int:
-    """Return how many of the nodes that answer have quorum after a failover; 0 if gaps remain."""
+    """Return how many of the answering nodes take part in a failover, and so have quorum afterwards.
+
+    Return 0 if the failover has no layout, or leaves some pair of nodes without a working link.
+    """
     if not failover.layout or failover.gaps:
         return 0
     return len(diagnosis.nodes.keys() - set(failover.skip))

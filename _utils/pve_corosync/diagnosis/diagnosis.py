@@ -73,7 +73,9 @@ def pick_command(findings: list[Finding]) -> Command:
     """Return the first finding's command, or else its remedy as a note."""
     line, remedy = findings[0].get("command", ""), findings[0]["remedy"]
     force = commands.argument("force", findings[0]["code"])
-    remedy = remedy.replace(force, f"a run with {force}")  # status takes no such argument
+    # A remedy may suggest ``force=CODE``. Say that this argument is for a run, because status does not accept
+    # it.
+    remedy = remedy.replace(force, f"a run with {force}")
     return Command(line, notes=[remedy] if remedy and not line else [])
 
 
@@ -122,7 +124,8 @@ class Diagnosis:
         self.on_node = on_node
         self.edit = edit
         self.config = config  #: if None, the verdict does not say what highstate will do
-        self.watched_since = watched_since  #: see ``failback_wait.judge_failback``
+        #: the time from which the watch counts the networks as stable; see ``failback_wait.judge_failback``.
+        self.watched_since = watched_since
         self.may_derive = may_derive  #: whether a failover may go to a derived layout
         #: the end time and the reason of a planned failover, as text; "" if there is no such failover.
         self.planned_text = ""
@@ -173,7 +176,11 @@ class Diagnosis:
         return failed
 
     def without(self, nodes: Iterable[str]) -> Diagnosis:
-        """Return a new diagnosis of the same facts in which these nodes are skipped, too."""
+        """Return a new diagnosis of the same facts in which these nodes are skipped, too.
+
+        The new diagnosis has no findings, past runs, console, pillar edit or other optional input, except the
+        fast ping settings, the time and ``may_derive``.
+        """
         return Diagnosis(
             self.observed,
             self.layouts,
@@ -286,14 +293,15 @@ class Diagnosis:
         if len(pairs) == len(nodes) * (len(nodes) - 1) // 2:
             return format_message("down", networks=networks, nodes=name_nodes(nodes, self.layout.nodes))
         if len(common_nodes) == 1 and set(nodes) >= set(self.topology.running):
-            # a console tests only its own paths, so the fault may be anywhere
+            # All failed paths share one node. Blame that node only if the network was seen to be up between
+            # the other nodes: a status on a console tests only its own node's paths.
             is_located = all(self.networks.is_up(name, {*nodes} - common_nodes) for name in networks)
             key = "down/node" if is_located else "down/from"
             return format_message(key, networks=networks, node=common_nodes.pop())
         return format_message("down/pairs", networks=networks, pairs=["-".join(pair) for pair in pairs])
 
     def list_side_notes(self) -> list[str]:
-        """Describe the networks that are down, as side notes to another verdict."""
+        """Describe the networks that are down or stall writes, as side notes to another verdict."""
         return [format_message("besides", what=text) for text in self.describe_down_networks()]
 
     def describe_votes(self) -> str:
@@ -302,7 +310,7 @@ class Diagnosis:
         return ", ".join(sorted(counts)) or format_message("votes/unknown")
 
     def list_up_networks(self) -> list[str]:
-        """Return the networks that are up between all nodes that have a link on them."""
+        """Return the stable networks that have a connected Corosync link, and no link that is down."""
         impaired = {*self.down_networks, *self.networks.unstable}
         return [network for network in self.topology.alive() if network not in impaired]
 
@@ -322,7 +330,9 @@ class Diagnosis:
         last_run = next((row for row in self.past_runs if row["result"] == "reached"), PastRun())
         since = last_run.get("begun_at") if last_run.get("layout") == self.active_layout else None
         if (pin := self.position.pin) and pin.layout == self.active_layout:
-            since = pin.since  # when the links changed; a repeated run does not alter this time
+            # Prefer the time at which the links changed, from the layout record. A repeated run does not
+            # alter that time.
+            since = pin.since
         return format_message("place", layout=self.active_layout, since=self.format_since(since))
 
     def format_since(self, at: float | None) -> str:
@@ -366,7 +376,11 @@ class Diagnosis:
         return [*parse_errors, *findings[1:]]
 
     def masterless_command(self, layout: str, skip: Sequence[str] = ()) -> Command:
-        """Return the command for a masterless failover; without quorum, each node runs it for itself."""
+        """Return the ``corosync.apply`` command for a failover or failback without a master.
+
+        The command is a failback if the layout is the pillar's, all answering nodes have quorum, and no
+        unstable network stalls writes. Without quorum, each node must run the command for itself.
+        """
         is_failback = layout == self.wanted and not self.list_inquorate() and not self.networks.disturbing
         call = f"{commands.call('apply', layout, skip)} {'names=True' if is_failback else 'degraded=True'}"
         nodes = [name for name in self.members if name not in skip]
@@ -387,7 +401,10 @@ class Diagnosis:
         return Command(line, failover=pillar)
 
     def apply_command(self, layout: str, skip: Iterable[str] = ()) -> Command:
-        """Return the ``corosync.apply`` command for a layout; "" stands for the pillar's layout."""
+        """Return the ``corosync.apply`` command for a layout; "" stands for the pillar's layout.
+
+        The command for a node's console ignores ``skip``.
+        """
         if self.on_node:
             return Command(self.on_node.command(commands.call("apply", layout)))
         return Command(commands.command("apply", layout, skip))
@@ -402,7 +419,7 @@ class Diagnosis:
         return Command(line, notes=[format_message("accept", node=self.keyless[0])])
 
     def ping_command(self, nodes: list[str]) -> Command:
-        """Return the command that tests whether nodes answer."""
+        """Return the command that tests whether nodes answer; without a master, it tests only the first."""
         return Command(f"ssh {nodes[0]} true") if self.on_node else self.node_command(nodes, "test.ping")
 
     def node_command(self, nodes: list[str], call: str) -> Command:

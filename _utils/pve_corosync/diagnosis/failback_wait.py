@@ -32,7 +32,9 @@ class FailbackWait:
     remaining_s: float
     #: since when the networks are stable, to be stored for the next check; None if they were not judged.
     period: StablePeriod | None = None
-    awaits_highstate: bool = False  #: the time does not count yet, because no highstate has seen the repair
+    #: whether the waiting time has not begun, because with ``failback: auto`` no highstate has seen the
+    #: repair.
+    awaits_highstate: bool = False
 
     def describe(self) -> str:
         """Return the sentences that say when highstate fails back."""
@@ -147,9 +149,10 @@ def _find_period(
     kept = max([start, *notes], key=lambda note: (note["since"], note["marks"] is not None))
     uptimes = [seconds for seconds in list_uptimes(view, networks) if seconds is not None]
     has_beacon = uptimes and all(view.linked.get(name) for name in pin.list_left(config.networks))
-    # The beacons' uptimes date the repair in two cases. Without ``failback: auto``, no highstate stores a
-    # period. Without ``failback_after``, the first highstate after the repair may already fail back, although
-    # no stable period is stored yet (``marks`` is None).
+    # Take the time of the repair from the links' uptimes, which the beacons report, in two cases. The first
+    # is a pillar without ``failback: auto``, where no highstate stores a stable period. The second is a
+    # pillar without ``failback_after`` while no stable period is stored (``marks`` is None), so that the
+    # first highstate after the repair may already fail back.
     are_uptimes_enough = has_beacon and not config.failback_after and kept["marks"] is None
     if config.failback != "auto" or are_uptimes_enough:
         up_since = [now - seconds for seconds in uptimes]

@@ -31,7 +31,7 @@ from pve_corosync.tools import datacenter
 
 
 def choose_failover(diagnosis: Diagnosis, first: str, force: Iterable[str] = ()) -> Failover:
-    """Return the failover that connects the nodes again.
+    """Return the failover that connects the nodes again, or else the obstacles that prevent it.
 
     :param first: The name of the layout that wins a tie.
     :param force: The error codes to override.
@@ -131,8 +131,9 @@ class _Choice:
         self.usage = self.networks.usage
         self.down = {*down, *self.networks.down}
         self.base = diagnosis.layouts.base
-        # The base may have a network that the pillar lacks. The diagnosis names such a network by its subnet,
-        # so find the base's name for it by address.
+        # The layout from which others are derived (``base``) may have a network that the pillar lacks. The
+        # diagnosis names such a network by its subnet. If it is down, find its name in ``base`` by address,
+        # and mark that name as down too.
         lost: set[str] = set()
         for name in self.down & self.usage.keys():
             lost.update(self.usage[name].addresses.values())
@@ -213,7 +214,10 @@ class _Choice:
         yield {name: layout for name, layout in defined.items() if name not in fitting}
 
     def is_suitable(self, layout: Layout) -> bool:
-        """Return whether a layout avoids the failed networks, moves nothing else, and has no side effect."""
+        """Return whether a layout avoids the failed networks, moves nothing else, and has no side effect.
+
+        The layout must also have a usable link between any two nodes; see :meth:`has_sound_link`.
+        """
         if not self.is_sufficient(layout) or not self.has_sound_link(layout):
             return False
         return not self._is_excessive(layout) and not self.has_side_effects(layout)
@@ -271,7 +275,9 @@ class _Choice:
     def is_sufficient(self, layout: Layout) -> bool:
         """Return whether a layout keeps names, migration and replication off all networks that are down."""
         if layout.name == self.diagnosis.wanted and self.down.intersection(self.networks.left):
-            return False  # a failback would return to a network that is still down
+            # Reject the pillar's layout while a network that the failover has left is still down, because the
+            # failback would return to that network.
+            return False
         if self._list_restored(layout):
             return False
         return layout.primary not in self.suspect and all(_is_abandoned(layout, row) for row in self.pinned)
@@ -358,7 +364,9 @@ class _Choice:
         avoided = self.down & (used | left)
         avoided |= {usage.network for usage in self.pinned}
         avoided |= self._list_restored(base)
-        if not avoided and self.diagnosis.layouts.is_edited:  # only the spare network has failed
+        # No network of the normal layout has failed, but a failback would apply a pending pillar edit. So
+        # derive layouts that avoid the active failover's spare network, if that is down.
+        if not avoided and self.diagnosis.layouts.is_edited:
             avoided = self.down & {self.diagnosis.layout.via}
         if not avoided & base.networks.keys():
             return []
@@ -423,7 +431,10 @@ class _Choice:
         )
 
     def _is_begun(self, usage: Usage) -> bool:
-        """Return whether a failover, perhaps on another console, has put a link on a network already."""
+        """Return whether a network has a link while all link networks of the pillar's layout are down.
+
+        A failover, perhaps on another console, has then put that link there.
+        """
         linked = {link.network for link in self.diagnosis.layouts.home.links.values()}
         return bool(usage.links) and linked <= self.down
 

@@ -21,7 +21,11 @@ def find_failback_wait(diagnosis: Diagnosis) -> FailbackWait | None:
 
 
 def describe_failover(diagnosis: Diagnosis) -> list[str]:
-    """Return the notes on when highstate will fail back, and on a pillar edit that is not applied yet."""
+    """Return the notes on when highstate will fail back, and on a pillar edit that is not applied yet.
+
+    The notes on the failback appear only with ``failback: auto``. Without an active failover, the list is
+    empty.
+    """
     config, observed = diagnosis.config, diagnosis.observed
     if not config or not (wait := find_failback_wait(diagnosis)):
         return []

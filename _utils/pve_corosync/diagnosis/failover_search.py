@@ -6,7 +6,8 @@ the plan works, or too few votes remain. The failover that skips the fewest node
 is preferred to a restart.
 
 No node is skipped if that could cause a split brain: neither a node that has quorum now, nor any member of a
-cluster in which a minority of the votes can have quorum.
+cluster in which a minority of the votes can have quorum. In such a cluster, only a freshly installed node may
+be skipped.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ CLUSTER_WIDE_ERRORS = (
 ).split()
 #: switches of votequorum with which a minority can have quorum (votequorum(5)).
 MINORITY_QUORUM_SWITCHES = {"two_node", "last_man_standing", "allow_downscale"}
-# Codes of the reasons that have no finding.
+# The following codes are reasons that the search gives itself, without a finding from the planner.
 ACTIVE = "layout-active"  #: the layout is active already
 TOO_FEW = "votes-too-few"  #: the layout connects too few votes for quorum
 CUT_OFF = "cut-off"  #: a node is skipped because no layout connects it to the others
@@ -180,8 +181,9 @@ def _plan_with_fewest_skips(
 def _list_nodes_to_skip(reason: Reason) -> list[str]:
     """Return the nodes to skip to resolve an error.
 
-    Depending on the error: the node it names, the nodes with a given file, all groups but the largest, the
-    node common to most pairs, or the nodes that a skipped node separates from the others.
+    The error's data decides. If it lists groups of nodes, all groups but the largest are skipped. If it lists
+    pairs, the node in the most pairs is skipped. Otherwise the nodes that it names are skipped, such as those
+    with a faulty corosync.conf. The list is empty for the codes of :data:`CLUSTER_WIDE_ERRORS`.
     """
     data = reason.data
     if reason.code in CLUSTER_WIDE_ERRORS:
@@ -201,9 +203,13 @@ def _list_nodes_to_skip(reason: Reason) -> list[str]:
 
 
 def _check_restores_quorum(view: Topology, inquorate: set[str]) -> Reason | None:
-    """Return why an error-free plan restores quorum on no node; None if it does restore it."""
+    """Return why an error-free plan restores quorum on no node; None if it does restore it.
+
+    If no node lacks quorum now, it is enough that some group of nodes has quorum afterwards.
+    """
     quorate = {name for name, node in view.members.items() if node.quorate}
-    # a node must reach all quorate nodes to join their membership
+    # Collect the nodes that will lack a working link to some quorate node. They cannot join the quorate
+    # nodes' membership.
     disconnected = set[str]().union(*(pair for pair in view.apart(view.goal) if quorate.intersection(pair)))
     groups = view.quorate_groups(view.goal)
     if any(not inquorate or (inquorate - disconnected) & {*group} for group in groups):

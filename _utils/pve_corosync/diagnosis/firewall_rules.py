@@ -32,6 +32,8 @@ def diagnose_dropped_members(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose members whose Corosync or SSH packets are dropped by pve-corosync's firewall rules.
 
     Return None if a failed network also separates nodes, so that the verdict reports that network first.
+
+    Dropped SSH packets are reported only if the cluster has quorum and no link is down.
     """
     nodes = diagnosis.nodes
     links = [drop for node in nodes.values() for drop in _list_dropped_links(node)]
@@ -82,7 +84,8 @@ def _list_dropped_ssh(node: Node, nodes: dict[str, Node]) -> Iterator[Drop]:
 def _conclude(diagnosis: Diagnosis, kind: str, key: str, drops: list[Drop]) -> Conclusion:
     nodes = sorted({drop.node for drop in drops})
     members = sorted({f"{drop.member} ({drop.address})" for drop in drops})
-    if diagnosis.on_node:  # the state's files are on the master
+    # Without a master, suggest a function instead of the firewall state, whose files are on the master.
+    if diagnosis.on_node:
         command = diagnosis.node_command(nodes, "pve_firewall.admit_members")
     else:
         command = diagnosis.node_command(nodes, APPLY_RULES)

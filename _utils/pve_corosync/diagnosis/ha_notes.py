@@ -23,8 +23,8 @@ def describe_reset(nodes: Mapping[str, Node], now: float) -> list[str]:
     ages = []
     for node in to_be_reset.values():
         if node.time and node.ha.get("written"):
-            # The facts have aged while the master waited for an offline node. A value outside the bounds
-            # below only means that the clocks differ.
+            # Add the age of the node's facts, which grew while the master waited for an offline node. Ignore
+            # an age that is negative or above FENCE_AFTER: it only means that the clocks differ.
             waited = now - node.time
             ages.append(node.time - node.ha["written"] + (waited if 0 < waited < FENCE_AFTER else 0))
     if ages and 0 <= max(ages) < FENCE_AFTER:
@@ -42,6 +42,8 @@ def describe_maintenance(diagnosis: Diagnosis) -> list[str]:
     """Return notes on the nodes in HA's maintenance mode, each with the command that ends the mode.
 
     A node that a run is rebooting gets no command, because that run ends the maintenance mode itself.
+
+    The list is empty if no node has quorum.
     """
     quorate = [name for name, node in diagnosis.nodes.items() if node.quorate]
     if not quorate:

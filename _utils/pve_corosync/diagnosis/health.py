@@ -1,7 +1,7 @@
 """The conditions that must all be observed before the verdict calls a cluster healthy. Pure.
 
 Each condition is a function that yields *objections*, as ``(text, is_fault)``. ``is_fault`` is False if the
-condition could merely not be verified.
+condition could merely not be verified, or if an inactive storage holds no guest disks.
 """
 
 from __future__ import annotations
@@ -44,7 +44,9 @@ def _check_layout(diagnosis: Diagnosis) -> Objections:
 def _check_networks(diagnosis: Diagnosis) -> Objections:
     """Yield an objection for each network in use that was not seen to be up between all nodes.
 
-    A network is in use if it has a required link, the node names, migration, replication or Ceph.
+    A network is in use if it has a required link, the node names, migration or replication. Ceph's network
+    counts too, unless an active Ceph storage shows that it works. An unstable network gets an objection only
+    if some service suffers from it.
     """
     view = diagnosis.networks
     linked = {link.network for link in diagnosis.layout.links.values() if not link.optional}
@@ -56,7 +58,8 @@ def _check_networks(diagnosis: Diagnosis) -> Objections:
         needs_test = usage.ceph and not usage.ceph_storages & diagnosis.topology.cluster.active_storages
         is_needed = (usage.links and name in linked) or usage.has_movable_users or needs_test
         if name not in view.harmful:
-            states.discard(NetworkState.UNSTABLE)  # harmless instability is only a warning
+            # Do not object to an unstable network from which no service suffers: that is only a warning.
+            states.discard(NetworkState.UNSTABLE)
         if name in view.disturbing:
             yield describe_instability(view, name), True
         elif states and is_needed:

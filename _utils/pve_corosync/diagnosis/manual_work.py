@@ -23,8 +23,9 @@ from pve_corosync.tools import pve
 def find_manual_work(cluster: Cluster, node: Node, start_command: str) -> Finding | None:
     """Return a finding if an operator's intervention forbids changing a node automatically, or else None.
 
-    A peer's ``pvecm expected`` counts too. A node that joins raises the expected votes to those of its
-    nodelist, which would undo that command (corosync, exec/votequorum.c).
+    The interventions are ``pmxcfs -l`` and, if the node's Corosync is stopped, a stopped pmxcfs or a peer's
+    ``pvecm expected``. A node that joins raises the expected votes to those of its nodelist, which would undo
+    that command (corosync, exec/votequorum.c).
 
     :param start_command: The command with which the operator can start the node's Corosync anyway.
     """
@@ -71,7 +72,8 @@ def diagnose_local_mode(diagnosis: Diagnosis) -> Conclusion | None:
     advice = advise_failover(diagnosis)
     if advice.need == "quorum" and set(local) <= set(advice.failover.skip):
         return None
-    # Starting pve-cluster would also start a stopped Corosync, even with an outdated corosync.conf.
+    # Advise starting pve-cluster only if Corosync runs on all nodes in local mode. That start would also
+    # start a stopped Corosync, even with an outdated corosync.conf.
     runs = all(diagnosis.nodes[name].runs for name in local)
     remedy = format_message("local-mode/end" if runs else "local-mode/end-stopped", nodes=local)
     notes = [format_message("local-mode/one-side", nodes=local), remedy, *diagnosis.list_side_notes()]
@@ -147,7 +149,11 @@ def diagnose_split_risk(diagnosis: Diagnosis) -> Conclusion | None:
 
 
 def list_side_notes(diagnosis: Diagnosis, conclusion: Conclusion) -> list[str]:
-    """Return the notes on an operator's interventions that the conclusion does not mention already."""
+    """Return the notes on an operator's interventions that the conclusion does not mention already.
+
+    The notes cover forced quorum, pmxcfs in local mode, and a down link that is kept for skipped nodes on a
+    network which the layout lacks.
+    """
     notes = []
     forced = find_forced_quorum(diagnosis.topology.cluster)
     if forced and conclusion.kind not in ("wrong", "fresh", "halves", "busy"):

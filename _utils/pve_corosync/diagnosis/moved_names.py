@@ -19,7 +19,7 @@ def diagnose_rewritten_hosts(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose nodes on which another program has pointed the names away from the failover's network."""
     record = diagnosis.position.record
     if not record or (record.layout == diagnosis.wanted and record.layout != commands.FAILOVER):
-        return None  # the last run was no failover
+        return None  # the nodes' layout record shows no failover
     if record.layout not in diagnosis.active_layouts or diagnosis.unreachable:
         return None
     layout = diagnosis.layouts[record.layout]

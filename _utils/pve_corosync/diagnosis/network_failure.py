@@ -69,7 +69,9 @@ def diagnose_absent_member(diagnosis: Diagnosis) -> Conclusion | None:
     absent = absent_members.list_members(diagnosis.networks, faults)
     is_stranded = failover_choice.has_traffic_on(diagnosis, diagnosis.networks.failed)
     if is_stranded and not absent and diagnosis.unanswered and not advise_failover(diagnosis).failover.layout:
-        absent = diagnosis.topology.unseen_members  # the answering nodes alone may have too few votes
+        # The master finds no failover, perhaps because the answering nodes alone have too few votes. So
+        # consider a failover from the console of a Corosync member that does not answer.
+        absent = diagnosis.topology.unseen_members
     silent = [node for node in diagnosis.unanswered if node in absent]
     if not silent or not failover_choice.has_traffic_on(diagnosis, down):
         return _advise_repair(diagnosis, down) if faults and not is_stranded else None
@@ -120,7 +122,8 @@ def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:
             "dead-link/until-then", sentence=_describe_repair(diagnosis, diagnosis.failed_networks)
         )
     if failover.layout in diagnosis.active_layouts:
-        # Only the links have moved. A firewall that passes them may drop SSH, which status does not test.
+        # The links are on the failover's layout already, but names, migration or replication are not. Note
+        # that these need SSH: a firewall that passes the links may drop SSH, which status does not test.
         primary = diagnosis.layouts[failover.layout].primary
         notes.append(format_message("dead-link/needs-ssh", network=primary, down=busy))
     return Conclusion(KIND, text, diagnosis.layout_command(failover.layout, skip=failover.skip), notes)
@@ -132,8 +135,8 @@ def find_faulty_networks(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
     A fault is included even if the verdict shows a worse problem instead.
     """
     view = diagnosis.networks
-    # List no pairs for these unstable networks. The view has no pairs with a skipped or unreachable member,
-    # so they would be described as down, and not as unstable.
+    # Give an empty list of pairs for a network that is unstable toward a skipped or unreachable member.
+    # ``view.unstable`` lacks the pairs with such a member, so those pairs would be described as down.
     stalling: dict[str, list[Pair]] = {name: [] for name in absent_members.find_stalling(view)}
     toward_absent = stalling | absent_members.find_faults(view)
     full = {name: view.unstable[name] for name in load.list_full(view)}
@@ -141,13 +144,17 @@ def find_faulty_networks(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
 
 
 def _find_awaited(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
-    """Return the faulty networks that the failback needs."""
+    """Return ``{network: pairs}`` of the networks that a failover has left, and that are down or slow."""
     view = diagnosis.networks
     return {name: pairs for name, pairs in (view.slow | view.down).items() if name in view.left}
 
 
 def _find_missed(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
-    """Return ``{network: pairs}`` of the used networks that are down or unstable, except through load."""
+    """Return ``{network: pairs}`` of the networks that are in use now, and are down or unstable.
+
+    A network is omitted if heavy traffic can explain its packet loss, because :func:`diagnose_full_network`
+    reports that.
+    """
     view = diagnosis.networks
     # Include the unstable networks that no failover leaves. Storages cannot move, and names, migration and
     # replication stay if no other network is better.
@@ -159,14 +166,19 @@ def _find_missed(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
 
 
 def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose a failed network that is in use or that the failback needs, and advise its repair."""
+    """Diagnose a failed network that is in use or that the failback needs, and advise its repair.
+
+    Return None if only the failback needs the network, and another error blocks the failback too.
+    """
     missed = _find_missed(diagnosis)
     down = _find_awaited(diagnosis) | missed
     if not down or (not missed and _has_other_obstacle(diagnosis)):
         return None
     repair = _advise_repair(diagnosis, down)
     if repair.after_repair and diagnosis.offline and not failover_choice.has_traffic_on(diagnosis, down):
-        return None  # report the offline node first, because the failback would be refused without that node
+        # Let another rule report the offline node first, because the failback would be refused without that
+        # node.
+        return None
     return repair
 
 

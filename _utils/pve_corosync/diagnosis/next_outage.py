@@ -39,7 +39,11 @@ class NextOutage:
 
     @property
     def ok(self) -> bool | None:
-        """Whether all nodes survive the outage; None if there is no layout to fail over to."""
+        """Whether the cluster would cope with the outage, by itself or through a failover.
+
+        False if an error would block the failover or make it skip nodes, or if the failover's last test has
+        failed. Otherwise None if a failover is needed, but no layout helps.
+        """
         if self.obstacles or (self.test and not self.test["ok"]):
             return False
         if self.failover and not self.failover.layout:
@@ -47,11 +51,16 @@ class NextOutage:
         return True
 
 
-@functools.lru_cache(maxsize=1)  # the verdict's rules and its report all need the same prediction
+# The result is cached, because several rules of the verdict and its report need the same prediction.
+@functools.lru_cache(maxsize=1)
 def predict_outage(diagnosis: Diagnosis) -> NextOutage | None:
-    """Return the worst outage that one network could cause now; None if no network is in use."""
+    """Return the worst outage that the failure of one network with a connected link could cause now.
+
+    Return None if no link is connected.
+    """
     outages = [_simulate_failure(diagnosis, network) for network in diagnosis.topology.alive()]
-    # worst first: the failover would fail, no layout exists for it, a failover is needed
+    # The worst outage is one whose failover would fail. Next is one for which no layout helps, and then one
+    # that needs a failover at all.
     return min(outages, key=lambda row: (row.ok is not False, row.ok is True, not row.failover), default=None)
 
 
@@ -114,7 +123,9 @@ def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextO
     up = set(diagnosis.list_networks(failover.layout)) <= set(diagnosis.list_up_networks())
     test = find_last_test(diagnosis.past_runs, diagnosis.layouts[failover.layout])
     if up and test and "port-filtered" in test["codes"]:
-        test = None  # the port is open now
+        # Ignore a test that found Corosync's port filtered, because links on the failover's networks are up
+        # now.
+        test = None
     return NextOutage(network, tuple(lost), failover, tuple(blockers), test, up)
 
 
@@ -171,7 +182,9 @@ def _fail_networks(failed: list[str], view: Topology) -> Cluster:
     nodes = []
     for group in sorted(votes, key=lambda group: -votes[group]):
         total = votes[group] + device
-        device = 0  # the quorum device votes for one side only
+        # The quorum device votes for one side only. Give its votes to the first group, which has the most
+        # votes.
+        device = 0
         ids = [view.layout.nodes[name].nodeid for name in group]
         for name in group:
             if name in view.members:
@@ -208,7 +221,9 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
         return format_message("network-fails/unstable", network=network, networks=networks, fault=fault)
     if outage.up and outage.ok:
         return format_message("network-fails/up", network=network, networks=networks)
-    if not test:  # without the past runs, as at the end of a run, do not claim that the failover is untested
+    # No test of the failover is known. Call it untested only if the diagnosis has the past runs, which it
+    # lacks at the end of a run.
+    if not test:
         key = "network-fails/untested" if diagnosis.past_runs else "network-fails"
         return format_message(key, network=network, networks=networks)
     fields = {"networks": networks, "ago": lasting(diagnosis.now - test["at"]), "why": test["summary"]}

@@ -93,7 +93,8 @@ def diagnose_pauses(diagnosis: Diagnosis) -> Conclusion | None:
     if not fault:
         return None
     if diagnosis.is_split() or failover_choice.has_traffic_on(diagnosis, diagnosis.failed_networks):
-        return None  # a later rule advises the failover
+        # Quorum, names, migration or replication need a failover, so let a later rule advise it.
+        return None
     command = diagnosis.node_command(fault.nodes, fault.call)
     kind = "paused" if diagnosis.quorate else "no-quorum"
     return diagnosis.conclude(kind, "paused", command, diagnosis.list_side_notes(), fault=fault.text)

@@ -131,12 +131,15 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
         skipped = [node for node in failover.skip_reasons if node in diagnosis.nodes]
         if broken := [node for node in skipped if not diagnosis.nodes[node].fresh]:
             notes.append(format_message("failover/price", nodes=broken))
-    elif not is_live and not _can_start_stopped(diagnosis):  # the nodes would refuse a masterless failover
+    elif not is_live and not _can_start_stopped(diagnosis):
+        # The stopped daemons cannot start safely, so the nodes would refuse a masterless failover. Send the
+        # operator to the master.
         text = format_message("failover/on-master", way=text)
     else:
         text = format_message("failover/every", way=text)
         command = diagnosis.masterless_command(failover.layout, failover.skip)
-        if not diagnosis.on_node.over_ssh:  # a salt-ssh user has no minions to orchestrate
+        # Also offer the master's command, except to a user of salt-ssh, who has no minions that could run it.
+        if not diagnosis.on_node.over_ssh:
             on_master = commands.to_layout(failover.layout, diagnosis.wanted, not is_live, skip=failover.skip)
             notes += Command(on_master).format_note("failover/master")
     return f"{text}:", replace(command, notes=notes)
@@ -162,6 +165,8 @@ def _offer_stop(diagnosis: Diagnosis) -> list[str]:
 
     This is only a note and not the verdict's command, because the stopped nodes lose quorum, and HA may reset
     them.
+
+    The list is empty if the other nodes can write already, or would not keep quorum over stable paths.
     """
     nodes = find_stalling_minority(diagnosis)
     others = [name for name in diagnosis.with_quorum if name not in nodes]
@@ -211,7 +216,9 @@ def _advise_start(diagnosis: Diagnosis) -> tuple[str, Command]:
 
 def _can_start_stopped(diagnosis: Diagnosis) -> bool:
     """Return whether all stopped daemons can safely start without a change on the other nodes."""
-    if diagnosis.quorate:  # a node that cannot reach all quorate nodes would displace one of them
+    # While some nodes have quorum, each stopped node must be able to rejoin them. A node that cannot reach
+    # all quorate nodes would displace one of them.
+    if diagnosis.quorate:
         return bool(diagnosis.stopped_on) and {*diagnosis.stopped_on} <= {*diagnosis.rejoining}
     if _is_stopped_node_apart(diagnosis):
         return False
@@ -375,7 +382,10 @@ def _advise_run_on_quorate(diagnosis: Diagnosis, text: str) -> tuple[str, Comman
 
 
 def list_obstacles(diagnosis: Diagnosis, failover: Failover) -> list[Finding]:
-    """Return the errors that block a failover and can be fixed on a reachable node or in the pillar."""
+    """Return the errors that block a failover and can be fixed on a reachable node or in the pillar.
+
+    Only the errors of the first layout in :func:`group_obstacles` are returned.
+    """
     return next(iter(group_obstacles(diagnosis, failover).values()), [])
 
 
@@ -415,7 +425,7 @@ def _describe_cause(diagnosis: Diagnosis) -> str:
     }
     causes = [format_message(key, nodes=nodes) for key, nodes in known.items() if nodes]
     causes += diagnosis.describe_down_networks()
-    # nodes without quorum that run another configuration than the others
+    # Add a cause for the nodes without quorum that run another ``config_version`` than the quorate nodes.
     versions = {node: diagnosis.topology.members[node].version for node in diagnosis.topology.running}
     quorate_version = max([versions[node] for node in versions if diagnosis.nodes[node].quorate], default=0)
     inquorate_versions = {versions[node] for node in versions if not diagnosis.nodes[node].quorate}

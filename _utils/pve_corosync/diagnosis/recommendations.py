@@ -29,7 +29,7 @@ REHEARSED_S = 31 * 86400
 #: corosync package for that release.
 FAULTS = {
     "trixie": (OLD_FILE_FIX, "a node that starts with an old corosync.conf can hang /etc/pve on all nodes"),
-    # corosync-pve, branch stable-8, debian/changelog of 3.1.10-pve2
+    # Source for bookworm: corosync-pve, branch stable-8, debian/changelog of 3.1.10-pve2.
     "bookworm": ("3.1.10-pve2~bpo12+1", "a forged packet can end corosync (CVE-2026-35091, CVE-2026-35092)"),
 }
 
@@ -68,7 +68,8 @@ def _check_arbiter(cluster: Cluster) -> Iterator[Finding]:
     """Recommend a QDevice if the cluster has two nodes, and neither would keep quorum without the other."""
     view = cluster.view
     votes = list(cluster.votes().values())
-    chosen = cluster.layout.device is not None  # the pillar asks for a QDevice already, or declines one
+    # Recommend nothing if the pillar already asks for a QDevice, or declines one.
+    chosen = cluster.layout.device is not None
     if chosen or not view or view.qdevice or TIE_BREAKERS & list_enabled_options(view.quorum):
         return
     if len(votes) == 2 and votes[0] == votes[1]:

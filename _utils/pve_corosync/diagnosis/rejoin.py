@@ -143,7 +143,8 @@ def _list_cut_members(cluster: Cluster, name: str, quorate: Iterable[Node]) -> l
             links = [{end: link.get(end, "") for end in (name, member)} for link in peer.running.values()]
             is_cut[member] = all(paths.check_path(cluster, ends) is False for ends in links)
     if all(is_cut.values()):
-        return []  # a node that reaches no member disturbs no member
+        # A node that reaches no member at all cannot disturb the membership, so its start is harmless.
+        return []
     return sorted(member for member in is_cut if is_cut[member])
 
 

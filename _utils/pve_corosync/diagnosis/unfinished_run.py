@@ -75,6 +75,8 @@ def diagnose_rollback(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose nodes that are rolling a change back by themselves, or are about to.
 
     Before the rollback starts, the write guards block the failed network, so that writes keep working.
+
+    Return None if no node has quorum, or if a test write hangs.
     """
     nodes = diagnosis.nodes
     if not diagnosis.quorate or any(node.write_hangs for node in nodes.values()):
@@ -170,16 +172,20 @@ def _is_superseded(diagnosis: Diagnosis, run: PastRun) -> bool:
 
 def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> Command | None:
     """Return the command that resumes a run; None if the run would be refused, do harm or come too late."""
-    typed = run.get("command") or ""  # journals of early releases lack the command
+    # The command line that the operator typed is "" in the journals of early releases.
+    typed = run.get("command") or ""
     if not _is_to_layout(run):
         if run["does"] == "reboot" and (diagnosis.unreachable or diagnosis.down_networks):
             return None
         if run["does"] in ("reboot", "rebuild") and not diagnosis.active_layouts:
-            return None  # these runs end with the checklist of the active layout, so they need one
+            # A reboot or rebuild ends with the checklist of the active layout, so it cannot be resumed while
+            # no layout is active.
+            return None
         subject = {"restart": run["layout"], "device": ""}.get(run["does"], run.get("node") or "")
         return Command(typed or commands.command(run["does"], subject))
     if (until := run.get("until")) and until <= diagnosis.now:
-        return None  # the planned failover would be over by now
+        # The run was a planned failover whose end time has passed, so do not resume it.
+        return None
     failover = failover_choice.try_layout(diagnosis, run["layout"], _read_option(typed, "force"))
     if not failover.layout:
         return None
