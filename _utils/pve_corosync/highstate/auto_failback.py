@@ -51,7 +51,8 @@ def decide_failback(
     try:
         host = minion.functions["corosync.node_name"]()
         request = minion.build_request(minion.load_pillar()[0], host, skip=skip)
-    except (RunError, reader.LayoutError):  # ``corosync.apply`` reports the error
+    except (RunError, reader.LayoutError):
+        # Without a valid request, do not fail back. The state's later ``corosync.apply`` reports the error.
         return NO_FAILBACK
     if request.config.failback != "auto":
         return NO_FAILBACK
@@ -75,7 +76,8 @@ def decide_failback(
     if wait.period and keeps_note:
         try:
             files.write_json(files.path(runs.STABLE), wait.period)
-        except OSError as exc:  # not fatal: the other nodes store the stable period too
+        except OSError as exc:
+            # Only log a failure to store the stable period, because the other nodes store it too.
             log.warning("%s", files.why(exc))
     if not wait.reason and (work := find_work(request, backend, observed)):
         text = format_message("auto-failback/tasks", what=describe_tasks(work))

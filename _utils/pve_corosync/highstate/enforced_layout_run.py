@@ -44,13 +44,14 @@ class HighstateRun(NodeRun):
         return super().make_plan([*findings, *check_record(self.request, self.observed, self.home)])
 
     def select_layout(self) -> None:
-        """Select the enforced layout from the latest facts, until the run has changed something."""
+        """Select the enforced layout from the latest facts; do nothing once the run has changed something."""
         if not self.touched:
             if self.home and self.request.config.failback == "auto":
                 self.pin = find_pin(self.request.config, self.observed)
                 self.first_version = self.first_version or self.local_node.version
                 if self.pin and self.local_node.version != self.first_version:
-                    # another node has tried the failback meanwhile, and rolled it back
+                    # The ``config_version`` has changed since the first check, but the failover is still
+                    # active: another node has tried the failback and rolled it back. Do not try it again.
                     self.home, self.pin = False, None
             self.request, away = select_enforced_layout(
                 self.request, self.observed, self.home, takes_edits=not self.degraded
@@ -70,7 +71,9 @@ class HighstateRun(NodeRun):
             attempted = self.pin.to_dict() | {"relapses": (self.pin.relapses or 0) + 1}
             self.give_back([self.node_name], reached=attempted)
         failed = super().stage_plan(plan, nodes, rollback)
-        if self.pin and failed:  # staging failed, so the network was not tried: restore the count
+        # If staging failed, the failback has not tried the repaired network, so restore the count
+        # ``relapses``.
+        if self.pin and failed:
             self.give_back([self.node_name], reached=self.pin.to_dict())
         return failed
 
@@ -95,6 +98,8 @@ class HighstateRun(NodeRun):
         """Return the report. If a change failed midway and status finds a fault, add status's verdict.
 
         The verdict's command is for the master, because the operator reads the state's result there.
+
+        No verdict is added with ``degraded`` or over salt-ssh.
         """
         self._report_missing_members()
         if self.result == "reached" and not self.joined:

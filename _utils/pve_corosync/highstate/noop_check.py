@@ -60,5 +60,6 @@ def save_note(note: dict) -> None:
     """Store this node's state after a check of all nodes found nothing to do, for :func:`check_noop`."""
     try:
         files.write_json(files.path(NOTE_FILE), note)
-    except OSError as exc:  # harmless: the next highstate checks all nodes again
+    except OSError as exc:
+        # Only log the failure: without the new note, the next highstate checks all nodes again.
         log.warning("%s: %s", NOTE_FILE, exc)

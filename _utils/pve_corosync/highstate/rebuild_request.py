@@ -54,7 +54,9 @@ def request_rebuild(
         return RebuildOutcome(wrap_comment(text), changes)
     sent_at = time.time()
     earlier = functions["corosync.rebuild_heard"](max(0.0, sent_at - timeout))
-    if earlier and earlier["result"] == "begun":  # an interrupted highstate has already started the rebuild
+    # If the master has begun a rebuild for an earlier, interrupted highstate, count the responses from then
+    # on.
+    if earlier and earlier["result"] == "begun":
         sent_at = earlier["time"]
 
     def send_request() -> bool:
@@ -93,6 +95,9 @@ def _wait_for_master(
     """Wait until the master has finished; return whether this node is a member, and the last response.
 
     Quorum alone is not enough: the node first has it while ``pvecm add`` is still working on its keys.
+
+    The wait also ends after ``timeout`` seconds. While the master has not responded at all, it ends after
+    :data:`RESPONSE_TIMEOUT_S`, or as soon as the node has quorum and can write.
 
     :param resend: repeats the request while there is no response, because a flood of events can drop one.
     """

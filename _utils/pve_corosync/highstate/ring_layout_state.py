@@ -54,7 +54,8 @@ def enforce_layout(
         if failback:
             result = _build_result(failback, test)
             return result | {"comment": _join(waiting, result["comment"])}
-        # another node may have begun the failback since the layout was proved to be active
+        # Discard the proof that the layout is active if a run is in progress: another node may have begun the
+        # failback since the proof.
         is_proved = is_proved and decision["waits_for"] != "run"
     if proof and is_proved:
         text = f"already active (config_version {proof['version']})"
@@ -139,7 +140,10 @@ def _has_later_work(functions: Mapping[str, Callable], layout: str | None, repor
 def _try_failback(
     functions: Mapping[str, Callable], options: dict[str, Any], test: bool
 ) -> tuple[Report | None, str]:
-    """Try the failback; return its report (None if it was refused) and a sentence for the state's comment."""
+    """Try the failback; return its report (None if it was refused) and a sentence for the state's comment.
+
+    The sentence is "" if the run was not refused, but has kept the failover's layout.
+    """
     report: Report = functions["corosync.apply"](None, test=test, **options | {"home": True})
     if report["result"] != "refused":
         key = {"reached": "done", "already": "done", "test": "test"}.get(report["result"], "failed")
