@@ -115,6 +115,8 @@ def find_unfinished_run(past: Iterable[PastRun], now: float) -> PastRun | None:
     can be a recent earlier run that had to give up the cluster's lock, such as a reboot that a failover
     displaced.
 
+    An unfinished reboot is ignored once it is older than :data:`RESUME_WINDOW_S`.
+
     :param past: The runs as :func:`summarize_run` returns them, the newest first.
     :param now: The current time in seconds since the epoch.
     """
@@ -122,9 +124,11 @@ def find_unfinished_run(past: Iterable[PastRun], now: float) -> PastRun | None:
     for run in past:
         phases_of_run = {row["phase"] for row in run.get("phases") or ()}
         if run["result"] == "refused" or is_preview(run) or phases_of_run in ({"probe"}, {LAST_PHASE}):
-            continue  # this run changed nothing
+            continue  # a refused run, a preview, a rehearsal or a mere checklist changes nothing
         if phases_of_run in ({TIMERS_PHASE}, {REJOIN_PHASE}):
-            continue  # such a run of the watch finishes no earlier run, and the watch retries it itself
+            # Ignore a run in which the watch only changed ping settings or rejoined a node. It finishes no
+            # earlier run, and the watch itself retries it if it fails.
+            continue
         is_open = results.is_unfinished(run["result"])
         is_old = now - run["begun_at"] > RESUME_WINDOW_S
         if is_open and is_last:
@@ -164,6 +168,9 @@ def is_continuation(lines: list[dict], previous: list[dict]) -> bool:
 
     That happens when a failover that stopped is retried. Also, the watch of earlier releases moved the links
     in one run, and did the rest in another.
+
+    Both runs must begin with the links of the same layout, and be less than :data:`MAX_RETRY_GAP_S` apart.
+    The previous run must have failed, or stopped before its last phase.
     """
     first = lines[0]
     last = previous[-1]
@@ -175,7 +182,7 @@ def is_continuation(lines: list[dict], previous: list[dict]) -> bool:
 
 
 def _find_operation(first: dict) -> tuple[str, str | None]:
-    """Return a run's operation and its target node, from the first line of its journal."""
+    """Return a run's operation and its target (node names, a VMID or None), from its journal's first line."""
     for operation in MEMBER_OPERATIONS:
         if operation in first:
             return operation, first[operation]
