@@ -130,23 +130,30 @@ def _ends_change(run: NodeRun, result: Result) -> bool:
     """
     if run.follows_peer or run.joined or run.test:
         return False
-    # not in a highstate, which may run between two phases of a run that still needs the guards
+    # A typed command that finds nothing to change releases any remaining write guards. A highstate does not,
+    # because it may run between two phases of a run that still needs the guards.
     if result == "already" and run.by != HIGHSTATE:
         return bool(find_guard(run.request, run.observed))
     return result == "reached"
 
 
 def _finish(run: NodeRun, result: Result) -> Result:
-    """Record the layout and, if requested, move the node names to it; return the run's result."""
+    """Record the layout and, if requested, move the node names to it; return the run's result.
+
+    After a successful move, the backup link is removed too, unless this run only follows a peer's. A preview
+    changes nothing.
+    """
     if run.test:
         return result if run.names is NameScope.NONE else node_names.preview_names(run, result)
     run.save_layout_record()
     if run.names is NameScope.NONE:
         return result
-    # If this node only did its local step, the node that finished the links asks the peers to move names.
+    # If this node only changed its local corosync.conf, another node has finished the link change. That node
+    # then asks the peers to move their names, so this node does not ask them.
     is_finished_elsewhere = bool(run.acts) and not (run.last_plan and run.last_plan.steps)
     result = node_names.move_names(run, result, run.names is NameScope.ALL and not is_finished_elsewhere)
-    # An automatic failback waits until the layout record says that the failover has finished.
+    # With ``failback: auto``, record that the move of the names is over, because an automatic failback waits
+    # until the layout record says that the failover has finished.
     if run.request.config.failback == "auto":
         run.save_layout_record(has_moved_names=True)
         if is_success(result) and not run.follows_peer:

@@ -63,12 +63,15 @@ def is_return(request: NodeRequest, observed: Cluster) -> bool:
     records = newest, *(observed.answered[name].reached for name in nodes)
     target = request.layout.name
     failovers = {record.layout for record in records if record and _has_moved_names(record)} - {target}
-    # the pillar's ``layout`` must be either the target, or the failover's layout
+    # The request is a failback only if the pillar's key ``layout`` names either the request's layout or the
+    # failover's layout.
     return bool(failovers) and request.config.default_layout in {target, *failovers}
 
 
 def _has_moved_names(record: LayoutRecord) -> bool:
-    if record.console is None and record.derived is not None:  # a record that release 0.5.0 wrote
+    # Release 0.5.0 wrote no ``console`` key. Its records count if they show a failover that was run on a
+    # node.
+    if record.console is None and record.derived is not None:
         return record.layout != record.wanted and compat.is_signed_on_node(record.by)
     return bool(record.console)
 
