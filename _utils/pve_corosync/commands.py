@@ -43,13 +43,13 @@ def quote_name(text: Any) -> str:
         return text
     if _WORDS.fullmatch(text):
         return f"'{text}'"
-    # Salt does not parse an argument as YAML if it contains a #
+    # Escape each #, because Salt does not parse an argument as YAML if it contains that character.
     return quote_json(text).replace("#", r"\u0023")
 
 
 def quote_json(value: Any) -> str:
     """Return a value as JSON in single quotes, with any single quote inside escaped."""
-    # Salt refuses the \ud83d that json.dumps makes of an emoji
+    # Keep non-ASCII characters unescaped: Salt refuses the \ud83d that json.dumps would make of an emoji.
     text = json.dumps(value, ensure_ascii=False).replace("'", r"\u0027")
     return f"'{text}'"
 
@@ -94,7 +94,9 @@ def for_cluster(
 
 def salt_run(call: str) -> str:
     """Return the command line that calls a function of a runner."""
-    if call == SYNC and (saltenv := _CONTEXT.get().saltenv):  # a sync from ``base`` would remove this code
+    # If another Salt environment serves this code, name it in a sync: a sync from ``base`` would remove the
+    # code.
+    if call == SYNC and (saltenv := _CONTEXT.get().saltenv):
         return f"salt-run {call} saltenv={quote_name(saltenv)}"
     cluster = _CONTEXT.get().cluster
     function = call.split()[0].removeprefix("corosync.")
@@ -103,7 +105,10 @@ def salt_run(call: str) -> str:
 
 
 def argument(name: str, *values: str) -> str:
-    """Return an argument to append to the typed command, such as ``skip=pve3``."""
+    """Return an argument to append to the typed command, such as ``skip=pve3``.
+
+    If the typed command is an orchestration, the argument has the form ``pillar='{…}'``.
+    """
     values = tuple(dict.fromkeys(values))
     if _CONTEXT.get().orchestration:
         return f"pillar={quote_json({name: values[0] if name == 'cluster' else values})}"

@@ -11,8 +11,10 @@ from typing import Any, NamedTuple
 
 from pve_corosync.texts import parse_integer
 
-DEFAULT_TOKEN = 3000  # corosync >= 3.1.0
-DEFAULT_COEFFICIENT = 650  # for each node above two
+#: the default of ``totem.token`` in ms, since corosync 3.1.0.
+DEFAULT_TOKEN = 3000
+#: the default of ``totem.token_coefficient``: the ms added to the token timeout for each node above two.
+DEFAULT_COEFFICIENT = 650
 PVE_COEFFICIENT = 125  # the token_coefficient that pve-cluster 9.1 gives a new cluster
 DEFAULT_PONG_COUNT = 2
 #: knet refuses a shorter ping timeout, since 1.27 (``libknet/links.c``, knet_link_set_ping_timers).
@@ -30,7 +32,7 @@ def token_timeout(totem: dict[str, Any], nodes: int) -> int:
     """Return the token timeout: the configured one plus the coefficient for each node above two."""
     configured = parse_integer(totem.get("token"))
     coefficient = parse_integer(totem.get("token_coefficient"))
-    base = configured or DEFAULT_TOKEN  # 0 stands for the default
+    base = configured or DEFAULT_TOKEN  # Corosync takes ``token: 0`` for the default
     return base + (DEFAULT_COEFFICIENT if coefficient is None else coefficient) * max(0, nodes - 2)
 
 
@@ -105,7 +107,8 @@ def is_slow_to_return(options: dict[str, Any]) -> bool:
 def is_answering(earlier: Mapping[str, Any], later: Mapping[str, Any]) -> bool:
     """Return whether the pings that knet sent on a link between two readings of its counters were answered.
 
-    One ping may lack its pong, because the pong may still be in flight.
+    One ping may lack its pong, because the pong may still be in flight. Without any new pong, the result is
+    False.
     """
     sent, answered = ((later.get(key) or 0) - (earlier.get(key) or 0) for key in ("pings", "pongs"))
     return answered >= max(1, sent - 1)
