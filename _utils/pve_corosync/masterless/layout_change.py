@@ -102,7 +102,7 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
         return run.ends("already", format_message("alone-already", version=plan.from_version), *plan.findings)
     try:
         with run.hold_locks():
-            # the locks are held, so no other run can change anything after this check
+            # Gather the facts again: another run may have changed the cluster before this run had the locks.
             run.observed, findings = run.backend.gather_when_idle()
             run.select_layout()
             findings = await_steady_links(run, findings)
@@ -110,8 +110,8 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
             if not local_step:
                 result = _plan_and_execute(run, findings)
                 _roll_back_if_stalled(run)
-                # Record the layout under the lock, so that a console that waits for the lock can join this
-                # failover.
+                # Record the layout before releasing the lock, so that a run on another node, which waits for
+                # the lock, can join this failover.
                 if is_success(result):
                     run.save_layout_record()
                 return result
@@ -190,7 +190,7 @@ def _attempt_rollback(way: NodeRun) -> Result:
 
 
 def _have_peers_abandon(run: NodeRun, ends: LinkEnds | None) -> None:
-    """Have the other nodes block these links too.
+    """Have the other nodes block the links between the addresses ``ends``, as this node does.
 
     Corosync's Totem protocol delivers nothing while any two nodes still use an unstable link.
     """
@@ -200,7 +200,8 @@ def _have_peers_abandon(run: NodeRun, ends: LinkEnds | None) -> None:
 
 def _end_incomplete(run: NodeRun) -> Result:
     """End a run that has changed this node, but cannot continue to the layout."""
-    if run.degraded:  # the local step has raised ``config_version``, so unreachable nodes have older files
+    # The local step has raised ``config_version``, so report that cut-off nodes have older files.
+    if run.degraded:
         unreachable = [name for name in run.request.peers if name not in run.observed.answered]
         nodes = run.request.layout.nodes
         outside = [name for name in unreachable if nodes[name].nodeid not in run.local_node.members]
@@ -235,9 +236,9 @@ def _stage_and_execute(run: NodeRun, plan: Plan, nodes: Sequence[str], merge: Me
 def _limit_deadlines(run: NodeRun, plan: Plan) -> Plan:
     """Return a plan with shorter step deadlines if it is a planned change and HA is armed.
 
-    A step that hangs must leave time for a failover, and there is no master to end the step for a fault that
-    this node cannot see. A planned change keeps quorum, so its steps do not need the time that pmxcfs takes
-    to rejoin.
+    A step that hangs must end early enough for a failover before HA resets the nodes. No master is there to
+    abort the step after a fault that this node cannot see. A planned change keeps quorum, so its steps do not
+    need the time that pmxcfs takes to rejoin.
     """
     if plan.path != "planned" or not any(node.armed for node in run.observed.answered.values()):
         return plan
@@ -312,13 +313,15 @@ def _execute_local_step(run: NodeRun, local_step: LocalStep) -> list[Finding]:
     """Execute this node's local step, and return the findings of any failure."""
     if not local_step.step:
         return []
-    # a separate ID, because the node stores outcomes by run ID and step number
+    # Give the local step a run ID of its own. The node stores outcomes by run ID and step number, and the
+    # later steps of this run are numbered from 1 again.
     run.txn = f"{run.jid}-part{run.acts}"
     run.touched = True
     run.before = run.observed if run.before is NOT_GATHERED else run.before
     run.report["steps"] = describe_steps([local_step.step])
-    # Without a spare link, this node's block isolates it, so its reload does not depend on the peers. With
-    # one, it stays in their membership, which stalls until the peers have blocked the unstable link too.
+    # The step may block an unstable link on this node. If a stable link remains, this node stays in the
+    # membership, which stalls until the peers block the unstable link too: so ask them to. Without a stable
+    # link, the block isolates this node, and its reload does not depend on the peers.
     if local_step.step.block and local_step.has_spare_link:
         _have_peers_abandon(run, local_step.step.block)
     plan = build_single_step_plan(run, local_step.step)
@@ -357,7 +360,7 @@ def _announce_next_nodes(run: NodeRun, pending: list[str], command: str) -> None
 
 
 def _record_hanging_writes(run: NodeRun) -> Cluster:
-    """Return the cluster with this node as not writable, after its wait for a write failed."""
+    """Return the observed cluster with this node marked ``write_hangs``, after a wait for writes failed."""
     return run.observed.with_nodes(run.local_node.with_facts(write_hangs=True))
 
 

@@ -73,7 +73,8 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
     others = [other for other in request.layout.nodes if other != name]
     escape = find_local_escape(request, observed)
     alone = _cut_unstable_links(local_node, escape) if escape.disturbed else _cut_strangers(local_node)
-    # Ignore cluster files that were sent and may still arrive, because the peers may not know of them.
+    # Ignore any write to /etc/pve/corosync.conf that was sent and may still take effect. The peers may not
+    # know of that write, and must plan the same step.
     alone = alone.with_facts(sent=None)
     plan = planner.plan(
         Cluster({name: alone}, tuple(others)).toward(request.layout, others),
@@ -89,7 +90,8 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
         return _build_local_step("own-part", None, findings, list(request.peers), local_view)
     step = plan.steps[0] if plan.steps else None
     block = step.block if step else None
-    # This node already prefers the link on the spare network, so it needs no local step.
+    # Drop a step that neither adds nor changes a link: this node already prefers the link on the spare
+    # network.
     if step and escape.disturbed and not (step.add or step.change):
         step = None
     files = list_local_files(nodes)
@@ -119,8 +121,8 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
 def find_local_escape(request: NodeRequest, observed: Cluster) -> Escape:
     """Return the unstable networks that keep a change from passing through the cluster file, if any.
 
-    Each node must then do a local step, as without quorum. This node is named as the one that blocks the
-    unstable links first, because it cannot rely on another node to block them.
+    Each node must then do a local step, as without quorum. The result's ``suspects``, the nodes that block
+    the unstable links first, is only this node, because it cannot rely on another node to block them.
     """
     escape = find_escape(Topology(planner.aimed(request.view(observed))))
     return replace(escape, suspects=[request.node_name]) if escape.disturbed else Escape()
@@ -215,7 +217,7 @@ def plan_quorate_step(request: NodeRequest, observed: Cluster, plan: Plan) -> Lo
 
 
 def _nodes_run_step(step: Step, observed: Cluster, request: NodeRequest) -> bool:
-    """Return whether all these nodes already run a step's links, from identical files."""
+    """Return whether all answering nodes of ``observed`` run a step's links, from identical files."""
     view = Topology(observed.toward(request.layout))
     nodes = view.cluster.answered
     texts = set()
@@ -257,7 +259,11 @@ def _build_adoption_step(
 
 
 def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> Verdict | None:
-    """Return the verdict on a masterless failover in which some nodes have yet to do their step."""
+    """Return the verdict on a masterless failover in which some nodes have yet to do their step.
+
+    Return None if no such failover is under way. If nodes run links that conflict with the newest
+    corosync.conf, return the verdict on that conflict instead.
+    """
     if contradiction := diagnose_contradiction(request, observed):
         return contradiction
     if begun := find_begun_failover(request, observed):

@@ -72,7 +72,9 @@ def _check_local_node(
             {"ok": False, "unknown": True, "seen": format_message("certificate-unread", error=read_error)}
         )
     if request.console.over_ssh and node.published.get(node_name) == wanted[node_name] and not rows[1]["ok"]:
-        # Not a failure: salt-ssh runs on all nodes at once, and the others may still be moving their names.
+        # pmxcfs has the wanted address for this node, but not for some others. Report the check as unknown
+        # instead of failed: salt-ssh runs on all nodes at once, and the others may still be moving their
+        # names.
         pending = [name for name, address in sorted(wanted.items()) if node.published.get(name) != address]
         rows[1].update({"unknown": True, "seen": format_message("names-pending", nodes=pending)})
         failed_items.remove(rows[1]["item"])

@@ -94,7 +94,9 @@ def _run_own_phase(run: NodeRun, phase: str) -> tuple[bool, list[Finding]]:
     request, backend = run.request, run.backend
     if phase == NAMES:
         try:
-            with run.hold_locks():  # only this phase: the renewal of a certificate takes the lock itself
+            # Only the phase that moves the names takes the locks here. The renewal of a certificate takes the
+            # cluster's lock itself.
+            with run.hold_locks():
                 report = name_phase.move_primary(request, backend, services=False)
         except LockHeld as exc:
             return False, exc.findings

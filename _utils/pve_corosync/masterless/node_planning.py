@@ -92,7 +92,11 @@ def diagnose_contradiction(request: NodeRequest, observed: Cluster) -> Verdict |
 
 
 def build_waiting_verdict(request: NodeRequest, pending: list[str], observed: Cluster) -> Verdict | None:
-    """Return the verdict that this node has done its step and the nodes in ``pending`` must do theirs."""
+    """Return the verdict that this node has done its step and the nodes in ``pending`` must do theirs.
+
+    Return None if no node is pending, apart from nodes that are skipped or that status advises to skip. A
+    verdict of :func:`diagnose_contradiction` takes precedence.
+    """
     if contradiction := diagnose_contradiction(request, observed):
         return contradiction
     request = add_advised_skips(request, observed)

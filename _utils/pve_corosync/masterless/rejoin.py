@@ -25,14 +25,15 @@ START_TIMEOUT_S = 20.0
 #: how often corosync.conf is written at most, if the other nodes keep changing theirs before the daemon
 #: starts.
 START_ATTEMPTS = 3
-#: seconds for the pve-cluster of other nodes, on which the same command may be running.
+#: seconds to wait before asking unreachable peers again. The same command may be starting their pve-cluster.
 PEER_MOUNT_S = 5.0
 
 
 def needs_etc_pve(run: NodeRun) -> bool:
     """Return whether a run has to start pve-cluster before it can ask the other nodes for their file.
 
-    Their host keys lie in ``/etc/pve``. Highstate never starts pve-cluster, because somebody has stopped it.
+    The other nodes' SSH host keys lie in ``/etc/pve``. The result is always False in a highstate, which must
+    not start a pve-cluster that somebody has stopped.
     """
     node = run.local_node
     will_start_corosync = node.is_stopped or (run.rejoin and node.runs and not node.quorate)
@@ -50,7 +51,8 @@ def mount_etc_pve(run: NodeRun) -> tuple[list[Finding], Finding | None]:
             "pve-not-mounted", "start", severity="error", node=run.node_name, words={"why": error}
         )
     findings = run.refresh_facts()
-    # a peer refuses the login until it has /etc/pve too, which holds root's authorized_keys
+    # Ask unreachable peers again after a pause. A peer refuses the SSH login until it has mounted /etc/pve
+    # too, which holds root's authorized_keys.
     if not run.observed.with_quorum and {*run.request.peers} - {*run.observed.answered}:
         run.backend.sleep(PEER_MOUNT_S)
         findings = run.refresh_facts()

@@ -59,7 +59,8 @@ def roll_back_when_due(
     if action == "done":
         systemd_timer.ROLLBACK.delete_record()
         return None
-    # Wait briefly for this lock, because gathering facts takes it for a moment in order to test it.
+    # Take the lock that marks a running rollback. Wait briefly for it, because gathering facts takes that
+    # lock for a moment in order to test it.
     with runs.locked(runs.GOING_BACK, POLL_S):
         systemd_timer.ROLLBACK.delete_record()  # from here on, the rollback cannot be cancelled
         return _roll_back(functions, record, retry_on)
@@ -80,7 +81,8 @@ def _roll_back(functions: Mapping[str, Callable], record: dict, retry_on: type[E
     for retries_left in reversed(range(ATTEMPTS)):
         try:
             report: Report = functions["corosync.apply"](record["layout"], **options)
-        except retry_on as exc:  # /etc/pve can refuse the lock of the cluster for a moment
+        except retry_on as exc:
+            # Try again, because /etc/pve can refuse the cluster's lock for a moment.
             if not retries_left:
                 raise
             log.warning("going back to layout %s: %s", record["layout"], exc)

@@ -46,7 +46,11 @@ def plan_safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | Non
 
 
 def predict_cluster(request: NodeRequest, observed: Cluster, step: Step) -> Cluster | None:
-    """Return the expected cluster once this node's daemon runs; None if it would have no quorum."""
+    """Return the expected cluster once this node's daemon runs; None if it would have no quorum.
+
+    The result is also None if Corosync runs on no node yet, because the prediction copies a running node's
+    facts.
+    """
     doc = conf.parse(step.conf)
     local_name = request.node_name
     answered = observed.answered

@@ -53,7 +53,7 @@ def build_status(minion: LocalMinion, pillar: Any = None, skip: Collection[str] 
         report["traffic"] = find_traffic_links(observed.toward(request.layout, skip))
         report["networks"] = state_rows.list_network_states(observed.toward(request.layout, skip))
         findings += [_name_console_command(item, request.console) for item in differences]
-        # only with quorum: the search for hung transfers can take seconds
+        # Search for hung transfers only if this node has quorum, because the search can take seconds.
         if observed.node(facts["node"]).quorate:
             observed = add_stalls(local, observed)
         conclusion = local_step.diagnose_pending_nodes(request, observed) or verdict.of_request(
