@@ -34,7 +34,8 @@ class Arbiter:
 
     def __init__(self, run: Procedure, wanted: QuorumDevice):
         self.run = run
-        self.minion = cast("str", wanted.minion)  # every caller passes a device with a minion
+        # ``wanted.minion`` is never None here: every caller passes a device whose arbiter has a minion.
+        self.minion = cast("str", wanted.minion)
         self.host = wanted.host
 
     def _call(self, function: str, kwarg: dict, wait: float = WAIT) -> Any:
@@ -72,7 +73,7 @@ class Arbiter:
         run.note_act(run.add_row(text, [self.minion], {}, begun))
 
     def check(self, cluster: str, services: dict[str, dict]) -> list[Finding]:
-        """Return an error if a node cannot reach the arbiter, or the arbiter has a cluster of this name.
+        """Return an error if a node cannot reach the arbiter, or another cluster uses it under our name.
 
         If none of our nodes uses this arbiter, a client with our cluster's name must belong to another
         cluster, whatever its address.

@@ -135,7 +135,11 @@ class Survey:
 
 
 def _is_for_guest(node: Node, name: str) -> bool:
-    """Return whether an interface exists only while a guest needs it (PVE/Network.pm)."""
+    """Return whether an interface exists only while a guest needs it (PVE/Network.pm).
+
+    That is assumed for a guest's own devices, and for a VLAN or tagged bridge on which the node has no
+    address.
+    """
     bridge = _TAGGED_BRIDGE.fullmatch(name)
     is_tagged = bool(_VLAN.fullmatch(name) or (bridge and bridge[1] in node.cards))
     return bool(GUESTS.match(name)) or (is_tagged and not node.facts["addresses"].get(name))

@@ -58,7 +58,8 @@ class BaselineGuard:
             if row["event"] == NOTED:
                 self.baseline = load_baseline(row["working"])
                 self.unchecked = set(row.get("unchecked", ()))
-            elif row["event"] == "reboot begins":  # earlier releases note only the storages
+            elif row["event"] == "reboot begins":
+                # Earlier releases record no baseline, only the node's active storages in this event.
                 storages = {Resource("storage", name, row["node"]): 1 for name in row.get("storages", ())}
                 self.baseline = {**storages, **self.baseline}
 
@@ -203,7 +204,7 @@ class BaselineGuard:
         if errors and ha_facts.get("configured") is not False:
             survey.errors["service", ""] = errors[node]
         elif not errors and not reports[node].get("disarmed"):
-            # HA's service states show which guests run only while HA is armed.
+            # Add HA's services only while HA is armed. Otherwise their states do not show which guests run.
             states = reports[node].get("states")
             survey.add_services(self._collect_states(sorted(survey.nodes)) if states is None else states)
         guests, errors = self._ask([node], "pve_guests.list", GUESTS_SCHEMA)

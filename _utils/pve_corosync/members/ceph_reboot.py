@@ -99,7 +99,7 @@ def list_daemons(run: Procedure, node: str) -> tuple[list[str], list[str]]:
 
 
 def set_noout(run: Procedure, node: str, osds: Sequence[str]) -> None:
-    """Keep Ceph from rebalancing while a node is down."""
+    """Set ``noout`` on a node's OSDs, which keeps Ceph from rebalancing while the node is down."""
     text = format_message("reboot/ceph-noout", osds=osds)
     run.run_on_node(node, text, "corosync.ceph_noout", {"osds": list(osds)})
 

@@ -109,7 +109,8 @@ def wait_until_online(run: Procedure, node: str) -> None:
         responses, failures = run.ask([node], "ha_manager.at_reboot")
         if failures:
             return failures[node]
-        state = responses[node].get("state") or "online"  # earlier releases report no state
+        # A node with an earlier release does not report its HA state, and counts as online.
+        state = responses[node].get("state") or "online"
         if responses[node]["maintenance"] or state != "online":
             return format_message("reboot/not-online", node=node)
         return ""
@@ -120,7 +121,11 @@ def wait_until_online(run: Procedure, node: str) -> None:
 
 
 def describe_unsettled(run: Procedure, node: str) -> str:
-    """Return the services that HA still has to start on a node or move back to it, or the error."""
+    """Describe the services that HA still has to start on a node, or move back to it.
+
+    The result is one line of text: "" if there are no such services, or the error if the node could not be
+    asked.
+    """
     responses, failures = run.ask([node], "ha_manager.at_reboot")
     unsettled = (responses.get(node) or {}).get("unsettled", {})
     return failures.get(node) or ", ".join(f"{name} {state}" for name, state in unsettled.items())

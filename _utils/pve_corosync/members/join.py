@@ -48,10 +48,13 @@ class Join:
     key: str | None  #: digest of the cluster's authkey
     links: dict[int, str]  #: ``{link: address}`` of the node
     old_entry: str  #: what to do with the node's old nodelist entry; see :func:`choose_entry_action`
-    removal: list[Step]  #: steps that remove the old entry, if pvecm cannot
+    #: the steps that remove the old entry if ``pvecm delnode`` cannot, or that remove a fixed
+    #: ``expected_votes``
+    removal: list[Step]
     #: ``nodeid`` and ``votes`` for ``pvecm add``; empty if the node's old nodelist entry is kept
     identity: dict[str, int]
-    host: str = ""  #: the member's address for SSH, chosen from :meth:`list_hosts`; "" until then
+    #: the member's address for SSH, one of :meth:`list_hosts`; "" until the rebuild has chosen one
+    host: str = ""
 
     def matches_layout(self, layout: Layout) -> bool:
         """Return whether a layout gives the node the same link numbers and addresses as this plan."""

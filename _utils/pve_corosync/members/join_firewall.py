@@ -20,7 +20,7 @@ def admit_masters(run: Procedure, node: str, member: str) -> Iterator[None]:
     """Admit the Salt masters in the joining node's host.fw before the ``with`` block joins the node.
 
     ``member`` writes the file, and only if the cluster's firewall is on. The rules are removed again if the
-    block fails and the node is not in the nodelist.
+    block raises :class:`Stopped` and the node is not in the nodelist.
     """
     state = run.ask([member], "pve_firewall.state", {}, WAIT)[0].get(member, {})
     is_on = (state.get("cluster_fw") or {}).get("enabled")

@@ -63,6 +63,8 @@ def check_ha_starts(survey: GuestSurvey, losses: list[DiskLoss]) -> Iterator[Fin
 def check_failback(survey: GuestSurvey, cluster: Cluster, node: str, online: list[str]) -> Iterator[Finding]:
     """Yield a finding for each running guest that HA would stop, or fail to migrate, after a node's join.
 
+    Containers for which the choice of HA cannot be predicted get the finding ``ha-unpredictable``.
+
     HA stops a container in order to move it. The finding is an error if the container is known to stay
     stopped for long, and otherwise a warning. A VM keeps running even if its migration fails, so it gets only
     a warning, and only if it cannot run on the node.

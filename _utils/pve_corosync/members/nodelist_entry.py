@@ -32,7 +32,8 @@ def check_quorum_without(node: str, cluster: Cluster) -> list[Finding]:
     """Return a warning if the other nodes lack quorum without a reinstalled node.
 
     The remedy is to remove the node's entry, or to start the members that are offline. Other reinstalled
-    nodes do not count as offline, because the removal takes their entries out too.
+    nodes do not count as offline, because the removal takes their entries out too. There is no warning if the
+    cluster has a quorum device, or the node's entry is already gone.
     """
     others = get_running_peers(cluster, node)
     if cluster.with_quorum or not is_listed(cluster, node) or find_device_users(others):

@@ -7,7 +7,9 @@ from pve_corosync.members.procedure import Procedure, Stopped
 
 
 def find_old_keys(run: Procedure, node: str, member: str, joined: bool) -> list[Finding]:
-    """Return a warning for each old key.
+    """Return a warning for each SSH key of a node's earlier installation that the cluster still trusts.
+
+    If the keys cannot be read, return one warning that says so.
 
     No key is removed automatically: keys are matched by name, and another machine may have the same name.
 

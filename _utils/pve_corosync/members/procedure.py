@@ -86,8 +86,8 @@ class Procedure(Run):
         """Return the observed cluster, and switch the request to the active layout and the joined nodes."""
         cluster = self.observe_cluster()
         request = select_active_layout(self.request, cluster)
-        # After a failover by the watch, accept the links' running options. The watch sets them itself once
-        # all nodes are back.
+        # If the watch has made the last failover, accept the options that the links run with, even if the
+        # layout has others. The watch sets the layout's options itself once all nodes are back.
         pin = find_pin(request.config, cluster)
         request = replace(request, keeps_links=bool(pin and pin.by == WATCH))
         self.request = request.with_effective_layout(cluster)
@@ -229,7 +229,10 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Resu
 
 
 def list_claims(backend: MasterBackend) -> list[Finding]:
-    """Return the warning, if any, that two clusters have this name. The operator may mean the other one."""
+    """Return the warning, if any, that two clusters have the requested cluster's name.
+
+    The operator may mean the other cluster.
+    """
     return [item for item in backend.findings if item["code"] == "cluster-claimed"]
 
 

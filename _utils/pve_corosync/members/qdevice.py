@@ -189,7 +189,7 @@ def set_up_on_node(run: Procedure, node: str, wanted: QuorumDevice) -> None:
 
 
 def _plan_steps(run: Procedure, cluster: Cluster, settings: dict) -> list[Step]:
-    """Return the steps that add or remove the device section and change nothing else.
+    """Return the steps that add, change or remove the device section, and change nothing else.
 
     :raises ProcedureRefused: the plan has errors.
     """
@@ -230,7 +230,10 @@ def _issue_certificates(run: Procedure, arbiter: Arbiter, services: dict[str, di
 
 
 def _wait_for_votes(run: Procedure, nodes: list[str], condition: Callable[[dict], Any]) -> Cluster:
-    """Poll until the device's votes on these nodes satisfy ``condition``, and return their last facts."""
+    """Poll until the device's votes on these nodes satisfy ``condition``, and return their last facts.
+
+    After :data:`VOTE_S`, the facts are returned even if they do not satisfy ``condition``.
+    """
     others = set(run.request.minions) - set(nodes)
     return run.until(
         VOTE_S,

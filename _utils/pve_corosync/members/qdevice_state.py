@@ -19,7 +19,8 @@ from pve_corosync.pillar.layout import Layout, QuorumDevice
 from pve_corosync.rules import next_boot
 from pve_corosync.rules.votes import format_manual_repair, format_tie_breaker, has_arbiter
 
-#: a valid certificate name, also used in a file name: ``corosync-qnetd-certutil -n``.
+#: matches a cluster name that is valid for ``corosync-qnetd-certutil -n``, which uses it as the name of a
+#: certificate and in a file name.
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 
 
@@ -73,7 +74,9 @@ def check_members(view: Topology, active_layouts: list[str]) -> list[Finding]:
     lost = find_read_only(view.members)
     is_together = not view.absent and not view.stopped and len(view.partitions) == 1
     if is_together and not view.layout.device and not cluster.with_quorum:
-        lost = []  # only the device's vote is missing, and its removal restores quorum
+        # All nodes are connected, and lack quorum only for want of the device's vote. Allow the removal of
+        # the device, which restores quorum.
+        lost = []
     if lost:
         reasons = [format_message("device-read-only", nodes=lost)]
         if silent:
@@ -132,7 +135,8 @@ def _check_manual_setup(view: Topology, layout: Layout, wanted: QuorumDevice) ->
     if not cluster.view.qdevice:
         return [found("device-refused", "minion", words={"host": wanted.host, "nodes": nodes})]
     if not lacking and addresses.canonical(cluster.view.device.get("net.host", "")) == wanted.host:
-        value = format_tie_breaker(layout, wanted)  # pvecm cannot set the tie breaker
+        # Only the tie breaker differs from the pillar. pvecm cannot set it, so advise an edit by hand.
+        value = format_tie_breaker(layout, wanted)
         return [found("device-refused", "prefer", words={"value": value, "nodes": nodes})]
     setup = format_manual_repair(cluster, nodes, wanted.host)
     return [found("device-refused", "minion-repair", words={"setup": setup})]
@@ -156,7 +160,11 @@ def _find_start_blockers(cluster: Cluster, settings: dict[str, str | None]) -> l
 
 
 def find_shared_network(view: Topology, layout: Layout, host: str) -> str:
-    """Return the network whose failure would cut both all links and the route to the arbiter, or ""."""
+    """Return the network whose failure would cut both all links and the route to the arbiter, or "".
+
+    A network is returned only if all links are on it, and the arbiter's address lies in a member's subnet
+    there. Routes are not looked up.
+    """
     networks = {link.network for link in layout.links.values()}
     if len(networks) != 1:
         return ""

@@ -78,7 +78,8 @@ class RebootFacts:
         if jobs is not None:
             jobs = [_from_dict(Job, job | {"name": name}) for name, job in jobs.items()]
         ha = _from_dict(HaOnNode, row["ha"]) if row.get("ha") else None
-        ceph = row.get("ceph", {"configured": False})  # an earlier release does not report Ceph
+        # A node with an earlier release does not report Ceph, and counts as a node without Ceph.
+        ceph = row.get("ceph", {"configured": False})
         return cls(
             row["boot"],
             guests,
@@ -130,7 +131,7 @@ class RebootReadiness:
         return errors([check.finding for check in self.checks if check.finding], force)
 
     def is_only_due(self, blockers: Sequence[Finding]) -> bool:
-        """Return whether the blockers are replication jobs that the scheduler may be about to start."""
+        """Return whether the only blockers are replication jobs that the scheduler may be about to start."""
         codes = [item["code"] for item in blockers]
         return codes == ["reboot-replication"] and set(blockers[0]["data"]["jobs"]) <= set(self.due_jobs)
 

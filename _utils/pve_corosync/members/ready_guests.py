@@ -149,7 +149,8 @@ class GuestChecks(NodeChecks):
         disarmed = ha.disarmed if ha else (self.node.disarmed or {}).get("mode")
         if ha and not names and (self.guests is None or disarmed == IGNORE):
             names = list(ha.services)
-        if names and disarmed:  # disarmed HA neither moves its guests nor stops them
+        # Refuse the reboot while HA is disarmed, because HA then neither moves its guests nor stops them.
+        if names and disarmed:
             yield self._fail("guests", "reboot-ha", disarmed, guests=names)
         elif names:
             yield from self._check_ha_guests(managed, names)
@@ -162,6 +163,8 @@ class GuestChecks(NodeChecks):
 
     def check_master(self, ids: Collection[str]) -> Check | None:
         """Check that the Salt master survives the reboot. Return None if it is no guest of this node.
+
+        For a reboot by hand, the check only notes that the master would stop, and never fails.
 
         :param ids: The SMBIOS UUID and the MAC addresses of the master's machine.
         """
@@ -232,13 +235,18 @@ class GuestChecks(NodeChecks):
         return Check("guests", text)
 
     def _list_migration_commands(self, guests: list[Guest]) -> list[str]:
-        """Return the commands that move guests, each to the node that has its replica if there is one."""
+        """Return the commands that move guests, each to the node that has its replica if there is one.
+
+        More than :data:`MAX_SINGLE_MIGRATIONS` guests get one command, which moves all to the first other
+        node with quorum. If there is no such node, only the programs are named.
+        """
         others = [
             name for name, other in self.cluster.members.items() if name != self.node.name and other.quorate
         ]
         if not others:
             return ["qm migrate, pct migrate"]
-        if len(guests) > MAX_SINGLE_MIGRATIONS:  # PVE/API2/Nodes.pm migrateall
+        # For many guests, suggest one command that moves them all (``migrateall`` in PVE/API2/Nodes.pm).
+        if len(guests) > MAX_SINGLE_MIGRATIONS:
             options = "--with-local-disks 1 --maxworkers 1"
             return [f"pvesh create /nodes/{self.node.name}/migrateall --target {others[0]} {options}"]
         replicas = self.replicas
@@ -251,9 +259,10 @@ class GuestChecks(NodeChecks):
         ]
 
     def list_moving(self) -> list[str]:
-        """Return the services that HA is moving from or to the node."""
+        """Return the services that HA is moving from or to the node; [] with the option ``maintenance``."""
         ha = self.ha
-        if not ha or self.maintenance:  # with the option ``maintenance``, the run waits for the moves
+        # With the option ``maintenance``, moves do not block the reboot, because the run waits for them.
+        if not ha or self.maintenance:
             return []
         moving = [name for name, state in ha.services.items() if state in MOVING]
         return moving + [name for name in ha.unsettled or () if name not in ha.services]

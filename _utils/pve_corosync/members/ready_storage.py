@@ -19,7 +19,10 @@ class StorageChecks(NodeChecks):
     """The check for storages that the rebooting node serves to other nodes."""
 
     def check_served_storages(self) -> Iterator[Check]:
-        """Check that no other node has a storage whose only server is this node."""
+        """Check that no other node has a storage whose only server is this node.
+
+        A Proxmox Backup Server storage is only mentioned, and does not fail the check.
+        """
         users: dict[tuple[str, str], list[str]] = {}
         for other in self.cluster.members.values():
             for name, row in (other.servers.get("storages") or {}).items():
@@ -32,7 +35,12 @@ class StorageChecks(NodeChecks):
                 yield self._fail("storage", "reboot-storage", storage=name, nodes=nodes)
 
     def _is_served_to(self, other: Node, server: str) -> bool:
-        """Return whether a storage's server address or name, as ``other`` uses it, means this node."""
+        """Return whether ``server``, as the node ``other`` has it for a storage, is the rebooting node.
+
+        A host name is not resolved: its first label is compared with the node's name. An address counts if
+        the rebooting node has it and ``other`` does not. The result is False if ``other`` is the rebooting
+        node.
+        """
         if other.name == self.node.name:
             return False
         if not ip.parse(server):

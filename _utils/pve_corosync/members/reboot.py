@@ -54,7 +54,8 @@ OUTAGE_S = 15
 #: seconds until a booted node is a member with all links, and until its full checklist passes.
 MEMBER_S = 180
 VERIFY_S = 120
-#: stands for all places, if a failed checklist item does not record where it failed (as in earlier releases).
+#: the value for a failed checklist item that does not record where it failed, as in earlier releases. It
+#: excuses a failure of that item anywhere after the reboot.
 ANYWHERE = ["*"]
 #: seconds for the scheduler to start a replication job that is due, and between two checks of that.
 DUE_S = 2 * replicas.SCHEDULER_S
@@ -62,7 +63,7 @@ DUE_PAUSE_S = 10.0
 
 
 class NotRebooted(Stopped):
-    """The node accepted the reboot command, and has not gone down."""
+    """The node has not gone down: systemd refused the reboot, or the reboot never began."""
 
 
 @dataclass(frozen=True)
@@ -376,7 +377,9 @@ def _find_rebooted_earlier(
             return node not in new_boots
         if node in new_boots or answer["boot"] == row["boot"]:
             return answer["boot"] == new_boots.get(node)
-        booted_at = answer.get("since")  # an earlier release does not report the boot time
+        # Attribute the new boot to the interrupted run if it began within ``patience`` of the reboot command,
+        # or if its time is unknown: an earlier release does not report the boot time.
+        booted_at = answer.get("since")
         return booted_at is None or row["time"] - CLOCK_SKEW_S < booted_at < row["time"] + patience
 
     return {
@@ -535,7 +538,7 @@ def _check_all(run: Procedure, node: str) -> list[ChecklistItem]:
 
 
 def _repeat_failed_replication(run: Procedure, node: str) -> None:
-    """Rerun replication jobs that failed during the reboot: PVE retries them only after minutes."""
+    """Rerun the failed replication jobs to a rebooted node: PVE retries them only after minutes."""
     wait = run.settings["replication_timeout"]
     for source, other in run.run_exit_checklist()[0].answered.items():
         for job, row in (other.exit.get("jobs") or {}).items():

@@ -37,7 +37,8 @@ class RebootChanges:
         self.noout: dict[str, Sequence[str]] = {}  #: ``{node: OSDs}``
         self.rebooting: set[str] = set()  #: nodes that may have gone down, and have not recovered
         for row in journal:
-            # Earlier releases record the mode only as the key "maintenance" of the event "reboot begins".
+            # Earlier releases record that they began the maintenance mode only in the key "maintenance" of
+            # the event "reboot begins".
             if row["event"] == MAINTENANCE_BEGINS or row.get("maintenance"):
                 self.maintenance.add(row["node"])
             elif row["event"] == MAINTENANCE_ENDED:
@@ -119,6 +120,8 @@ class RebootChanges:
     def _undo(self, waits: bool) -> None:
         """Remove the ``noout`` flags, arm HA, and end the maintenance modes that this command began.
 
+        HA is armed only if all nodes answer. While it stays disarmed, the maintenance modes stay too.
+
         :param waits: Whether to also wait until the guests have moved back. It is False after Ctrl-C or an
             unexpected error.
         """
@@ -128,7 +131,8 @@ class RebootChanges:
         for node in list(self.noout):
             self._attempt(partial(self.unset_noout, node))
         self._attempt(self._arm_if_all_answer)
-        if self.guard.undo:  # HA ignores the end of a maintenance while it is disarmed
+        # If HA is still disarmed, leave the nodes in maintenance mode: HA would ignore a request to end it.
+        if self.guard.undo:
             return
         for node in sorted(self.maintenance):
             self._attempt(partial(self._return_guests if waits else self._queue_end, node))

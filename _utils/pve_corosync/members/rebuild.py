@@ -58,13 +58,13 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     request = run.request
     cluster = run.take_over_dead_runs(test, outsider=node)
     joinable, fresh = _ask_joinable(run, node, cluster)
-    request = run.request = request.with_skipped(fresh)  # other freshly installed nodes join later
+    # Skip the other freshly installed nodes, which join later in runs of their own.
+    request = run.request = request.with_skipped(fresh)
     run.add_findings(*(not_member(name) | {"severity": "warning"} for name in fresh))
     joining = cluster.node(node)
-    if (
-        joining.version and joining.quorate and joining.writable
-    ):  # an earlier rebuild was interrupted after the join
-        # The node names and the exit checklist both need an active layout.
+    # If the node is already a member, as after an interrupted rebuild, run only the steps after the join.
+    if joining.version and joining.quorate and joining.writable:
+        # Refuse if the cluster runs no known layout: the node names and the exit checklist both need one.
         if not locate(cluster, request.config.layouts).active:
             allowed = sorted(request.config.layouts)
             if run.refused([found("layout-not-in-force", "member", allowed=allowed, words={"node": node})]):
@@ -98,7 +98,8 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     needed = [*join.links.values(), phases.wanted_primary(request.layout)[node]]
     harm, advice = _check_guests(run, join, cluster, owned)
     is_refused = run.refused([*join_harm.check_addresses(request.layout, joining, needed), *harm])
-    if is_refused or test:  # after a real join, the exit checklist gives this advice
+    # Give the advice on lost disks only if the run ends here. After a join, the exit checklist gives it.
+    if is_refused or test:
         run.add_findings(*advice)
     if is_refused:
         return "refused"
@@ -170,7 +171,9 @@ def _check_guests(
         return found("rebuild-unchecked", severity=severity, node=name, words=words)
 
     online = [name for name in join.others if cluster.node(name).runs]
-    is_quorate = cluster.node(join.member).quorate  # a node outside the quorum may lack the latest changes
+    # Read the guests only from nodes that have quorum if ``join.member`` has it, because a node outside the
+    # quorum may lack the latest changes.
+    is_quorate = cluster.node(join.member).quorate
     peers = [name for name in online if name != join.member and cluster.node(name).quorate == is_quorate]
     try:
         inventory = read_inventory(run, join.member, *peers, node=node)
@@ -191,7 +194,7 @@ def _check_guests(
 def _set_names(run: Procedure, node: str, names: list[str]) -> None:
     """Update /etc/hosts on the nodes in ``names``, so that the node names resolve to the primary network.
 
-    This must happen first, because pmxcfs and the node's certificate take their addresses from that file.
+    Call this before the join: pmxcfs and the node's certificate take their addresses from /etc/hosts.
     """
     layout = run.request.layout
     for name in names:
@@ -282,8 +285,8 @@ def _has_joined(run: Procedure, join: Join) -> bool:
     return (
         isinstance(joinable, dict)
         and is_half_joined(node, cluster, joinable)
-        and choose_entry_action(run.request.layout, node, cluster, join.links)
-        == "keep"  # the entry has the node's id and addresses
+        # "keep" means that the nodelist entry has the node's id and addresses.
+        and choose_entry_action(run.request.layout, node, cluster, join.links) == "keep"
         and _resume(run, join)
     )
 
@@ -303,7 +306,9 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
     text = format_message("certificates/node", node=node)
     wait = settings["certs_timeout"] + 5
     certificates = run.ask([node], "pve_certs.facts", {"address": address}, wait)[0].get(node, {})
-    options = {"reload": False} if certificates.get("defers_reload") else {}  # the services are reloaded next
+    # If the node's release allows it, update the certificate without a reload of the services, because the
+    # loop below reloads them.
+    options = {"reload": False} if certificates.get("defers_reload") else {}
     new_keys = run.run_on_node(node, text, "pve_certs.update", options, wait)["changed"] or new_keys
     for name in request.nodes:
         kwargs = {"always": name == node and new_keys}
@@ -338,7 +343,11 @@ def _check_disks(run: Procedure, node: str) -> None:
 
 
 def _use_quorum_device(run: Procedure, node: str) -> None:
-    """Set up the quorum device, if any, on the node. An unreachable arbiter does not undo the join."""
+    """Set up the cluster's quorum device on the node, if the pillar names the arbiter's minion.
+
+    A failure, such as an unreachable arbiter, is only reported, and does not undo the join. If the cluster
+    has no device yet, none is set up.
+    """
     wanted = run.request.config.device
     if not (wanted and wanted.minion):
         return
@@ -375,7 +384,7 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
     run.report_state(cluster)
     verify_hint = format_message("next-look", command=format_command(run.request, "verify"))
     run.report["next"] = [format_message("next-work", command=commands.command("rebuild", node)), verify_hint]
-    # Without an active layout, a repeated rebuild would be refused, so ``apply`` comes first.
+    # If no layout is active, advise ``apply`` first, because a repeated rebuild would be refused.
     if not locate(cluster, run.request.config.layouts).active:
         apply = format_command(run.request, "apply")
         run.report["next"].insert(0, format_message("next-links", command=apply))

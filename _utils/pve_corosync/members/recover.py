@@ -59,7 +59,8 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
 
     :param to: The node whose copy to use. By default, the run chooses the best copy.
     """
-    del run.report["node"]  # the subject is a guest
+    # ``Procedure`` has stored the VMID as the report's "node". The real node is filled in below.
+    del run.report["node"]
     cluster = run.take_over_dead_runs(test, applies_pillar=False)
     writers = [name for name, node in cluster.answered.items() if node.quorate and node.writable]
     if run.refused([*busy(cluster), *([] if writers else _explain_no_quorum(cluster))]):
@@ -121,7 +122,8 @@ def _check_recovery(
 ) -> list[Finding]:
     """Return the findings that prevent moving a guest to the node that has the copy of its disks.
 
-    A finding can be forced only if it is a doubt about which the operator may know more than the run.
+    Only the findings of :func:`_list_doubts` can be forced, because the operator may know more about the copy
+    than the run.
     """
     guest = survey.inventory["guests"][loss.guest]
     is_gone = _is_gone(loss.node, cluster)
@@ -219,9 +221,9 @@ def _check_failback(
     else:
         variant = "" if move.is_blocked else "slow"
         program = PROGRAMS[inventory["guests"][loss.guest]["folder"]]
-        # This start follows the requests ``disabled`` and ``ignored``, and must wait for the HA manager's
-        # next round, which drops the ignored service. Until then, the node's HA agent (LRM) would stop the
-        # guest again (``next_state_stopped`` in Manager.pm).
+        # The remedy starts the guest by hand, after the HA requests ``disabled`` and ``ignored``. It sleeps
+        # until the HA manager's next round has dropped the ignored service. Before that, the node's HA agent
+        # (LRM) would stop the guest again (``next_state_stopped`` in Manager.pm).
         start = commands.salt(
             [cluster.get_minion(holder)], f"cmd.run 'sleep 30 && {program} start {loss.guest}'"
         )

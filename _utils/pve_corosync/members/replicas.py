@@ -27,7 +27,8 @@ JOBS_SCHEMA = {
         "due": response_schemas.COUNT,
     }
 }
-#: the values of a job's ``due``. A master with release 05c8d87c reads them as the number of missed runs.
+#: the values of a job's ``due``: its next run is in the future; it is pending; it is pending, and the replica
+#: is too old or missing. A master with release 05c8d87c reads the values as the number of missed runs.
 ON_SCHEDULE = 0
 DUE = 1
 OVERDUE = 2

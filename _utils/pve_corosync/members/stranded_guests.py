@@ -93,7 +93,8 @@ def _plan_move(vmid: str, guest: GuestRecord, holder: str | None) -> list[str]:
         steps.append(f"salt-call --local pvesr.end_receives {vmid}")
     if service:
         ignore = format_request(service, "ignored")
-        # In this state, HA refuses every other request until it has disabled the service.
+        # Disable a service in the state ``error`` first. Until HA has done so, it refuses every other
+        # request, so repeat the request ``ignored``.
         if service["state"] == "error":
             steps.append(format_request(service, "disabled"))
             ignore = f"until {ignore}; do sleep 10; done"

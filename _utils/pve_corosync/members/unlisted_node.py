@@ -22,7 +22,7 @@ def locate_node(run: Procedure, name: str, cluster: Cluster) -> tuple[Cluster, s
     for peer in cluster.answered.values():
         rows = [*peer.running.values(), *peer.configured.values(), peer.published]
         addresses.update([*(row.get(name) for row in rows), *peer.resolved(name)])
-    # a replacement may have taken over an address
+    # Leave out addresses that another node has now: a replacement may have taken over the node's address.
     taken = {at for peer in cluster.answered.values() if peer.name != name for at in peer.own}
     return cluster, {address for address in addresses - taken if address and ip.parse(address)}
 
