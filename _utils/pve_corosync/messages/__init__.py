@@ -104,7 +104,8 @@ class _CommandFormatter(_MessageFormatter):
 def _format_template(text: str, values: dict[str, Any]) -> str:
     """Format a template and remove escape sequences, because the values can come from a node's files."""
     result = ""
-    outline = ""  # the template so far, with one letter for each field
+    # The template so far, with "X" in place of each field. It shows whether a field is inside a command.
+    outline = ""
     formatter = _MessageFormatter()
     for literal, name, spec, conversion in formatter.parse(text):
         result += literal
