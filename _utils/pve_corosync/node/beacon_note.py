@@ -13,7 +13,8 @@ from pve_corosync.cluster.response_schemas import FLAP_PINGS, LOST_PINGS, number
 from pve_corosync.node import files, stored_records
 
 NOTE = f"{files.RUN_DIR}/watch.json"
-#: the maximum age of the file in seconds: for using the links' uptimes, and for using their faults.
+#: the maximum age of the beacon's file, in seconds. Up to UPTIMES_S, it is trusted on how long each link has
+#: been up. Up to FAULTS_S, it is also trusted on the links' faults.
 UPTIMES_S = 75
 FAULTS_S = 15
 _FORM = {
@@ -31,7 +32,8 @@ def record_look(history: LinkHistory, look: dict[str, Any], now: float) -> dict[
     """
     history.add_look(look, now)
     note = history.summarize() | {"at": now}
-    with contextlib.suppress(OSError):  # without the file, the master only waits longer
+    # Ignore a failed write: without the stored history, the master only waits longer.
+    with contextlib.suppress(OSError):
         files.write_json(files.path(NOTE), note)
     return _interpret_note(note, now)
 

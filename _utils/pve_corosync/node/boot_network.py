@@ -80,7 +80,8 @@ def scan_configured() -> list[str]:
     addresses: set[str] = set()
     paths = [files.path(INTERFACES)]
     for path in paths:
-        with contextlib.suppress(Unreadable, ValueError):  # glob refuses a null byte
+        # Skip an unreadable file. glob raises ValueError if a ``source`` pattern has a null byte.
+        with contextlib.suppress(Unreadable, ValueError):
             text = os.fsdecode(_read_regular_file(path))
             addresses.update(interfaces.scan_addresses(text))
             sources = map(os.path.realpath, _expand_sources(path, interfaces.scan_sources(text)))
@@ -92,7 +93,7 @@ def _load_config(path: str, links: list[NetDevice], may_query: bool, timeout: fl
     """Return the network configuration from the cache if that is current, or else from ``ifquery``."""
     if not os.path.isfile(path):
         raise Unreadable(f"{path} is missing, or not a regular file")
-    # A damaged record, or one of another release, is replaced.
+    # Ignore a cache file that is missing, damaged or from another release. ``ifquery`` then runs again.
     with contextlib.suppress(OSError, KeyError, TypeError, AttributeError):
         cached = files.read_json(files.path(CACHE_FILE))
         if cached["fingerprint"] == _take_fingerprint(path, cached["sources"], links):
@@ -109,7 +110,9 @@ def _query_and_cache(path: str, links: list[NetDevice], timeout: float) -> Confi
     results = subprocesses.run_all(commands, timeout, inputs)
     sources = interfaces.parse_sources(_decode_output(results["auto"].err))
     record = {"sources": sources}
-    _write_cache(record | {"fingerprint": ""})  # the next call finds an unreadable source without ifquery
+    # Cache the ``source`` patterns already. If a sourced file is unreadable, the next call then detects that
+    # without running ifquery.
+    _write_cache(record | {"fingerprint": ""})
     contents = [_read_regular_file(source) for source in _expand_sources(path, sources)]
     hotplug = []
     if any(b"allow-hotplug" in content for content in contents):
@@ -146,7 +149,8 @@ def _restore_config(cached: dict[str, Any]) -> Config:
 
 
 def _write_cache(record: dict[str, Any]) -> None:
-    with contextlib.suppress(OSError):  # the next call runs ifquery again
+    # Ignore a failed write of the cache: the next call then runs ifquery again.
+    with contextlib.suppress(OSError):
         files.write_json(files.path(CACHE_FILE), record)
 
 
@@ -158,7 +162,8 @@ def _take_fingerprint(path: str, sources: list[str], links: list[NetDevice]) -> 
     contents = [(name, files.sha256(_read_regular_file(name))) for name in _expand_sources(path, sources)]
     changes = [files.changed(files.path(name)) for name in IFUPDOWN2_FILES]
     cards = sorted(link.name for link in links if not link.kind)
-    form = [field.name for field in dataclasses.fields(interfaces.Interface)]  # may differ between releases
+    # Include the field names of ``Interface``, so that the cache of a release with other fields is not used.
+    form = [field.name for field in dataclasses.fields(interfaces.Interface)]
     return files.sha256(repr([path, contents, changes, cards, form]).encode())
 
 
@@ -198,7 +203,8 @@ def _read_link_files() -> list[str]:
     paths = [path for pattern in LINK_FILES for path in glob.glob(files.path(pattern))]
     texts = []
     for path in sorted(paths, key=os.path.basename):
-        with contextlib.suppress(Unreadable):  # a link to /dev/null masks a file
+        # Skip what is not a readable regular file, such as a symlink to /dev/null, which masks a .link file.
+        with contextlib.suppress(Unreadable):
             texts.append(_read_regular_file(path).decode("latin-1"))
     return texts
 

@@ -76,7 +76,8 @@ def _measure_path(source: str, peer: str) -> Burst | None:
     with contextlib.suppress(OSError), contextlib.closing(Echo(source, peer)) as echo:
         if echo.greet() and (result := measure(echo.send, read_route_mtu(source, peer))):
             return result | {"round_trip_ms": round(1000 * echo.fastest_s, 2)}
-    return None  # no reply, the source address is missing, no route, or no permission
+    # The peer did not reply, or the socket failed: no such source address, no route, or no permission.
+    return None
 
 
 def measure(send: Callable[[Sequence[int], float], list[bool]], mtu: int) -> Burst | None:
@@ -105,7 +106,8 @@ def measure(send: Callable[[Sequence[int], float], list[bool]], mtu: int) -> Bur
         return None
     result: Burst = {"sent": len(answered), "lost": answered.count(False), "limit": limit, "mtu": mtu}
     if 0 < recoveries < RECOVERIES and 2 * result["lost"] > result["sent"]:
-        # heavy loss leaves few replies in a row, so it takes more packets to tell it from a rate limit
+        # Send another burst to tell random loss from a rate limit. With more than half of the packets lost,
+        # the quick burst has too few replies in a row to decide.
         recoveries = _count_recoveries(send([SMALL] * result["sent"], 0))
     return result | {"scattered": True} if recoveries >= RECOVERIES else result
 
@@ -169,7 +171,8 @@ class Echo:
         # The padding is zeros, so the checksum is that of the header. For IPv6 the kernel computes it.
         checksum = -((kind << 8) + int.from_bytes(self.identifier, "big") + self.sent) % 0xFFFF
         header = _HEADER.pack(kind, 0, checksum, self.identifier, self.sent)
-        select.select([], [self.sock], [], LINGER_S)  # a full send buffer must not count as packet loss
+        # Wait for room in the send buffer, so that a full buffer does not count as packet loss.
+        select.select([], [self.sock], [], LINGER_S)
         self.sent_at[self.sent] = time.time()
         self.sent += 1
         with contextlib.suppress(OSError):
@@ -179,7 +182,8 @@ class Echo:
         """Read replies until all are there or the time is up. Replies in the buffer count even after that."""
         end = time.monotonic() + seconds
         while not is_complete() and select.select([self.sock], [], [], max(0, end - time.monotonic()))[0]:
-            with contextlib.suppress(OSError, LookupError, struct.error):  # an ICMP error, or a stray packet
+            # Ignore an ICMP error, and a stray packet that cannot be parsed or answers none of our requests.
+            with contextlib.suppress(OSError, LookupError, struct.error):
                 data, stamps, *_ = self.sock.recvmsg(128, socket.CMSG_SPACE(_TIMEVAL.size))
                 offset = (data[0] & 0xF) * 4 if self.is_ipv4 else 0
                 kind, _code, _checksum, identifier, number = _HEADER.unpack_from(data, offset)
@@ -192,13 +196,14 @@ class Echo:
 def read_route_mtu(source: str, peer: str) -> int:
     """Return the size of the largest packet that the kernel sends to a peer without fragmenting it.
 
-    A router's report that a packet was too big lowers this size.
+    The result is capped at 9000 bytes (``SIZES[0]``). A router's report that a packet was too big lowers it.
     """
     is_ipv4 = ip.family(source) == "ipv4"
     option = (socket.IPPROTO_IP, IP_MTU) if is_ipv4 else (socket.IPPROTO_IPV6, IPV6_MTU)
     with socket.socket(socket.AF_INET if is_ipv4 else socket.AF_INET6, socket.SOCK_DGRAM) as sock:
         sock.bind((source, 0))
-        sock.connect((peer, PORTS[0]))  # this sends nothing
+        # Connecting a UDP socket sends no packet. It only makes the kernel choose the route.
+        sock.connect((peer, PORTS[0]))
         return min(sock.getsockopt(*option), SIZES[0])
 
 

@@ -65,7 +65,8 @@ def watching_carrier(name: str, carrier: Mapping[str, str], txn: str = "", numbe
         check_run()
         if time.monotonic() < due:
             return
-        with subprocesses.interruptible(check_run):  # otherwise the probe's commands would call check() again
+        # During the probe, poll only check_run(). Otherwise the probe's commands would call check() again.
+        with subprocesses.interruptible(check_run):
             last = _probe_carrier(name, carrier)
             if has_failed([*(row for row in samples if row.at < last.at), last], carrier):
                 raise CarrierFailed(time.monotonic() - began)
@@ -77,7 +78,8 @@ def watching_carrier(name: str, carrier: Mapping[str, str], txn: str = "", numbe
 
 def _probe_carrier(name: str, carrier: Mapping[str, str]) -> Sample:
     sample = sampler.add_bursts(sampler.take_sample(), name, carrier)
-    # A peer that looks cut off is also pinged below, because a firewall may merely drop the echoes.
+    # If the ICMP echoes show a peer as cut off, also try ``ping.ping_all``, which needs no echoes: a firewall
+    # may merely drop them.
     if not is_cut_off(sample.node, carrier):
         return sample
     addresses = daemon.parse_output(corosync.ip_addresses, daemon.query("addresses")["addresses"])

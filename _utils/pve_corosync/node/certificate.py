@@ -71,7 +71,7 @@ def update(force: bool) -> CertificateUpdate:
     """Run ``pvecm updatecerts`` while no other node does, with a backup of the certificate.
 
     :raises files.Failed: the tool failed, or left a file missing or damaged. The old certificate has then
-        been restored, unless the error message says otherwise.
+        been restored, if there was a readable one and the error message does not say otherwise.
     """
     name = get_name()
     names = [name, f"nodes/{files.host()}/ssh_known_hosts"]
@@ -89,7 +89,8 @@ def update(force: bool) -> CertificateUpdate:
             after = etc_pve_client.read(names, cluster_file.READ_TIMEOUT)
             _check_files(after)
         except files.Failed as exc:
-            # Restoring the certificate and releasing the lock both need a writable /etc/pve.
+            # Wait until /etc/pve is writable, which restoring the certificate and releasing the lock both
+            # need.
             with contextlib.suppress(files.Failed):
                 cluster_file.wait_writable(OUTAGE_WAIT_S)
             if not old or not is_loadable(old):

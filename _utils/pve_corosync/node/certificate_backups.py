@@ -60,7 +60,7 @@ def _list_candidates(current: str) -> Iterator[tuple[str, list[str]]]:
 
 def _is_valid_now(earlier: x509.Certificate) -> bool:
     utc = datetime.timezone.utc
-    # cryptography before 42 has no attributes with a time zone
+    # Before version 42, cryptography lacks the ``*_utc`` attributes, so add the time zone to the plain ones.
     start, end = (
         getattr(earlier, f"{name}_utc", None) or getattr(earlier, name).replace(tzinfo=utc)
         for name in ("not_valid_before", "not_valid_after")

@@ -22,7 +22,8 @@ from pve_corosync.tools import corosync, system
 TIMEOUT = FACTS_S
 CHECK_TIMEOUT = 20.0
 RELOAD_TIMEOUT = 30.0
-#: the pause between attempts at a deferred reload, and the minimum timeout of an attempt.
+#: seconds between two attempts at a reload that Corosync has put off (CS_ERR_TRY_AGAIN), and the minimum
+#: timeout of an attempt.
 RETRY_PAUSE_S = 0.1
 MIN_ATTEMPT_S = 0.5
 
@@ -60,7 +61,7 @@ def parse_output(parse: Callable, result: subprocesses.Result) -> Any:
 
 
 def parse_runtime(results: dict[str, subprocesses.Result]) -> dict | None:
-    """Return the daemon's runtime configuration from cmap; None if it is not running."""
+    """Return the daemon's runtime configuration from cmap; None if it is not running or gave no answer."""
     cmap = parse_output(corosync.cmap, results["cmap"])
     return corosync.runtime(cmap) if cmap else None
 
@@ -72,7 +73,7 @@ def parse_links(results: dict[str, subprocesses.Result], running: dict | None) -
 
 
 def read_running_version() -> int | None:
-    """Return the daemon's config version, None if it is not running. Costs one short process."""
+    """Return the daemon's config version; None if it is not running or gave no answer. Runs one process."""
     result = subprocesses.run(["corosync-cmapctl", "totem.config_version"], timeout=TIMEOUT)
     return (parse_output(corosync.cmap, result) or {}).get("totem.config_version")
 
