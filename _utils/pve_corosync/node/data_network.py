@@ -13,7 +13,8 @@ from pve_corosync.tools import datacenter, insecure_lines
 
 CONFIG = "datacenter.cfg"
 RECORD = datacenter.RECORD
-#: a damaged record is saved here, so that a failover can write a new one.
+#: the file in ``/etc/pve`` to which a damaged :data:`RECORD` is copied, so that a failover can write a new
+#: record of the datacenter.cfg values that it replaces.
 DAMAGED_RECORD = f"{RECORD}.damaged"
 _RECORD_SCHEMA = {
     response_schemas.text: {
@@ -59,21 +60,26 @@ def switch_networks(
     own = primary_network.list_own_addresses() if subnets else []
     gone = datacenter.list_gone_subnets(subnets, own, networks, OVERRIDE in force, _is_down)
     new, still_replaced = encrypted, subnets
-    # Without a subnet of their own, migration and replication use the node names. So the names move first.
+    # In a failover, switch the subnets only after this node's name has moved. Without a subnet of their own,
+    # migration and replication use the node names.
     if not is_before_names:
         new, still_replaced = datacenter.follow(new, subnets, layout, home, left, networks, regained, gone)
     still_replaced = still_replaced | secured
     if new != encrypted:
         guard = primary_network.build_guard(names or (), force)
-        if test and names and names != guard.names:  # a preview: the names have not moved yet
+        # In a dry run, the node names have not moved yet. Check the change as if the failover were still
+        # going to admit the nodes through the firewall.
+        if test and names and names != guard.names:
             guard = primary_network.build_guard(names, force, is_planned=True)
         if refusal := guard.check_data(old, new, replaced, networks, names or guard.names):
             raise files.Failed(refusal)
-    # a damaged record does not block a failover, and stays in place if there is nothing to record
+    # A damaged record of the replaced values must not block a failover, so it is copied aside and
+    # overwritten. If there is no value to record, nothing is written and the damaged record stays.
     if not test and (damaged != RECORD or still_replaced):
         if damaged == RECORD:
             _write(DAMAGED_RECORD, texts[DAMAGED_RECORD], (texts[DAMAGED_RECORD] or "") + (record or ""))
-        # record the old values before the change, and drop them only after they are restored
+        # Record the old values before datacenter.cfg changes, and drop restored values from the record only
+        # afterwards. An interruption then loses no value that the failback needs.
         record = _write(RECORD, record, _encode_record(replaced | still_replaced))
         if new != old:
             files.back_up(CONFIG, old.encode("latin-1"))
@@ -133,7 +139,7 @@ def _encode_record(replaced: dict) -> str | None:
 
 
 def _write(name: str, old: str | None, new: str | None) -> str | None:
-    """Replace a file in ``/etc/pve`` if its content differs; return the new content."""
+    """Replace a file in ``/etc/pve`` if ``new`` differs from ``old``; return ``new``. None means no file."""
     if new != old:
         before, after = (None if text is None else text.encode("latin-1") for text in (old, new))
         etc_pve_client.replace(WRITE_TIMEOUT, name, before, after, LOCK)

@@ -68,7 +68,8 @@ def require_mounted(base: str) -> None:
 def make_parents(folder: str) -> None:
     """Create ``priv`` and ``priv/lock`` if they are missing."""
     for parent in (os.path.dirname(os.path.dirname(folder)), os.path.dirname(folder)):
-        if not os.path.isdir(parent):  # saves a message to the cluster
+        # Check first, because even a mkdir of an existing folder costs a message to all nodes.
+        if not os.path.isdir(parent):
             mkdir(parent)
 
 
@@ -82,7 +83,7 @@ def mkdir(path: str) -> bool:
 
 
 def create(path: str, data: bytes) -> None:
-    """Create a file with a single write: each write() to pmxcfs is one message to the cluster."""
+    """Create or replace a file with a single write: each write() to pmxcfs is one message to the cluster."""
     unlink(path)
     handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o640)
     try:

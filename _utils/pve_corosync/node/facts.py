@@ -69,8 +69,10 @@ def gather_facts(
     """Return the facts that rules and plans need. See ``corosync.facts`` for the keys.
 
     :param minion: This node's minion id.
-    :param timeout: The seconds that all queried programs may take together.
-    :param quick: Do not wait for ifupdown2's ``ifquery``. A node without quorum never waits for it.
+    :param timeout: The seconds for the main queries together: Corosync, ``/etc/pve`` and the addresses. The
+        programs that run afterwards can take additional time.
+    :param quick: Do not wait for ifupdown2's ``ifquery``, and skip ``ceph.drop_removed_flags``. A node
+        without quorum always omits both.
     :param periodic: Whether the caller repeats this call regularly. If so, ``/etc/pve`` is not read while
         many earlier reader processes still hang on it.
     """
@@ -112,9 +114,12 @@ def gather_facts(
         ceph.drop_removed_flags()
     report["noout"] = ceph.read_undo_record()
     report["damaged"] = _find_damaged()
-    # Corosync's log cannot distinguish a short pause from a flap, so use it only without the beacon's data.
+    # Count the flapping links from Corosync's log only if the beacon has no data on them. The log cannot
+    # distinguish a short pause of Corosync from a link failure.
     report["flaps"] = node.flaps if "flapping" in note else _count_flaps(node)
-    if node.state == "active" and not node.links:  # Corosync may be paused right now
+    # Corosync is active but has reported no links, so its process may be paused right now. Read its
+    # scheduling pauses from its log.
+    if node.state == "active" and not node.links:
         logged = subprocesses.run(pause_record.LOG_COMMAND, timeout=0.5).out
         report["pauses"] = pause_record.parse_log(logged, time.time())
     if node.is_stopped and boot.has_quit_on_old_file():
@@ -141,7 +146,8 @@ def gather_facts(
     report["spares_tasks"] = True
     if tasks.has_work(table):
         report["has_work"] = True
-    if tasks.list_guest_starts(table):  # for masters of 0.11.0
+    # Masters of release 0.11.0 read ``is_starting_guests`` to learn that a ``startall`` task is running.
+    if tasks.list_guest_starts(table):
         report["is_starting_guests"] = True
     if running := transfers.find_transfers(table):
         report["transfers"] = [*running.values()]
@@ -229,18 +235,23 @@ def _count_flaps(node: Node) -> dict[str, dict[int, int]]:
 
 
 def _lacks_manager(node: Node) -> bool:
-    """Return whether the journal shows no reason why HA's manager is late."""
+    """Return whether HA's manager has written no status, although the cluster was stable for long enough.
+
+    Long enough means more than ``MANAGER_GRACE`` seconds with quorum and without a change of members,
+    according to the journal. Return False if the journal cannot be read.
+    """
     log = subprocesses.run(ha_log.COMMAND, timeout=1.0)
     now = time.time()
     spans = ha_log.list_calm_spans(log.out, max(node.ha["written"], now - (node.uptime or now)), now)
-    # A manager on another node dates its status by that node's clock, so the status may have been written
-    # after the earlier spans. Only the current span counts then.
+    # ``spans`` has the lengths of the stable periods since the manager's last status, the current period
+    # first. If the manager is on another node, count only the current period: that node's clock dates the
+    # status, so the status may really be newer than the earlier periods.
     longest = max(spans) if node.ha["late_manager"] == node.name else spans[0]
     return log.rc == 0 and longest > MANAGER_GRACE
 
 
 def _find_open_subnet(node: Node, cluster_fw: node_facts.Row) -> str | None:
-    """Return the subnet that Proxmox VE's firewall accepts only because this node's name is there."""
+    """Return the subnet that Proxmox VE's firewall accepts only because this node's name resolves into it."""
     interface = node.own.get(node.published.get(node.name) or "")
     return firewall_access.find_open_subnet(
         cluster_fw.text.encode("latin-1"), interface and ip.network(interface[1])
@@ -250,7 +261,9 @@ def _find_open_subnet(node: Node, cluster_fw: node_facts.Row) -> str | None:
 def _find_damaged() -> list[stored_records.DamagedFile]:
     """Return the stored files that are or were damaged. Files that hold facts are validated now."""
     for row, name in _locate_records().items():
-        with contextlib.suppress(OSError):  # an unreadable file cannot be backed up either
+        # Reading a damaged record backs it up, and the backups are listed below. Skip an unreadable file,
+        # because it cannot be backed up.
+        with contextlib.suppress(OSError):
             stored_records.read(files.path(name), node_facts.RECORDS[row])
     return stored_records.find_damaged(files.path(files.STATE_DIR), files.path(files.RUN_DIR))
 
@@ -294,7 +307,8 @@ def _build_pve_rows(result: subprocesses.Result, timeout: float) -> dict[str, no
     except etc_pve_client.NoAnswer as exc:
         error_row = Row(None, said=f"no answer within {timeout:g} s") if exc.late else Row(1, said=str(exc))
         return dict.fromkeys(("link", *names), error_row)
-    mode = "a1ed" if answer["writable"] else "a16d" if answer["mounted"] else "0"  # as stat -c %f prints it
+    # Encode the state of /etc/pve as a file mode in hexadecimal, as ``stat -c %f`` prints it.
+    mode = "a1ed" if answer["writable"] else "a16d" if answer["mounted"] else "0"
     rows = {"link": Row(1, said=answer["said"]) if answer["said"] else Row(0, mode)}
     for name, path in names.items():
         text = answer["files"].get(path)
@@ -318,7 +332,7 @@ def _read_file_rows() -> dict[str, node_facts.Row]:
 
 def _read_file_row(name: str) -> node_facts.Row:
     try:
-        # a damaged corosync.conf may have any size
+        # Read at most one byte more of corosync.conf than the size limit, because a damaged file may be huge.
         data = files.read(path := files.path(name), conf.MAX_FILE + 1 if name == files.LOCAL_CONF else -1)
     except OSError as exc:
         return node_facts.Row(1, said=files.why(exc))
@@ -368,7 +382,8 @@ def _query_routes(running: dict | None, links: dict) -> list[dict]:
 def _index_database(quorum: dict | None, running: dict, problems: list[str]) -> dict | None:
     """Return the index of ``/etc/pve`` for the split-brain rule to compare.
 
-    Return None unless this node is quorate without some of its peers.
+    Return None unless this node is quorate without some of its peers. If the database cannot be read, add the
+    error to ``problems`` and return None.
     """
     if not quorum or not quorum["quorate"] or len(quorum["members"]) >= max(2, len(running["nodes"])):
         return None

@@ -20,7 +20,7 @@ from pve_corosync.tools import firewall, firewall_access, hosts, pve
 
 #: the timeout in seconds for a write to cluster.fw, while all other nodes write to that file too.
 WRITE_TIMEOUT = 15.0
-#: the timeout in seconds for a write to cluster.fw while the firewall is off.
+#: the timeout in seconds for a write to cluster.fw while the firewall is off or accepts all input.
 OPTIONAL_WRITE_TIMEOUT = 5.0
 
 log = logging.getLogger(__name__)
@@ -30,14 +30,15 @@ log = logging.getLogger(__name__)
 class AccessPlan:
     """What a move of the names means for access to this node."""
 
-    move: firewall_access.NameMove | None = None  #: set in a failover that needs entries
+    #: the move of this node's name, if a failover needs entries in cluster.fw for it; otherwise None.
+    move: firewall_access.NameMove | None = None
     kept: list[str] = field(default_factory=list)  #: sources that get an entry before the move
     released: list[str] = field(default_factory=list)  #: sources whose entries are removed after the move
     closed: list[str] = field(default_factory=list)  #: subnets that lose access with the move
     opened: list[str] = field(default_factory=list)  #: subnets that gain access with the move
     diff: str = ""
-    #: False if the firewall is off or accepts all input. The move then goes on even if the entries cannot be
-    #: written in time.
+    #: False if the firewall is off or accepts all input. The node names then move even if the failover
+    #: entries cannot be written to cluster.fw in time.
     is_filtering: bool = True
 
     def describe(self) -> dict[str, Any]:
@@ -119,7 +120,8 @@ def _plan_lasting_move(data: bytes, old_subnet: str | None, new_subnet: str | No
 def _is_lasting(address: str, data: bytes, pillar: Any) -> bool:
     """Return whether this node needs no failover entries in cluster.fw once its name resolves to an address.
 
-    The node needs none if the name is back at its original address, or has moved permanently.
+    The node needs none if the name is back at its original address, or has moved permanently. Without a valid
+    pillar, no move counts as permanent.
 
     A move is permanent if the pillar's layout has the address, unless that layout is itself a failover. The
     layout ``degraded`` always counts as a failover. So does a layout that keeps a link on the old network or
@@ -131,7 +133,8 @@ def _is_lasting(address: str, data: bytes, pillar: Any) -> bool:
 
     :param data: The content of cluster.fw.
     """
-    from pve_corosync.pillar.config import parse_pillar  # few jobs need the parser
+    # Imported late, because few of the jobs that load this module need the pillar parser.
+    from pve_corosync.pillar.config import parse_pillar
 
     node = files.host()
     end = firewall_access.find_end(data, node)
@@ -190,6 +193,9 @@ def find_lasting_subnet(data: bytes, list_addresses: Callable[[], list[str]]) ->
 
     proxmox-firewall before 1.2.0 accepts the subnet of a node's name only while there is no such set
     (firewall.rs create_management_ipset, before commit 0d7d42d).
+
+    Return None unless an earlier release of this project wrote that set, and a node has the firewall option
+    ``nftables``.
     """
     published = _read_state()[1] if firewall_access.has_set_of_earlier_release(data) else {}
     if not (current := published.get(files.host())):

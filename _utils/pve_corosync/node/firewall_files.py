@@ -20,7 +20,7 @@ LOCK = "firewall-cluster"
 #: timeout of a write in seconds. It includes waiting for the lock, and for pmxcfs to join its Corosync
 #: process group again.
 WRITE_TIMEOUT = 30.0
-#: pve-firewall reads its files every 10 s.
+#: seconds to wait for pve-firewall to load changed rules. It reads its files every 10 s.
 LOAD_TIMEOUT = 25.0
 
 
@@ -39,7 +39,8 @@ def is_management_set_named(cluster_fw: bytes) -> bool:
     if firewall.names_management_set(cluster_fw):
         return True
     names = [get_host_fw()]
-    with contextlib.suppress(KeyError, ValueError):  # there is no guest
+    # If the cluster has no guests, the guest list is missing or lacks ``ids``. Only host.fw is read then.
+    with contextlib.suppress(KeyError, ValueError):
         for vmid, guest in json.loads(_read(VMLIST) or b"")["ids"].items():
             if guest["node"] == files.host():
                 names.append(f"firewall/{vmid}.fw")
@@ -107,7 +108,10 @@ def remove_empty_folder(node: str) -> None:
 
 
 def wait_until_loaded() -> str:
-    """Wait until pve-firewall has no pending changes, or until the timeout. Return its status text."""
+    """Wait until pve-firewall has no pending changes, or until the timeout. Return its status text.
+
+    With the firewall option ``nftables``, return a fixed text at once.
+    """
     # with the option nftables, pve-firewall loads no rules and calls them pending for ever (PVE/Firewall.pm)
     if read_host_options()["nftables"]:
         return "proxmox-firewall loads the rules within 5 s"

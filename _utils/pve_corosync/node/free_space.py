@@ -40,12 +40,14 @@ def find_write_error(folder: str, needed_bytes: int = NEEDED_BYTES) -> str:
     state = os.statvfs(existing)
     if state.f_flag & os.ST_RDONLY:
         return os.strerror(errno.EROFS)
-    has_inodes = state.f_favail or not state.f_files  # Btrfs has no number of inodes
+    # Btrfs reports a total of 0 inodes, which does not mean that it has run out of them.
+    has_inodes = state.f_favail or not state.f_files
     if has_inodes and state.f_bavail * state.f_frsize >= needed_bytes:
         return ""
     try:
         with tempfile.TemporaryFile(dir=existing) as file:
-            file.write(os.urandom(needed_bytes))  # ZFS would compress zeros
+            # Write random bytes, because ZFS would compress zeros to almost nothing.
+            file.write(os.urandom(needed_bytes))
     except OSError as exc:
         return exc.strerror or str(exc)
     return ""
@@ -57,7 +59,9 @@ def list_low_disks(folders: Iterable[str]) -> list[LowDisk]:
     for mount in sorted({_find_mount_point(folder) for folder in folders}):
         with contextlib.suppress(OSError):  # a file system that cannot be examined is not reported
             state = os.statvfs(mount)
-            amounts = {"inodes": (state.f_favail, state.f_files)}  # Btrfs has no number of inodes
+            # ``{resource: (free, total)}``. Btrfs reports a total of 0 inodes, so it never counts as low on
+            # inodes.
+            amounts = {"inodes": (state.f_favail, state.f_files)}
             if state.f_bavail * state.f_frsize < ENOUGH_BYTES:
                 amounts["space"] = (state.f_bavail, state.f_blocks)
             rows += [

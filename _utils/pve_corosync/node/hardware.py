@@ -7,8 +7,8 @@ import glob
 
 from pve_corosync.node import files
 
-#: The MAC addresses are read too, because only root may read the UUID, and a container shows the UUID of its
-#: host.
+#: the files with this machine's UUID and MAC addresses. The UUID alone is not enough: only root may read it,
+#: and a container shows the UUID of its host.
 ID_FILES = ("/sys/class/dmi/id/product_uuid", "/sys/class/net/*/address")
 
 

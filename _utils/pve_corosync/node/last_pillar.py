@@ -25,7 +25,7 @@ _SCHEMA = {
 
 
 def load() -> dict[str, Any]:
-    """Return ``{"pillar", "since", "digest"}``; empty if there is no readable copy."""
+    """Return ``{"pillar", "since", "digest"}``; empty if the copy is missing or damaged."""
     return stored_records.read(files.path(PATH), _SCHEMA) or {}
 
 

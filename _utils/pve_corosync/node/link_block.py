@@ -28,8 +28,8 @@ TABLE = "inet pve_corosync_{}"
 #: a marker file that exists whenever the block's table may exist. Without the marker, :func:`lift` need not
 #: start nft.
 MARK = files.RUN_DIR + "/{}"
-#: seconds for which a link on which writes stall stays blocked, unless the end of a step lifts the block
-#: earlier.
+#: seconds for which :func:`abandon` blocks a link on which writes stall. The end of a later step lifts the
+#: block earlier.
 ABANDONED_S = 30.0
 NFT = ("nft", "-f", "-")
 NFT_TIMEOUT = 5.0
@@ -70,7 +70,8 @@ def block(sockets: Iterable[Sequence], seconds: float, name: str = OF_STEP) -> N
         raise files.Failed(str(exc)) from None
     files.replace(files.path(MARK.format(name)), b"", durable=False)
     subprocesses.output(NFT, NFT_TIMEOUT, ruleset.encode())
-    if name == OF_STEP:  # the write guard renews its block every second, and would flood the log
+    # Log only a step's block. The write guard renews its block every second, and would flood the log.
+    if name == OF_STEP:
         log.warning("Corosync's packets to %s are dropped for at most %.0f s", sockets, seconds)
 
 

@@ -60,6 +60,8 @@ def send_once(subject: str, body: str, key: str, seconds: float) -> str:
         if last and last["key"] == key and 0 <= time.time() - last["time"] < seconds:
             return "repeated"
         is_sent = send(subject, body)
-        with contextlib.suppress(OSError):  # after an error, the master would send again via another node
+        # Ignore a failure to record the mail. It is already sent, and after an error the master would send it
+        # again via another node.
+        with contextlib.suppress(OSError):
             files.write_json(files.path(LAST_MAIL), {"key": key, "time": time.time()})
     return "sent" if is_sent else "logged"

@@ -34,7 +34,7 @@ def query_preconditions(
 
     - ``obstacles`` has what prevents each guest's migration, such as ``{"vm:100": ["hostpci0"]}``.
     - ``barred`` lists the guests for which HA may find no node that can take them.
-    - ``unchecked`` lists the guests about which Proxmox VE gave no answer.
+    - ``unchecked`` lists the guests whose query failed, and the containers whose configuration is missing.
 
     :param read_files: The Salt function ``pmxcfs.files``.
     """
@@ -68,7 +68,11 @@ def query_preconditions(
 
 
 def _query_guests(node: str, services: list[str]) -> dict[str, dict[str, Any] | None]:
-    """Return the preconditions of each guest's migration, None where Proxmox VE gives no answer in time."""
+    """Return ``{service: the preconditions of its guest's migration}``, with None if the query fails.
+
+    None stands for a timeout and for any other error, with two exceptions. A locked guest gives ``{"lock":
+    name}``. A container gives ``{}`` if this Proxmox VE lacks the API call.
+    """
     deadline = time.monotonic() + BUDGET_S
 
     def query(service: str) -> dict[str, Any] | None:

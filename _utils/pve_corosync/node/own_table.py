@@ -21,7 +21,7 @@ SYSTEMD_TIMEOUT = 30.0
 
 
 def read_listing(timeout: float = 10.0) -> str:
-    """Return the loaded table as nft's JSON, "" if there is none."""
+    """Return the loaded table as nft's JSON, "" if there is none or if nft fails."""
     result = subprocesses.run(["nft", "-j", "list", "table", FAMILY, TABLE], timeout=timeout)
     return result.out if result.rc == 0 else ""
 
@@ -72,7 +72,8 @@ def remove() -> None:
     subprocesses.output(["nft", "-f", "-"], NFT_TIMEOUT, firewall_table.removal().encode())
     for name in (PENDING_NFT_FILE, NFT_FILE):
         files.remove(files.path(name))
-    with contextlib.suppress(OSError):  # the folder may contain other files
+    # Remove the folder only if it is empty: rmdir fails if it contains other files.
+    with contextlib.suppress(OSError):
         os.rmdir(os.path.dirname(files.path(NFT_FILE)))
     systemd_timer.FIREWALL.cancel()
 

@@ -73,11 +73,14 @@ def _list_inhibitors() -> dict[int, str]:
     """Return ``{pid: program}`` for the locks that block a shutdown, not those that only delay it."""
     programs: dict[int, str] = {}
     for path in sorted(pathlib.Path(files.path(INHIBITORS)).glob("*")):
-        if not path.name.isdigit():  # each lock also has a FIFO, which would block a reader
+        # Read only the files that are named by a number. Each lock also has a FIFO here, and reading that
+        # would hang.
+        if not path.name.isdigit():
             continue
         lines = (files.read(str(path)) or b"").decode("utf-8", "replace").splitlines()
         lock = dict(line.split("=", 1) for line in lines if "=" in line)
         blocks = lock.get("MODE") == "block" and "shutdown" in lock.get("WHAT", "").split(":")
-        if blocks and os.path.exists(f"/proc/{lock.get('PID')}"):  # logind may not have seen the holder exit
+        # Skip a lock whose process has exited, because logind may not have removed the lock's file yet.
+        if blocks and os.path.exists(f"/proc/{lock.get('PID')}"):
             programs[int(lock["PID"])] = lock.get("WHO", "systemd-inhibit")
     return programs

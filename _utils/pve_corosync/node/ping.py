@@ -26,8 +26,8 @@ from pve_corosync.node import ssh_ports
 NEIGHBOUR_TIMEOUT_S = 0.3
 RETRY_INTERVAL_S = 0.1
 SSH_TIMEOUT_S = 0.3
-#: seconds that ``corosync.facts`` waits for pings: in general, and on a network that has answered ICMP
-#: echoes.
+#: seconds that ``corosync.facts`` waits for pings: ``BRIEF_S`` by default, and ``PROMISING_S`` on a network
+#: that has answered ICMP echoes.
 BRIEF_S = 0.1
 PROMISING_S = 0.4
 
@@ -43,7 +43,8 @@ ADVERTISEMENT = 136
 def ping_all(node: Node, networks: list[dict[str, str]], extra_s: float = 0) -> dict[str, bool | None]:
     """Ping all other nodes at once, and return ``{address: whether it answers}``.
 
-    None means silence behind a router, which a firewall may cause.
+    None means that the peer's SSH port is silent and ARP or NDP cannot be used, as behind a router. A
+    firewall may cause that silence. An address to which no ping could be sent is left out.
 
     :param node: This node, with its addresses.
     :param networks: One ``{node: address}`` for each network.
@@ -75,7 +76,8 @@ def ping_briefly(
 ) -> dict[str, bool | None]:
     """Return the results of :func:`ping_all` for the networks whose pings all end within :data:`BRIEF_S`.
 
-    A network that is up answers within milliseconds. A network that is down is left out, and delays nothing.
+    A network that is up answers within milliseconds. A network whose pings take longer is left out, so an
+    outage delays the caller only by that limit.
 
     :param echoing: The addresses that have answered a burst of ICMP echoes. Their networks get
         :data:`PROMISING_S`, in case this node is busy: a missing result would cost the master another call to
@@ -172,14 +174,18 @@ def _probe_ndp(interface: str, source: str, peer: str, wait_s: float) -> bool | 
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_UNICAST_HOPS, 255)
         sock.bind((source, 0))
         target = socket.inet_pton(socket.AF_INET6, peer)
-        request = struct.pack("!B7x", SOLICITATION) + target  # the kernel adds the checksum
+        # Leave the checksum of the neighbour solicitation at zero, because the kernel fills it in.
+        request = struct.pack("!B7x", SOLICITATION) + target
         return _exchange(sock, request, (peer, 0), {0: bytes([ADVERTISEMENT]), 8: target}, wait_s)
 
 
 def _exchange(
     sock: socket.socket, request: bytes, destination: tuple, fields: dict[int, bytes], wait_s: float
 ) -> bool:
-    """Repeat a request until a reply has these fields, given as ``{offset: bytes}``."""
+    """Repeat a request for up to ``wait_s`` seconds, and return whether a matching reply has arrived.
+
+    :param fields: ``{offset: bytes}`` that the reply must contain.
+    """
     due = time.monotonic()
     end = due + wait_s
     while (now := time.monotonic()) < end:

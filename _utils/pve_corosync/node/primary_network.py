@@ -32,7 +32,7 @@ from pve_corosync.tools import corosync, hosts, pve
 log = logging.getLogger(__name__)
 
 HOSTS = "/etc/hosts"
-#: the resolver is slow if a DNS server is down.
+#: timeout in seconds for resolving a name. It is long, because the resolver is slow if a DNS server is down.
 RESOLVE_TIMEOUT = 8.0
 MAX_WAIT = 600.0
 PAUSE = 0.05
@@ -180,6 +180,8 @@ def restart(address: str, timeout: float, always: bool, force: Collection[str] =
     """Restart pve-cluster, and wait until it is writable and publishes its new address.
 
     See ``pve_node.restart_pve_cluster`` for the arguments and the result.
+
+    Nothing is restarted if ``.members`` already has the address, unless ``always`` is true.
     """
     name = files.host()
     wanted = _validate_addresses({name: address})
@@ -312,7 +314,8 @@ def _compare_members(wanted: dict[str, str]) -> tuple[dict, list[str]]:
     """Read ``.members`` and return ``({name: ip|None}, [mismatches])``."""
     try:
         nodes = {name: row["ip"] for name, row in cluster_file.read_members()["nodelist"].items()}
-    except files.Failed as exc:  # pve-cluster is restarting
+    except files.Failed as exc:
+        # ``.members`` cannot be read, as during a restart of pve-cluster. Report the error as a mismatch.
         return {}, [str(exc)]
     published = {name: ip.canonical(nodes[name]) if nodes.get(name) else None for name in wanted}
     return published, [

@@ -26,7 +26,8 @@ class Process:
 
     pid: int
     parent: int
-    name: str  #: the start of its program's name or of its title
+    #: the process's name: the first 15 characters of its program's name, or of the title that it has set.
+    name: str
     started: int  #: in clock ticks since the boot
 
     @property

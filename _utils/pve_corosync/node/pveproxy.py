@@ -15,7 +15,8 @@ from pve_corosync.tools import system
 
 PORT = 8006
 HANDSHAKE_TIMEOUT_S = 3.0
-#: the old workers answer, with the old certificate, until 5 s after the daemon is back (PVE/Daemon.pm).
+#: seconds to wait for pveproxy to serve a new certificate after a reload. Its old workers serve the old
+#: certificate until 5 s after the daemon is back (PVE/Daemon.pm).
 RELOAD_TIMEOUT_S = 30.0
 DEFAULTS = "/etc/default/pveproxy"
 
@@ -28,7 +29,8 @@ class ServedCertificate(TypedDict):
 
     fingerprint: str | None  #: None if the handshake failed
     file: str
-    expected: str  #: the fingerprint of that file
+    #: the fingerprint of the certificate in ``file``, which pveproxy should serve
+    expected: str
 
 
 def read_served() -> ServedCertificate | None:
@@ -64,7 +66,7 @@ def load_certificate() -> bool:
 
 
 def reload_proxy() -> service_reload.Outcome:
-    """Reload pveproxy, and wait until every worker serves the current certificate file.
+    """Reload pveproxy. If it was serving another certificate than its file, wait until no worker does.
 
     :raises files.Failed: the reload failed or had no effect.
     """

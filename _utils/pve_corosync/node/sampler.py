@@ -52,7 +52,8 @@ def sampling() -> Iterator[list[Sample]]:
         while not has_ended.wait(PAUSE_S):
             samples.append(take_sample())
 
-    run = contextvars.copy_context().run  # files.root reads Salt's options from this context
+    # Run the thread in a copy of this context, because ``files.root`` reads Salt's options from the context.
+    run = contextvars.copy_context().run
     threading.Thread(target=run, args=(keep_sampling,), daemon=True).start()
     try:
         yield samples

@@ -20,7 +20,8 @@ from pve_corosync.tools import system
 
 #: seconds for each part of a reload. On a busy node, loading the modules took up to 15 s.
 TIMEOUT_S = 60.0
-#: a start of pveproxy runs ``pvecm updatecerts``, which gives up after 80 s.
+#: timeout in seconds for starting a service. A start of pveproxy runs ``pvecm updatecerts``, which gives up
+#: after 80 s.
 START_TIMEOUT_S = 100.0
 POLL_S = 0.1
 
@@ -32,7 +33,9 @@ class Postponed(files.Failed):
 
 
 def reload_service(name: str, patience: float = TIMEOUT_S) -> Outcome:
-    """Wait for any earlier reload of a service, then reload it. If a reload has killed it, start it.
+    """Wait for any earlier reload of a service, then reload it.
+
+    If the service is not active before or after the reload, start it: a reload may have killed it.
 
     :param patience: seconds for the daemon to end its current work.
     :raises files.Failed: systemd refused, or the daemon is not back in time.
@@ -71,7 +74,8 @@ def _wait_until_ready(name: str) -> dict:
 
     def find_obstacle() -> str:
         nonlocal pid
-        if not _is_loading(pid):  # ask systemd only now, because each query starts a process
+        # While the daemon is loading its modules, poll only /proc: each query of systemd starts a process.
+        if not _is_loading(pid):
             unit = _read_unit(name)
             pid = unit["pid"]
             if unit["state"] not in ("reloading", "activating") and not _is_loading(pid):
@@ -79,7 +83,8 @@ def _wait_until_ready(name: str) -> dict:
         return "a reload or start is still under way"
 
     poll_until(find_obstacle, TIMEOUT_S, POLL_S)
-    return _read_unit(name)  # the process may have ended since the last reading
+    # Read the unit's state again, because the daemon may have exited since the last query of systemd.
+    return _read_unit(name)
 
 
 def _replace_image(name: str, pid: int, patience: float) -> None:

@@ -21,13 +21,15 @@ from pve_corosync.node import (
 from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import corosync, system
 
-#: This service caches the local network in its process (PVE/Firewall.pm local_network). A reload re-executes
-#: the service and keeps the rules; a stop or restart removes the rules (pve-firewall.service).
+#: the firewall service, which needs a reload because it caches the local network in its process
+#: (PVE/Firewall.pm local_network). A reload re-executes the service and keeps the rules; a stop or restart
+#: removes the rules (pve-firewall.service).
 FIREWALL = "pve-firewall"
 #: the file that records the last reload of pve-firewall: the start times of pve-firewall and pve-cluster, and
 #: the node's address.
 STAMP = f"{files.STATE_DIR}/services-looked.json"
-#: these read .members on each request; they are reloaded to close their open connections.
+#: the services that are reloaded only to close their open connections. They read the addresses in
+#: ``.members`` on each request.
 RELOADED = ("pvestatd", "pvedaemon", "pveproxy")
 #: a marker file that exists while the services need a reload, because a node name has moved or a certificate
 #: is new.
@@ -130,13 +132,14 @@ def _reload_services(units: dict[str, dict], unwritable_reason: str) -> dict[str
 
     Return ``{name: {"done", "why"}}``. ``why`` is empty on success.
     """
-    from concurrent.futures import ThreadPoolExecutor  # imported late, because few jobs need it
+    # Imported late, because few of the jobs that load this module need a thread pool.
+    from concurrent.futures import ThreadPoolExecutor
 
     reasons = {name: _find_reload_obstacle(name, unit, unwritable_reason) for name, unit in units.items()}
     report = {name: {"done": "left alone", "why": reason} for name, reason in reasons.items()}
     safe = [name for name in units if not reasons[name]]
     with ThreadPoolExecutor(len(units)) as pool:
-        # files.path reads Salt's options from the context of the job's thread
+        # Run each reload in a copy of this thread's context, from which ``files.path`` reads Salt's options.
         started = {name: pool.submit(contextvars.copy_context().run, _reload_service, name) for name in safe}
     return report | {name: future.result() for name, future in started.items()}
 

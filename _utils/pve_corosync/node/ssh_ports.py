@@ -16,6 +16,8 @@ TIMEOUT_S = 5.0
 def find_ports(nodes: Mapping[str, str], timeout: float = TIMEOUT_S) -> dict[str, int | None]:
     """Return ``{address: port}``, with None if ssh reports no port. No connection is made.
 
+    If ssh is not installed, every address gets the default port.
+
     :param nodes: ``{address: name of its node}``. The port can differ from one address to the next.
     """
     commands = {address: ssh.build_config_command(node, address) for address, node in nodes.items()}

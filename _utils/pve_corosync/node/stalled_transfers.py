@@ -183,10 +183,13 @@ def _select_connections(
         own += [row for row in table if row.peer_port in ports and (row.peer in targets or not targets)]
     elif transfer["kind"] != "send":
         if not (login := transfers.read_login(family[0])):
-            return []  # somebody has started this import by hand
+            # The import was started without SSH or from a terminal, so by hand. It is not checked.
+            return []
         of_sshd = (login["from"], login["from_port"], login["to_port"])
         own += [row for row in table if (row.peer, row.peer_port, row.port) == of_sshd]
-    age = min(member.age for member in family)  # starting a new process counts as progress, too
+    # Cap each connection's silence at the age of the transfer's youngest process, because starting a process
+    # counts as progress too.
+    age = min(member.age for member in family)
     own = [replace(row, silent_s=min(row.silent_s, age)) for row in own]
     unanswered = [*filter(is_unanswered, own)]
     if transfer["kind"] == "backup" or (transfer["task"] and unanswered):
@@ -202,7 +205,7 @@ def _examine_samples(samples: dict[Process, _Sample], find: Finder) -> dict[Proc
         results = {
             process: pool.submit(copy_context().run, _examine, sample) for process, sample in silent.items()
         }
-    # a transfer may have resumed or finished while its peer was asked
+    # Sample the transfers again, because one may have resumed or finished while its peer was queried.
     still_silent = {process for process, sample in _take_samples(find).items() if sample.silent_s >= STALL_S}
     return {
         process: stall
@@ -240,7 +243,8 @@ def _examine_import(sample: _Sample, source: str) -> Cause | None:
     The cause ``orphaned`` needs proof that the sender is gone. An unreachable source node alone is no proof.
     """
     receive = sample.transfer
-    if source == files.host():  # the import's guest was recovered onto this node
+    # The replicated guest now belongs to this node, as after a recovery, so no other node may send its disks.
+    if source == files.host():
         return "orphaned"
     if not source:
         return _examine_connections(sample, None) if receive["job"] else None

@@ -51,7 +51,7 @@ GRACE_S = 15.0
 #: the grace period for a write while HA is active. It is short, because a failover must still fit into the
 #: 60 s of HA's watchdog.
 ARMED_GRACE_S = 2.0
-#: seconds for a new link to connect, before a step that may block links counts as stuck.
+#: the least seconds that a step waits for its new links to connect, before it blocks the unstable links.
 CONNECT_S = 1.5
 BUSY_DAEMON_S = 0.5
 #: seconds for knet to notice a blocked link, so that the rollback finds it down.
@@ -144,7 +144,7 @@ class StepExecutor:
             self.try_links(self.step["trial"])
         if result["missing"] and not result["error"]:
             result["code"] = TIMED_OUT
-            # masters of earlier releases compare the start of this text
+            # Keep the words "not seen within": masters of earlier releases recognize a timeout by them.
             self.fail(f"not seen within {self.end - self.start:g} s: " + "; ".join(result["missing"]))
         result["ok"] = not result["error"]
         self.record_time("total")
@@ -164,7 +164,9 @@ class StepExecutor:
     def run_local(self) -> None:
         """Write the local file, reload this partition, and wait. A refused file is rolled back."""
         before = self.write_local()
-        block = self.step.get("block")  # block["after_s"] omits nodes whose Corosync is stopped
+        # ``block`` says when each node blocks its unstable links. A node whose Corosync is stopped is not in
+        # ``block["after_s"]``, and blocks nothing.
+        block = self.step.get("block")
         if block and self.node in block["after_s"] and self.reload_or_block(block):
             self.wait()
             return
@@ -182,7 +184,8 @@ class StepExecutor:
         """Replace ``/etc/pve/corosync.conf`` if this node is the writer; wait until Corosync runs it here."""
         before = files.read(self.path)
         if before is not None and before != self.data:
-            self.back_up(before)  # pmxcfs is about to replace it
+            # Back up the local corosync.conf, because pmxcfs is about to replace it with the new file.
+            self.back_up(before)
         self.prepare_write()
         if self.is_writer:
             self.write_cluster()
@@ -204,7 +207,7 @@ class StepExecutor:
                 current = cluster_file.read()
                 state = f"has version {current['version']}" if current else "does not exist"
             except etc_pve_client.NoAnswer as exc:
-                # pmxcfs may stall for some seconds
+                # Keep trying to read the file until the deadline, because pmxcfs may stall for some seconds.
                 current = None
                 state = f"could not be read ({exc})"
             if current and current["sha256"] == files.sha256(self.data):
@@ -263,7 +266,10 @@ class StepExecutor:
         Return whether the reload has brought the daemon to the step's version. If ``block["after_s"]`` is 0
         for this node, block the links at once and return False, without a reload.
 
-        With these links blocked, the node can form a working membership, if necessary as its only member.
+        The links are also blocked if the reload works, but the awaited peers do not connect in time. Nothing
+        is blocked if Corosync refuses the reload or is not running.
+
+        With the links blocked, the node can form a working membership, if necessary as its only member.
         """
         if not block["after_s"][self.node]:
             self.block_links(block)
@@ -290,7 +296,7 @@ class StepExecutor:
         If the writes fail because of the network, fail the step. Block these links too, unless that would cut
         off a peer.
         """
-        # If the step has not reached its goal, the test writes need not use the new links.
+        # Require the test writes to use the new links only if the step has no error and no unmet condition.
         is_ready = not (self.outcome["missing"] or self.outcome["error"])
         awaited = self.list_awaited_peers().items() if is_ready else ()
         paths = {int(link): peers for link, peers in awaited if int(link) in trial["links"]}
@@ -300,7 +306,9 @@ class StepExecutor:
         except write_guard.NetworkFailed as exc:
             error, is_network = str(exc), True
         if not is_network:
-            if is_ready and error:  # the network is not at fault, so one successful write is enough
+            # If the test writes have failed but the network is not to blame, try one more write. The step
+            # passes if that write succeeds.
+            if is_ready and error:
                 self.outcome["notes"].append(f"{error}, but nothing speaks against the network")
                 if why := etc_pve_client.why_no_write(max(RECOVERY_S, self.remaining())):
                     self.outcome["missing"] = [f"a write to /etc/pve ({why})"]
@@ -445,7 +453,10 @@ class StepExecutor:
         return refusals, text
 
     def restore_local(self, before: bytes | None, refusal: str) -> None:
-        """Restore the previous local file: a refused reload leaves cmap damaged until one succeeds."""
+        """Fail the step after a refused reload, and restore and reload the previous local file, if any.
+
+        A refused reload leaves cmap damaged until another reload succeeds.
+        """
         text = f"corosync refused version {self.version} ({refusal})"
         if before is None or conf.says_nothing(before.decode("latin-1")):
             self.fail(f"{text}; there was no local file before, so the refused one stays: plan again")
@@ -462,7 +473,11 @@ class StepExecutor:
         )
 
     def wait(self, limit: float = MAX_DEADLINE) -> None:
-        """Wait for the step's conditions that concern this node."""
+        """Wait until this node runs the step's version, and has the links and the quorum that the step wants.
+
+        Wait for at most ``limit`` seconds, and not beyond the step's deadline. Unmet conditions go into
+        ``missing`` of the outcome.
+        """
         wanted = self.step.get("wait") or {}
         offset = self.elapsed()
         gone: list[int] = []

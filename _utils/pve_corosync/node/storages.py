@@ -141,7 +141,10 @@ def _list_logical_volumes(place: str) -> list[str] | None:
 
 
 def _list_images(pool: storage.Pool) -> list[str] | None:
-    """Return the disks in a folder. On Btrfs, a raw image's entry has no suffix (BTRFSPlugin.pm)."""
+    """Return the disk images of a storage that is a folder; None if it is missing, unmounted or unreadable.
+
+    On Btrfs, a raw image's entry has no suffix (BTRFSPlugin.pm), so ``.raw`` is added.
+    """
     folder = files.path(pool["place"])
     if pool["place"] != storage.INSTALLED_FOLDER and not os.path.isdir(folder):
         return None
@@ -152,7 +155,8 @@ def _list_images(pool: storage.Pool) -> list[str] | None:
     images = f"{folder}/{pool.get('images', 'images')}"
     try:
         folders = {vmid: _list_folder(f"{images}/{vmid}") for vmid in _list_folder(images)}
-    except OSError:  # as on a disk that has failed under its file system
+    except OSError:
+        # The folder cannot be listed, for example because its disk has failed. The storage counts as absent.
         return None
     names = [f"{vmid}/{name}" for vmid, entries in folders.items() for name in entries]
     return [f"{name}.raw" if pool["type"] == "btrfs" and "." not in name else name for name in names]

@@ -19,6 +19,6 @@ def read_errors(since: float) -> list[str]:
 
 
 def describe_start_failure(since: float) -> str:
-    """Return Corosync's reason for a failed start, prefixed with "; ", or "" if it logged none."""
+    """Return Corosync's reason for a failed start, as "; Corosync: REASON", or "" if it logged none."""
     reason = corosync.find_exit_reason(read_errors(since))
     return f"; Corosync: {reason}" if reason else ""

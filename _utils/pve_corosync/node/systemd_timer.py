@@ -60,7 +60,8 @@ class SystemdTimer:
         except OSError as exc:
             raise NotArmed(files.why(exc)) from exc
         options = ["--quiet", "--collect", f"--unit={self.unit}", _format_deadline(after)]
-        options += ["--timer-property=AccuracySec=1s", "--property=Type=oneshot"]  # default accuracy: 1 min
+        # Set the accuracy to 1 s, because by default systemd may fire a timer up to a minute late.
+        options += ["--timer-property=AccuracySec=1s", "--property=Type=oneshot"]
         result = subprocesses.run(["systemd-run", *options, *command], timeout=TIMEOUT)
         if result.rc != 0:
             self.delete_record()

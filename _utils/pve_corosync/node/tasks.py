@@ -25,12 +25,12 @@ def list_work(table: ProcessTable) -> list[Task]:
 
 
 def list_work_ids() -> list[str]:
-    """Return the UPIDs of all tasks but the consoles. It starts no program, and waits for nothing."""
+    """Return the UPIDs of all running tasks but the consoles. It starts no program, and waits for nothing."""
     return [task.upid for task in list_work(ProcessTable())]
 
 
 def has_work(table: ProcessTable) -> bool:
-    """Return whether dpkg or any task but a console runs, even one that hangs. It starts no program."""
+    """Return whether apt, dpkg or any task but a console runs, even one that hangs. It starts no program."""
     return bool(list_work(table) or packages.list_lock_holders())
 
 

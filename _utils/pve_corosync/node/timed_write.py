@@ -48,7 +48,7 @@ def time_write() -> dict[str, Any]:
 def _try_writes() -> etc_pve_client.NoAnswer | None:
     """Return the error of a test write that times out or keeps being refused; otherwise None.
 
-    A refusal for lack of quorum does not count as an error.
+    Only the errors in :data:`REFUSALS` count as a refusal. Any other, such as for lack of quorum, gives None.
     """
     end = time.monotonic() + writes.HANGING_S
     refusal = None

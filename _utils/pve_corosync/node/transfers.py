@@ -92,7 +92,8 @@ def end_receive(receiver: Process, volume: str) -> None:
     :raises files.Failed: a process is still running after the timeout.
     """
     log.info("ending %s", " ".join(receiver.read_argv()))
-    receiver.send_signal(signal.SIGSTOP)  # so that it starts no further child process
+    # Stop ``pvesm`` first, so that it starts no further child process after its children are listed.
+    receiver.send_signal(signal.SIGSTOP)
     family = ProcessTable().list_family(receiver)
     output = partial_volumes.find_output(family)
     for process in family:

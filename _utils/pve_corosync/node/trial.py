@@ -110,6 +110,7 @@ def _write_samples(count: int, end: float) -> str:
             if time.monotonic() >= end:
                 reason = "" if exc.late else f" ({exc})"
                 return f"the test writes to /etc/pve did not get through within {TRIAL_S:g} s{reason}"
-            time.sleep(PAUSE_S)  # pmxcfs may be joining its Corosync process group again
+            # Retry after a pause: pmxcfs refuses writes while it is rejoining its Corosync process group.
+            time.sleep(PAUSE_S)
         else:
             return ""

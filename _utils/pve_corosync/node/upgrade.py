@@ -54,7 +54,9 @@ def renew(module_globals: dict) -> None:
         imported = getattr(sys.modules[CORE], "imported", None)
         on_disk = stat_sources(folder)
         if imported != on_disk:
-            if imported != {}:  # empty until the first Salt module is loaded
+            # ``imported`` has the files that the package in memory came from. It is {} until the first Salt
+            # module is loaded; the package was only just imported then, and needs no new import.
+            if imported != {}:
                 _reimport_package(folder)
             sys.modules[CORE].imported = on_disk  # type: ignore[attr-defined]
     siblings = _stat_siblings(module_globals["__file__"])
@@ -98,7 +100,8 @@ def _test_load(module_globals: dict, siblings: dict) -> None:
             if b"\nrenew(globals())" in source:
                 exec(compile(source, path, "exec", dont_inherit=True), module_globals | {"_TRIED": True})
     except Exception as exc:
-        raise ImportError(UNDER_WAY) from exc  # Salt logs no traceback for an ImportError
+        # Raise an ImportError whatever the cause, because Salt logs no traceback for that type.
+        raise ImportError(UNDER_WAY) from exc
 
 
 def _find_package_folder(path: str) -> str | None:
@@ -118,7 +121,8 @@ def stat_sources(folder: str, recursive: bool = True) -> dict:
                 stats[entry.path] = (status.st_mtime_ns, status.st_size)
             elif recursive and entry.is_dir() and entry.name != "__pycache__":
                 stats |= stat_sources(entry.path)
-        except FileNotFoundError:  # a sync is removing it
+        except FileNotFoundError:
+            # Skip a file or folder that a running sync has just removed.
             continue
     return stats
 
@@ -133,10 +137,12 @@ def _reimport_package(folder: str) -> None:
         raise ImportError(UNDER_WAY)
     end = time.monotonic() + IMPORT_WAIT_S
     while True:
-        _imp.acquire_lock()  # no thread begins an import now
+        # Hold the import lock, so that no other thread can begin an import while the modules are swapped.
+        _imp.acquire_lock()
         try:
             submodules = [name for name in list(sys.modules) if name.startswith(f"{CORE}.")]
-            # a thread that is importing a submodule would fail if it were removed
+            # Wait up to IMPORT_WAIT_S until no thread is importing a submodule, because that import would
+            # fail if the submodule were dropped.
             if not any(map(_is_loading, submodules)) or time.monotonic() > end:
                 for name in submodules:
                     del sys.modules[name]

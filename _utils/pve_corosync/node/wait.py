@@ -76,7 +76,9 @@ def wait(
     while True:
         is_last_check = time.monotonic() >= end
         reached = reached or daemon.read_running_version() == version
-        if reached or is_last_check:  # the other checks start processes, so they wait for the version
+        # Check links, quorum and /etc/pve only once the daemon runs the version, or at the deadline. These
+        # checks start several processes.
+        if reached or is_last_check:
             observed, write_error = _observe(writable)
             elapsed = time.monotonic() - start
             if quorum_lost_at is not None:

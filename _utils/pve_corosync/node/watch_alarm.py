@@ -46,14 +46,16 @@ class Membership:
 def mail_if_due(limit_s: float, package: str = "") -> None:
     """Send the alarm or the all-clear, if one is due and this node is its sender.
 
+    After a downgrade to a release without the alarm timer, send nothing and remove the timer.
+
     :param package: The folder of this package in the minion's cache. It is empty if a unit of release 0.12.0
         is the caller, which starts this file directly from that folder.
     :raises files.Failed, OSError: the mail or the record has failed. The next call tries again.
     """
     synced = files.changed(f"{package}/__init__.py") if package else None
     if synced and not os.path.exists(f"{package}/node/watch_alarm.py"):
-        # Unless a sync is still copying files, the code was downgraded to a release that does not know the
-        # timer, and cannot remove it.
+        # The synced package lacks this file. Unless a sync is still copying files, the package was downgraded
+        # to a release that does not know the alarm timer and cannot remove it. So the timer removes itself.
         if abs(time.time() - synced) > SYNC_S:
             watch_timer.remove(test=False)
         return

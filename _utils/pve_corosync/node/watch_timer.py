@@ -25,7 +25,8 @@ PROGRAM = f"{files.STATE_DIR}/watch-alarm.pyz"
 RECORD = f"{files.STATE_DIR}/watch-alarm.json"
 #: the file with the node ids of the members that cannot send mail, according to the watch.
 MEMBERS_WITHOUT_MAIL = f"{files.STATE_DIR}/watch-members-without-mail.json"
-#: preferred to Salt's own Python, whose path changes with an upgrade of Salt.
+#: the Python that runs the alarm program, if it exists. The path of Salt's own Python changes with an upgrade
+#: of Salt.
 SYSTEM_PYTHON = "/usr/bin/python3"
 
 _TIMER_TEXT = """\

@@ -65,7 +65,9 @@ class NetworkFailed(files.Failed):
 
 def arm(record: dict) -> None:
     """Start the write guard with this record, and replace any guard that is running."""
-    GUARD.stop()  # the process of a released guard may still be running
+    # Stop the unit even if there is no record: the process of an earlier guard may still be running after its
+    # record was deleted.
+    GUARD.stop()
     release()
     record = record | {"address": canonical(record["sockets"][0][0])}
     GUARD.arm(record, [sys.executable, "-I", "-S", os.path.abspath(__file__), files.root()], after=0.1)
