@@ -140,9 +140,10 @@ def _build_config(
     """Build the configuration from the values that ``reader.check`` accepted."""
     default = values["layouts"][values["layout"]]
     networks = networks_of(values)
-    # The operator may have failed over by setting the pillar's ``layout``, from any other layout. Migration
-    # and replication must not return to the networks that this abandons, so ``home_addresses`` omits them.
-    # ``degraded`` is no such origin: it is meant for failovers, so a move away from it is a failback.
+    # ``home_addresses`` omits each network that the pillar's layout abandons, compared with any other layout.
+    # The operator may have failed over by setting the pillar's ``layout``, and migration and replication must
+    # not return to the failed network. ``degraded`` is not compared: it is meant for failovers, so a move
+    # away from it is a failback.
     origins = [row for name, row in values["layouts"].items() if name != FAILOVER]
     given_up = {name for row in origins for name in _list_abandoned_networks(default, row)}
     shared = Layout(

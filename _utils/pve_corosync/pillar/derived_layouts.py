@@ -20,7 +20,8 @@ from pve_corosync.pillar.link_options import FAST_PING, MAX_LINK, OPTIONS, FastP
 
 PREFIX = "avoid-"
 VIA = "-via-"
-AND = "+"  # separates the avoided networks; a network's name cannot contain it
+# separates the avoided networks in a derived layout's name. A network's name cannot contain a plus sign.
+AND = "+"
 PRIORITY = OPTIONS["priority"].conf
 
 
@@ -104,7 +105,11 @@ class Layouts(dict[str, Layout]):
 
 
 def derive_layouts(base: Layout, avoided: Collection[str]) -> list[Layout]:
-    """Return every layout that avoids these networks: one for each possible substitute."""
+    """Return every layout that avoids these networks: one for each possible substitute.
+
+    If no substitute is needed, because the primary network and at least one link remain, return a single
+    layout. Return [] if ``base`` has none of these networks.
+    """
     names = [name for name in sorted(base.networks) if name in avoided]
     if not names:
         return []

@@ -25,7 +25,8 @@ OFF = frozenset({"false", "off", "no", "0", "never", "disabled", "manual", "ask"
 def should_replace(last: Any, compiled: Any) -> bool:
     """Return whether the last good pillar replaces one that did not compile completely.
 
-    A partial pillar may pass validation and still lack the failover layout.
+    It does if ``compiled`` is invalid, or lacks a top-level key, a node or a layout that ``last`` has. A
+    partial pillar may pass validation and still lack the failover layout.
     """
     if not isinstance(last, dict):
         return False
@@ -45,7 +46,9 @@ def check_invalid(current: Any, last: Any, since: float | None = None) -> list[F
         return []
     name = current.get("cluster_name") if isinstance(current, dict) else None
     if name != config.cluster_name and parse_pillar(config.raw_pillar | {"cluster_name": name}).config:
-        return []  # the node is being moved to another cluster
+        # The current pillar names another cluster, so the node is being moved there. The last good pillar
+        # belongs to the old cluster, and must not be used.
+        return []
     error = problems[0]["text"]
     if problems[1:]:
         error = format_message("more", text=error, count=len(problems) - 1)
@@ -100,7 +103,8 @@ def restore_validation_errors(findings: list[Finding]) -> list[Finding]:
 def is_intact(compiled: Any, copies: Iterable[dict]) -> bool:
     """Return whether the key ``corosync`` is unaffected by a compile error elsewhere in the pillar.
 
-    It is unaffected if it is valid, and equals all good copies on the nodes.
+    It is unaffected if it is valid, and equals all good copies on the nodes. Without any good copy, the
+    result is False.
 
     :param copies: The nodes' answers from ``cached_pillar.describe_pillar``. Up to 0.5.0 they lack
         ``is_good``, and only a pillar with a date is known to have compiled.

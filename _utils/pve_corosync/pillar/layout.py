@@ -76,7 +76,9 @@ class Layout:
     #: migration and replication
     home: str = field(default="", compare=False)
     home_addresses: list[str] = field(default_factory=list, compare=False, repr=False)
-    leaves_lossy_links: bool = False  #: see ``pillar.lossy_links``
+    #: the pillar has ``leave_lossy_links``, so links with a fallback get the strict ping settings; see
+    #: ``pillar.lossy_links``.
+    leaves_lossy_links: bool = False
     #: the pillar's wrong addresses, which this layout replaces with the nodes' actual addresses; see
     #: ``cluster.layouts.corrected_layouts``.
     wrong_addresses: tuple[WrongAddress, ...] = field(default=(), compare=False)

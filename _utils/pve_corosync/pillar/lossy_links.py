@@ -25,7 +25,10 @@ MAX_TIMEOUT = 1100
 
 
 def list_fallbacks(layout: Layout, number: int) -> list[int]:
-    """Return the links that Corosync can switch to from this link: less preferred, and expected to be up."""
+    """Return the links that Corosync can switch to from this link: less preferred, and expected to be up.
+
+    A backup link is never a fallback, and has none itself.
+    """
     links = {n: link for n, link in layout.links.items() if not link.is_backup}
     if number not in links:
         return []
@@ -44,7 +47,8 @@ def list_yielding(layout: Layout, failed: Collection[int] = ()) -> list[int]:
 def list_unprotected(layout: Layout) -> list[int]:
     """Return the links that have a fallback, but whose ping options in the pillar defeat the protection.
 
-    With such options, Corosync leaves a lossy link too late, or returns to it too soon.
+    With such options, Corosync leaves a lossy link too late, or returns to it too soon. Without
+    ``leave_lossy_links`` in the pillar, the list is empty.
     """
     unprotected = []
     for number in _list_with_fallback(layout):
