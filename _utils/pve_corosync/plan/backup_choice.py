@@ -54,6 +54,8 @@ def choose_backup_link(view: Topology, carrier: Addresses | None) -> dict[int, L
         return {}
     preferred = view.find_preferred_link([*view.pairs, *view.watched][0])
     if any(view.goal.get(number) == running[number] for number in working if number != preferred):
-        return {}  # a standby link of the layout works already, and serves as the backup
+        # No backup link is needed: a working standby link stays unchanged in the new layout, and can take
+        # over.
+        return {}
     free = free_numbers(links_in([view.goal, *view.current.values()]), view.elsewhere)
     return {free[0]: Link(network, carrier.of, BACKUP_MARK, is_backup=True)} if free else {}

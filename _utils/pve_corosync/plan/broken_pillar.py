@@ -132,7 +132,11 @@ def _lifts_timers(cluster: Cluster) -> bool:
 
 
 def _has_failover_begun(request: Request, observed: Cluster) -> bool:
-    """Return whether the requested failover's links are active, or a run has stopped between two layouts."""
+    """Return whether the requested failover's links are active, or a run has stopped between two layouts.
+
+    If no layout is active and none is recorded, a run counts as stopped between two. A request for the
+    pillar's layout is no failover, and always gives False.
+    """
     config = request.config
     if request.layout.name == config.default_layout:
         return False

@@ -23,8 +23,8 @@ from pve_corosync.cluster.topology import Addresses, Pair, Topology, address_set
 BLOCK_AFTER_S = 1.0
 #: the share of lost packets from which a node blocks the link at once, without waiting for the reload.
 HOPELESS_LOSS = 0.15
-#: seconds that a block may last. The rest of the time that HA allows is for noticing the fault, and for the
-#: failover.
+#: seconds that a block lasts at most, unless Corosync needs longer to form a membership. The rest of the time
+#: that HA allows is for noticing the fault, and for the failover.
 BLOCK_LIMIT_S = SAFE_LOSS - 10
 
 
@@ -78,8 +78,8 @@ def find_escape(topology: Topology) -> Escape:
     for network, unstable in networks.unstable.items():
         sets = _find_address_sets(networks, network)
         leaving = [pair for pair in topology.pairs if _prefers_other_network(topology, pair, sets)]
-        # A lossy or slow link may answer pings and so seem about to reconnect, but never reaches its pong
-        # count.
+        # Also avoid the network between the pairs whose link on it answers pings, but is not connected yet. A
+        # lossy or slow link seems about to reconnect then, but never reaches its pong count.
         counting = [
             pair for pair in networks.bypassed.get(network, ()) if (network, pair) in networks.counting
         ]
