@@ -41,7 +41,8 @@ def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: C
     """Return whether a command may skip the usual pings and the measurement of packet loss.
 
     Only a change of links and the report of a run's outcome ever may. The networks of :func:`list_required`
-    are pinged in any case. A failback needs the tests if ``list_regained_networks`` names a network that the
+    are pinged in any case. The tests are normally needed if the facts show packet loss, or if pings could
+    miss loss or delay. A failback needs the tests if ``list_regained_networks`` names a network that the
     failover has left. So does a run with a broken or wrong pillar while all nodes have quorum, because such a
     pillar is used only in an outage.
     """
@@ -63,9 +64,12 @@ def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: C
 def list_required(request: Request, observed: Cluster, purpose: Purpose) -> list[str]:
     """Return the untested networks that must be pinged even if :func:`can_hurry` is true, or all seems well.
 
-    Before a change with quorum, the test of the UDP ports (``run.probe``) covers the layout's networks. Only
-    the networks that the change leaves are then listed, because no step may wait for a temporary link on a
-    network that is down.
+    For an inventory, these are all networks in an unknown state. For a change of links, they are among the
+    networks of the layout. Any other purpose, and a masterless node without quorum, needs none.
+
+    Before a change with a regular quorum, the test of the UDP ports (``run.probe``) covers the layout's
+    networks. Only the networks that the change leaves are then listed, because no step may wait for a
+    temporary link on a network that is down.
     """
     if purpose is Purpose.INVENTORY:
         view = reach.view_networks(request.view(observed))
@@ -107,8 +111,8 @@ def list_late(
     elif is_patient:
         late = {name for name in silent if view.usage[name].has_movable_users}
         if purpose is not Purpose.CHOICE:
-            # Also wait for the networks that a failover has left. The watch (CHOICE) does not, because it
-            # would wait in every check for as long as the cut lasts.
+            # Also wait for the networks that a failover has left. A caller with the purpose CHOICE, such as
+            # the watch, does not: the watch would wait in every check for as long as the cut lasts.
             late |= silent.intersection(view.left)
         late.update(name for name in view.pairs if _has_only_heard(view, name))
     elif purpose is Purpose.CHANGE:
@@ -135,7 +139,8 @@ def list_writers(request: Request, observed: Cluster, purpose: Purpose) -> list[
     """Return the nodes that still have to time a test write to ``/etc/pve``, even if reading it hangs there.
 
     The list is empty if a node has lost quorum, which must be handled first, unless the purpose is a reboot.
-    It is also empty if a node is cut off from a member.
+    It is also empty if a node is cut off from a member, or if the purpose needs no test write in the
+    cluster's present state.
     """
     members = request.view(observed).members.values()
     nodes = [node for node in members if node.quorate and (node.writable or pve.hangs(node.pmxcfs))]
@@ -152,8 +157,8 @@ def _needs_write(request: Request, observed: Cluster, purpose: Purpose) -> bool:
     if any(node.guard for node in observed.answered.values()):
         return False  # the write guards of a run are timing writes already
     if disturbing := quality.list_disturbing_paths(observed):
-        # Corosync sends on an unstable network. A write adds nothing, unless congestion could explain the
-        # loss.
+        # Corosync sends on an unstable network, so a fault is known without a test write. A write is timed
+        # only if congestion could explain the loss on every such path.
         measured = [quality.measure_path(observed, ends) for ends in disturbing]
         may_wait = purpose is Purpose.CHOICE or request.layout.name == request.config.default_layout
         return may_wait and all(row and row.may_be_congested for row in measured)
@@ -171,9 +176,12 @@ def _is_lone_console(request: Request, observed: Cluster) -> bool:
 def may_hide_loss(request: Request, observed: Cluster) -> bool:
     """Return whether a link change needs a test for packet loss, because ICMP echoes cannot show the loss.
 
-    That happens if a firewall drops the echoes. If the links are down and quorum is lost, the network counts
-    as cut without a test, so that the usual failover is not delayed. If it is in fact lossy, the first step
-    may hang; see ``LayoutRun.has_lost_network``.
+    That happens if a firewall drops the echoes. The result is False if the facts show loss already, or if the
+    links of the layout run already and the change cannot bring a lossy link back.
+
+    If the links are down and quorum is lost, the network counts as cut without a test, so that the usual
+    failover is not delayed. If it is in fact lossy, the first step may hang; see
+    ``LayoutRun.has_lost_network``.
     """
     is_reached = runs_links_of(observed, request.layout) and not find_backup_links(observed, request.layout)
     if quality.has_losses(observed) or (is_reached and not _may_readmit_link(request, observed)):
@@ -242,8 +250,8 @@ def list_doubtful(view: reach.NetworkView) -> list[str]:
         if not any(cluster.node(name).sends_bursts for name in ends):
             return False
         if quality.is_loss_evident(cluster, ends) and not view.topology.list_absent_members():
-            # The loss is proven. With an absent member the exchange is still needed: the path to that member
-            # is judged by the exchange between the other nodes.
+            # The echoes prove the loss, so no UDP exchange is needed. With an absent member it still is,
+            # because the path to that member is judged by the exchange between the other nodes.
             return False
         measured = quality.measure_path(cluster, ends)
         is_final = any(cluster.node(name).has_exchanged(at) for name in ends for at in ends.values())

@@ -30,7 +30,7 @@ LATE_TIMEOUT_MS = 1500
 
 
 def list_sound(view: Topology, links: Links) -> list[int]:
-    """Return the links that can connect all nodes, on networks that lose no packets."""
+    """Return the links that can connect all nodes, and are not on an unstable network."""
     unstable = list_unstable_addresses(view)
     return [n for n in view.list_working(links) if not unstable.issuperset(links[n].addresses.of.values())]
 
@@ -73,35 +73,43 @@ def limit_pong_counts(
     limited = dict(options)
     slow = [number for number in links if is_slow_to_return(options[number])]
     sound = list_sound(view, links) if slow else []
-    is_known = bool(view.pairs or view.watched)  # whether any two nodes show which links work
+    # Which links work is known only if there is a pair of nodes whose links can be observed.
+    is_known = bool(view.pairs or view.watched)
     quick = links.keys() - slow
-    # Handle the links last that have a high count already. A link whose count is put off to a later step can
-    # then serve as their fallback.
+    # The links that run with a high pong count already come last in this loop. A link whose high count is put
+    # off to a later step can then serve as their fallback.
     for number in sorted(slow, key=lambda n: is_slow_to_return(running.get(n, {}))):
         own = lossy_links.get_own_options(view.layout, links[number].addresses.of)
-        # The count comes either from leave_lossy_links, or from the link's own options in the pillar.
+        # ``is_ours``: the high pong count comes from leave_lossy_links, and not from the link's own options
+        # in the pillar.
         is_ours = lossy_links.has_count(options[number], own)
         is_slow_already = is_slow_to_return(running.get(number, {}))
         has_other_link = any(n in quick and (n in running or restores_quorum) for n in sound)
         if number not in running or (restores_quorum and not is_slow_already):
-            must_wait = True  # the link has to connect first
+            # The link has to connect first, so its high pong count is put off to a later step.
+            must_wait = True
         elif not is_slow_already:
             fallbacks = lossy_links.list_fallbacks(view.layout, number)
             working = [n for n in fallbacks if n in running and n in sound]
-            # The count of leave_lossy_links waits until a fallback link runs as the layout has it.
+            # The link gets the high pong count of leave_lossy_links only once a fallback link works, and is
+            # configured as in the layout.
             must_wait = is_ours and not any(links[n] == view.goal[n] for n in working)
         elif not is_known and is_ours and restores_quorum and number in list_held_back(view):
-            # Only the count keeps this link from reconnecting the node.
+            # Only the high pong count keeps this link from reconnecting a cut-off node, so remove the strict
+            # ping settings.
             limited[number] = lossy_links.remove_timers(options[number], own)
             continue
         elif not is_known or has_other_link:
-            must_wait = False  # the link keeps the count that it has
+            # The link keeps its high pong count, because another link without such a count works, or because
+            # nothing shows which links work.
+            must_wait = False
         elif is_ours:
-            # No other link works, so this link loses the strict ping settings.
+            # No link without a high pong count can take over, so this link loses the strict ping settings.
             limited[number] = lossy_links.remove_timers(options[number], own)
             continue
         else:
-            # The pillar's own count is removed only if it would delay the return of quorum.
+            # The high pong count is among the link's own options in the pillar. Leave it out only if the step
+            # restores quorum while the link is down, because the count would then delay the quorum.
             must_wait = restores_quorum and not _is_connected(view, number)
         if must_wait and not restores_quorum:
             quick.add(number)
@@ -133,8 +141,8 @@ def _is_connected(view: Topology, number: int) -> bool:
 def skip_counting(waits: dict[int, list[list[str]]], slow: Collection[int]) -> dict[int, list[list[str]]]:
     """Return ``{link: pairs of nodes}`` that a step waits for, without needless waits for a high pong count.
 
-    A pair is dropped from such a link if the step also waits for a link without a high count between the same
-    two nodes.
+    A pair is dropped from a link with a high count if the step also waits for a link without a high count
+    between the same two nodes.
 
     :param slow: The links that have a high pong count.
     """
@@ -171,8 +179,9 @@ def allow_for_delay(view: Topology, fast: dict[str, str]) -> dict[str, str]:
 def bridge_timers(before: list[PingTimers], options: dict[str, str], token: int) -> dict[str, str]:
     """Return intermediate ping settings that keep a link up while its settings change.
 
-    They combine the shortest interval with the longest timeout of the old and the new settings. The result is
-    ``{}`` if the link needs no such settings, or if the new settings would make it flap anyway.
+    They combine the shortest interval with the longest timeout of the new settings, and of those old settings
+    from which a direct change is unsafe. The result is ``{}`` if the link needs no such settings, or if the
+    new settings would make it flap anyway.
 
     :param before: All ping settings that a daemon may be running for the link now.
     :param options: The link's new options.

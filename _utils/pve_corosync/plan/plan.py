@@ -45,7 +45,7 @@ class Step:
     #: writes ``/etc/pve/corosync.conf``. ``publish``: the file that the nodes run already is copied to
     #: ``/etc/pve``. ``restart``: each node writes its own file, and restarts Corosync.
     act: str
-    version: int  #: its ``config_version``
+    version: int  #: the ``config_version`` of the step's corosync.conf
     conf: str  #: the complete file
     text: str  #: a description for the operator
     number: int = 1
@@ -93,15 +93,19 @@ class Plan:
     strategy: str
     findings: list[Finding]
     skip: list[str] = field(default_factory=list)
-    path: str = "none"  #: ``planned``, ``degraded`` or ``restart``
+    #: the kind of plan: ``planned`` if all nodes run, see each other and have an undisturbed quorum,
+    #: otherwise ``degraded``; ``restart`` if the plan restarts Corosync; ``none`` if no kind was chosen
+    path: str = "none"
     from_version: int = 0
     to_version: int = 0
-    partitions: list[list[str]] = field(default_factory=list)  #: nodes that see each other
+    #: the groups of nodes that see each other before the first step
+    partitions: list[list[str]] = field(default_factory=list)
     steps: list[Step] = field(default_factory=list)
     expected_loss_s: float = 0.0  #: seconds that a node may be without quorum
     complete: bool = False  #: whether the layout is reached at the end
-    backup: list[int] = field(default_factory=list)  #: the number of its backup link, if it has one
-    keeps_backup: bool = False  #: whether that link is left for a later plan to remove
+    #: the link number of the plan's backup link; empty if the plan has none
+    backup: list[int] = field(default_factory=list)
+    keeps_backup: bool = False  #: whether the backup link is left for a later plan to remove
     #: set only in a masterless run, if the plan needs all nodes: ``steps`` is then empty, and this is the
     #: step that would have come first.
     first: Step | None = None

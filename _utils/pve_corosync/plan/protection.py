@@ -37,7 +37,11 @@ class ProtectionPlan:
 
 
 def plan_protection(config: ClusterConfig, cluster: Cluster) -> ProtectionPlan:
-    """Plan a second link, ``leave_lossy_links`` and an armed watch for a cluster's normal layout."""
+    """Plan a second link, ``leave_lossy_links`` and an armed watch for a cluster's normal layout.
+
+    The plan has keys only for the parts that the pillar lacks, and that the networks allow. It may also
+    renumber the links of the failover layout to match the normal layout.
+    """
     plan = ProtectionPlan()
     layout = cluster.layout
     links = {number: layout.links[number] for number in _rank_links(layout.links)}
@@ -106,8 +110,8 @@ def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> di
         # leaves. The numbers must therefore stay.
         return {}
     if first not in [*preferred][:-1]:
-        # The failover layout lacks the normal layout's preferred network, or gives it the lowest rank. That
-        # is the network to leave, so no added link may rank below it.
+        # The failover layout lacks the normal layout's preferred network, or gives it the lowest rank. So the
+        # failover is meant to leave that network. Put it last, so that no added link ranks below it.
         order.sort(key=lambda name: name == first)
     links = {}
     for rank, name in enumerate(order):
@@ -218,7 +222,7 @@ def _check_addresses(cluster: Cluster, network: str) -> Iterator[Finding]:
 
 
 def _check_master(cluster: Cluster, first: str, has_second_link: bool) -> Iterator[Finding]:
-    """Yield a finding if a failure of the preferred link or the primary network cuts off the master.
+    """Yield a finding if a failure of the preferred link or the primary network may cut off the master.
 
     :param first: The network of the preferred link.
     """

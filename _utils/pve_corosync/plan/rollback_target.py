@@ -96,7 +96,8 @@ def is_running(config: ClusterConfig, cluster: Cluster) -> bool:
 def _correct_pillar(config: ClusterConfig, cluster: Cluster) -> ClusterConfig:
     """Return the configuration with each wrong pillar address replaced by the node's actual address.
 
-    A rollback to an address that the node does not have would be refused.
+    A rollback to an address that the node does not have would be refused. If the corrected pillar is not
+    valid, ``config`` is returned unchanged.
     """
     if not (wrong := config.layouts.home.wrong_addresses):
         return config
@@ -124,7 +125,8 @@ def _has_running_settings(layout: Layout, cluster: Cluster) -> bool:
 def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -> ClusterConfig | None:
     """Return a copy of the configuration in which the layout ``name`` has the running links and settings.
 
-    The result is None if the daemons run different links, or if the changed pillar is not valid.
+    The result is None if no daemon runs, if the daemons run different links, or if the changed pillar is not
+    valid.
     """
     running = _read_running_links(cluster)
     if not running:

@@ -21,8 +21,8 @@ class Round:
 
     step: Step
     phase: str  #: ``files`` or ``restart`` in a step that restarts Corosync; otherwise ""
-    begun: float  #: in seconds since the start of the run
-    results: Mapping[str, StepResult]  #: by node
+    begun: float  #: when the round began, in seconds since the start of the run
+    results: Mapping[str, StepResult]  #: ``{node: its outcome of the step, or its error}``
     failed: list[Finding] = field(default_factory=list)
 
     @property

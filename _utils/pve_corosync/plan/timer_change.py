@@ -53,7 +53,8 @@ def find_own_timers(view: Topology, link: Link, remembered: Timers | None) -> Ti
         token = view.cluster.token()
         strict = lossy_links.add_timers(remembered)
         bridge = link_timers.bridge_timers([compute_ping_timers(strict, token)], remembered, token)
-        # These are all the settings that a link passes through when the strict ones are removed or restored.
+        # A link passes through these four sets of ping settings when the strict ones are removed or restored.
+        # If it has one of them, ``remembered`` is still valid.
         if timers in (remembered, remembered | bridge, strict | bridge, strict):
             return remembered
     return lossy_links.remove_timers(timers, own) if lossy_links.has_count(timers, own) else None
@@ -72,6 +73,6 @@ def build_timer_layout(view: Topology, running: Layout, timers: Mapping[int, Tim
         options = {key: value for key, value in link.options.items() if key not in lossy_links.TIMERS}
         options |= timers.get(number, lossy_links.select_timers(link.options))
         links[number] = replace(link, options=options, optional=number not in sound)
-    # Without abandoned addresses, the planner changes no priorities. The pillar's wrong addresses do not
-    # matter, because all addresses are the running ones.
+    # Clear the abandoned addresses, so that the planner changes no link priorities. Also clear the pillar's
+    # wrong addresses, which do not matter because all links have their running addresses.
     return replace(running, links=links, abandoned_addresses=[], wrong_addresses=())
