@@ -54,7 +54,8 @@ def _format_folders(report: Report) -> Block:
     lines = ["Files"]
     for name, path in folders.items():
         if path:
-            lines.append(f"  {name}".ljust(INDENT) + path)  # not wrapped, so that users can copy it
+            # The path is not wrapped, so that users can copy it.
+            lines.append(f"  {name}".ljust(INDENT) + path)
     return lines
 
 

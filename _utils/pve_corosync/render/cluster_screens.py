@@ -27,7 +27,7 @@ def format_status(report: Report) -> list[Block]:
     overview = ["active layout: " + (", ".join(report.get("in_force", [])) or no_layout)]
     overview += _format_traffic(report)
     overview += _format_next_outage(verdict)
-    # Hide this finding: the average latency matters only to users who graph the metrics.
+    # Hide the finding ``latency-hidden``: the average latency matters only to users who graph the metrics.
     findings = [item for item in report.get("findings", []) if item["code"] != "latency-hidden"]
     if protection := report.get("protection"):
         overview += wrap_text(f"protection: {protection['text']}", "    ")
@@ -72,7 +72,7 @@ def _format_traffic(report: Report) -> Block:
 def _format_next_outage(verdict: Verdict) -> Block:
     """Render what one more failure would do to the cluster.
 
-    The text is omitted if the verdict itself is about that risk, or about something worse.
+    The text is shown only if the verdict's kind is ``healthy``, ``away`` (failed over) or ``unverified``.
     """
     if verdict.get("kind") not in ("healthy", "away", "unverified"):
         return []
@@ -80,7 +80,10 @@ def _format_next_outage(verdict: Verdict) -> Block:
 
 
 def _format_cluster_tables(report: Report) -> list[Block]:
-    """Return the table of the nodes and their networks; unless all links are up, also the matrix of links."""
+    """Return the table of the nodes and their networks, and the matrix of links.
+
+    The matrix is omitted if the verdict's kind is in :data:`ALL_LINKS_UP` and the report has ``networks``.
+    """
     tables = [format_state_table(report.get("state", []), report.get("networks"))]
     if report.get("verdict", {}).get("kind") not in ALL_LINKS_UP or not report.get("networks"):
         tables.append(format_matrix_table(report.get("matrix", {})))

@@ -115,7 +115,8 @@ def align_times(lines: Rows) -> list[dict[str, Any]]:
             start = lines[0]["time"] - float(lines[0].get("at") or 0.0)
             offset = max(line["time"] - at - start, entries[-1]["at"])
         elif entries and line["event"] == "outage":
-            # Use the wall clock: this entry is written outside the phase, so its ``at`` has another origin.
+            # An ``outage`` entry is written outside the phase, so its ``at`` counts from another start. Place
+            # the entry by the wall-clock time since the previous entry instead.
             at = entries[-1]["at"] - offset + max(0.0, line["time"] - entries[-1]["time"])
         entries.append(line | {"at": round(offset + at, 2)})
     return entries

@@ -21,7 +21,8 @@ def merge_findings(findings: Sequence[Finding], nodes: Collection[str]) -> list[
     """Return the findings, with each group of similar findings merged into its first finding.
 
     Findings are similar if their texts and remedies differ only in node names and addresses. Errors are never
-    merged, and neither are findings with different commands.
+    merged, and neither are findings with different commands. A finding in :data:`CONSEQUENCES` is dropped if
+    it is no error and its node also has the cause.
     """
     name = rf"(?<![\w.])(?:{'|'.join(map(re.escape, sorted(nodes, key=len, reverse=True))) or '(?!)'})(?!\w)"
     present = {(item["code"], str(item["data"].get("node"))) for item in findings}

@@ -79,7 +79,8 @@ def format_phase_result(report: Report) -> str:
     It is also omitted if the phase has restored quorum and left its remaining steps for later.
     """
     if report["summary"] == refusal(report.get("findings", []), report.get("force", [])):
-        return refusal([])  # the report that follows gives the reason
+        # Say only that the phase was refused, because the final report gives the reason.
+        return refusal([])
     is_excused = report["result"] in ("refused", "not true") or report.get("left") is not None
     failed = report["retcode"] and not is_excused
     return ("FAILED: " if failed else "") + report["summary"]

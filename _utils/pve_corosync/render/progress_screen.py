@@ -36,7 +36,9 @@ class ProgressScreen:
         self._title = title
         self._is_title_due = True
         self._has_details = False
-        if self._is_terminal:  # show the title now; the next line starts with it, and overwrites it
+        # On a terminal, show the phase's title at once, and end it with a carriage return. The next line
+        # starts with the same title, and overwrites this one.
+        if self._is_terminal:
             self._write(_format_line(self.elapsed(), f"{title}:").splitlines()[0] + "\r")
 
     def end_phase(self, report: Report) -> None:

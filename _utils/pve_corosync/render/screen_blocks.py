@@ -111,7 +111,8 @@ def format_remedy(item: Finding, report: Report) -> str:
     if report.get("do") in ("status", "confirm"):
         return item["remedy"].replace(force, f"a run with {force}")
     can_force = item["severity"] == "error" and item["forceable"] and not item["data"].get("forced")
-    # forcing a line back into datacenter.cfg gains nothing, and stops migration
+    # Offer no ``force=`` if a failback would point datacenter.cfg at a subnet that is down. Forcing that
+    # gains nothing, and stops migration.
     is_only_harmful = item["code"] == "primary-dead" and "subnet" in item["data"]
     if not can_force or is_only_harmful or force in item["remedy"]:
         return item["remedy"]
@@ -119,7 +120,11 @@ def format_remedy(item: Finding, report: Report) -> str:
 
 
 def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
-    """Render the findings, each with its remedy below it."""
+    """Render the findings, each with its remedy below it.
+
+    Similar findings are merged, and warnings that the verdict or another finding covers are left out. After a
+    rollback with a verdict, only a task at risk keeps its remedy.
+    """
     covered = _find_covered_codes(report)
     verdict = report.get("verdict")
     is_waiting = report.get("do") == "status" and verdict and verdict.get("kind") == "busy"
@@ -189,7 +194,10 @@ def format_diffs(report: Report) -> list[Block]:
 
 
 def collect_diffs(report: Report) -> dict[str, str]:
-    """Return the planned or applied diffs: of the links, or else of /etc/hosts and datacenter.cfg."""
+    """Return the planned or applied diffs: of the links, or else of the files of the name move.
+
+    Those files are /etc/hosts, cluster.fw and datacenter.cfg. The result is ``{files: diff}``.
+    """
     if diffs := report.get("diffs"):
         return group_diffs(diffs)
     changes = report.get("changes", {})

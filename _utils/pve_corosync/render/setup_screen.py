@@ -10,7 +10,9 @@ from pve_corosync.report import Report
 def format_setup(report: Report) -> list[Block]:
     """Show the result, the findings with their lines to copy, each cluster's fault, and the next steps."""
     blocks = [wrap_text(report["summary"])]
-    if report["result"] in ("test", "failed"):  # otherwise the progress output has listed these actions
+    # List the setup's actions only after a dry run or a failure. Otherwise the progress output has listed
+    # them.
+    if report["result"] in ("test", "failed"):
         for row in report["done"]:
             blocks[0] += wrap_text(row["text"], "    ", "  ")
     for item in report["findings"]:

@@ -46,8 +46,8 @@ def format_comment(report: Report) -> str:
         for item in problems:
             lines += wrap_text(item["text"])
             if item["code"] == "alone-needs-all" and report.get("verdict"):
-                # Omit this remedy: it leads to the layout that highstate enforces, whereas the verdict's
-                # command ends the outage.
+                # Omit the remedy of ``alone-needs-all``: it leads to the layout that highstate enforces,
+                # whereas the verdict's command ends the outage.
                 continue
             if item["remedy"] and not has_advice:
                 command = item.get("command")
@@ -82,7 +82,7 @@ def format_pinned_layout(row: dict[str, Any] | None) -> Block:
 
 
 def wrap_comment(text: str) -> str:
-    """Wrap a state comment to the terminal width.
+    """Wrap a state comment to :data:`COMMENT_WIDTH` columns; a long command is continued with a backslash.
 
     :param text: one sentence per line; a line that begins with two spaces is a command.
     """
@@ -109,7 +109,9 @@ def shorten_report(report: Report) -> BriefReport:
         short["diffs"] = diffs
     if later := report.get("changes", {}).get("later"):
         short["later"] = later
-    if not report.get("command") or report.get("result") == "interrupted":  # not shown as a state comment
+    # The text of an interrupted run, or of a report without an orchestration's command, is not shown as a
+    # state comment. It keeps the full width and the diffs.
+    if not report.get("command") or report.get("result") == "interrupted":
         return short | {"report": "\n".join(format_report(report))}
     # the diffs are shown in the state's changes
     text = format_report(report | {"diffs": {}, "changes": {}}, COMMENT_WIDTH)
@@ -132,14 +134,15 @@ def build_function_result(report: BriefReport, function: str) -> dict[str, Any]:
 def build_phase_result(report: BriefReport | None, phase: str) -> dict[str, Any]:
     """Return the state result of one failover phase, without ``name``.
 
-    The full report is shown in the first phase that failed, or else in the last phase.
+    The full report is shown in the first phase that failed, or else in the last phase once no phase is open.
 
     :param report: the failover so far, from :func:`shorten_report`; None if no state has run it.
     """
     if report is None:
         return {"comment": "the failover was not carried out", "result": False}
     rows = {row["phase"]: row for row in report.get("phases") or ()}
-    if not rows:  # refused before it began
+    # A failover that was refused before its first phase has no rows, so show its whole report.
+    if not rows:
         return build_function_result(report, phase)
     if not (row := rows.get(phase)):
         result = None if report["result"] == "test" else not report["retcode"]
@@ -171,7 +174,8 @@ def format_ending(report: Report) -> list[str]:
     """
     command = report.get("command", "")
     cluster = report.get("cluster", "")
-    # ``open`` lists the remaining phases. These lines end the output only if no later state runs.
+    # The phase has succeeded, and ``open`` lists the remaining phases. Say that the run has stopped halfway,
+    # because these lines are printed only if no later state runs.
     if report.get("open") and not report.get("retcode"):
         stopped = f"{cluster}: STOPPED HALF-WAY, not carried out: {', '.join(report['open'])}"
         return screen_blocks.format_failure(stopped, report, command)

@@ -11,7 +11,10 @@ from pve_corosync.render.wrapping import get_width, limit_width, wrap_text
 
 
 def format_state_table(state: Sequence[dict], networks: dict[str, dict[str, str]] | None = None) -> list[str]:
-    """Return the node table: quorum, /etc/pve, HA, and the three config versions if they differ.
+    """Return the node table: Corosync, quorum, votes, /etc/pve and HA.
+
+    The config versions of the daemon, the local file and the cluster file are added if any of them differ, or
+    if a node's last reload has not succeeded.
 
     :param state: from ``cluster.state_rows.list_node_states``.
     :param networks: from ``cluster.state_rows.list_network_states``; each network is a column.
@@ -112,7 +115,9 @@ def _describe_link(states: dict[tuple[str, str], str], nodes: Iterable[str]) -> 
     down = sorted({tuple(sorted(pair)) for pair, state in states.items() if state != "connected"})
     if not down:
         return "up"
-    if "connected" not in states.values():  # nodes that do not report get a line of their own
+    # No node reports the link as connected, so name the nodes instead of each pair. Nodes that do not report
+    # at all get a line of their own from the caller.
+    if "connected" not in states.values():
         return f"DOWN between {join_names(name_nodes(set[str]().union(*down), nodes))}"
     return f"DOWN between {join_pairs(down, nodes)}"
 

@@ -165,7 +165,9 @@ def format_checklist_table(items: Sequence[ChecklistItem], fold_passed: bool = F
         if mark == "FAIL":
             text += f"; expected: {item['expected']}"
         lines += wrap_text(text, " " * (size + 8))
-    if unasked:  # the same nodes are unasked in every item, so the first item's list is enough
+    # Put the checks that only lack some nodes' answers on one line. They all lack the same nodes, so the
+    # first check's list is enough.
+    if unasked:
         labels = ", ".join(map(label_check, unasked))
         lines += wrap_text(f"?     {', '.join(unasked[0]['unasked'])} could not be asked: {labels}", " " * 6)
     if fold_passed and passed:
