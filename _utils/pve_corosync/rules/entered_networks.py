@@ -35,11 +35,14 @@ def find_entered(view: NetworkView) -> dict[str, Role]:
     layout = view.cluster.layout
     entered = {}
     preferred = layout.links[rank_links({number: link.options for number, link in layout.links.items()})[0]]
-    is_linked = bool(view.linked.get(preferred.network))  # a run tests a new link before it adds it
+    # The preferred link's network counts only if it has a link already, because a run tests a new link before
+    # adding it.
+    is_linked = bool(view.linked.get(preferred.network))
     if is_linked and not preferred.optional and not _is_preferred(view, preferred.network):
         entered[preferred.network] = Role.PREFERRED
-    # A layout may remove the link from its primary network even while that network is down. The nodes' own
-    # check (``move_guard``) then keeps the names from moving there.
+    # The primary network does not count as entered if the layout removes its link, which is allowed even
+    # while that network is down. The nodes' own check (``move_guard``) then keeps the names from moving
+    # there.
     has_link = any(link.network == layout.primary for link in layout.links.values())
     is_losing_link = bool(view.linked.get(layout.primary)) and not has_link
     if not view.usage[layout.primary].names and not is_losing_link:
@@ -125,16 +128,21 @@ def _is_preferred(view: NetworkView, network: str) -> bool:
 def _is_planned_move(view: NetworkView, role: Role) -> bool:
     """Return whether the move to the target layout is a planned change that has not started yet.
 
-    It is not if the layout is already active or partly applied, or if the move ends an outage.
+    It is not if the move ends an outage, is partly applied, or would separate nodes. Nor is it if the layout
+    is already active, unless the pillar's layout now prefers another link.
     """
     cluster, topology = view.cluster, view.topology
     layout = cluster.layout
     if view.is_outage or any(name in view.down for name in list_sources(view) if name != layout.primary):
         return False
     if topology.apart(topology.goal) or has_begun(topology.goal, topology.current.values()):
-        return False  # the planner refuses links that would separate nodes, and resumes a half-done change
+        # Leave both cases to the planner, which refuses links that would separate nodes, and resumes a
+        # half-done change.
+        return False
     if role is Role.PREFERRED and layout.name == layout.home:
-        return True  # even if this layout is recorded as reached: its priorities were edited since then
+        # The pillar's layout prefers another link than Corosync does. That is a planned change even if the
+        # layout is recorded as reached, because its priorities were edited since then.
+        return True
     record = cluster.find_newest_note(layout.cluster_name)
     return bool(record and record.layout != layout.name) or not is_active(cluster, layout)
 

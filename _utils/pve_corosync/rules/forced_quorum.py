@@ -29,6 +29,8 @@ DROPPED_BY_JOIN = ("expected_votes", "nodelist")
 def check_plan(view: Topology, text: str) -> Finding | None:
     """Return an error if some partition has quorum now, and none would have it after a plan.
 
+    There is no error during a rollback, or if :func:`find_forced_quorum` finds no cause for the loss.
+
     :param text: The text of the last corosync.conf that the plan loads.
     """
     cluster = view.cluster
@@ -77,7 +79,8 @@ def check_join(cluster: Cluster, joining: str) -> Finding | None:
         file = replace(file, nodes=[*file.nodes, {"name": joining, "votes": 1}])
     nodes = forced["data"]["nodes"]
     away = [name for name in forced["data"]["away"] if name != joining]
-    # A network that separates the running nodes is unlikely to connect the joining node.
+    # If an absent node runs Corosync, a network has split the cluster. That network is unlikely to connect
+    # the joining node either, so its vote is not counted.
     is_split = any(cluster.node(name).runs for name in away)
     if not away or (not is_split and _has_quorum(cluster, file, [*nodes, joining])):
         return None
@@ -87,6 +90,9 @@ def check_join(cluster: Cluster, joining: str) -> Finding | None:
 
 def find_forced_quorum(cluster: Cluster, file: View | None = None, starts: bool = False) -> Finding | None:
     """Return an error if no partition that has quorum now would keep it after loading a corosync.conf.
+
+    The error names the cause: ``wait_for_all`` at a restart, or a setting with which the running Corosync has
+    quorum more easily. If no such cause is found, or no node is missing from the partition, return None.
 
     :param file: The corosync.conf to load. The default is the file that a run starts from.
     :param starts: Whether Corosync loads the file by a restart, instead of a reload.

@@ -53,7 +53,7 @@ def check_slow_links(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _list_usable(view: reach.NetworkView, pair: Pair) -> set[int]:
-    """Return the links that connect a pair or are about to, on networks that lose no packets."""
+    """Return the links that connect a pair or are about to, and whose network is not unstable for it."""
     topology = view.topology
     links = topology.current[pair[0]]
     return {

@@ -27,7 +27,8 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
 
     A change does harm if it moves a working cluster onto the unstable network, or would stall the writes of a
     majority that can write now. It also does harm if it removes the last stable link between two nodes, even
-    if writes stall already. High latency alone is an error only in a planned change.
+    if writes stall already. High latency alone is an error only in a planned change. A network that is
+    unstable only towards an absent member gets no warning.
     """
     if not quality.has_losses(cluster):
         return
@@ -152,7 +153,9 @@ def describe_instability(view: reach.NetworkView, network: str, absent: Collecti
         place = ""
     elif len(common) == 1 and any(view.measure(network, pair) for pair in others):
         place = format_message("unstable/node", node=common.pop())
-    else:  # a console measures only its own paths
+    else:
+        # Name the pairs instead of blaming one node. The paths between the other nodes may be unmeasured, as
+        # on a console, which measures only its own paths.
         place = format_message("unstable/pairs", pairs=["-".join(pair) for pair in pairs])
     measured = view.quality(network, absent)
     is_lossy = measured.loss >= quality.UNSTABLE_LOSS
@@ -183,8 +186,8 @@ def _would_stall_writes(view: reach.NetworkView, network: str, pairs: list[Pair]
     can_write = not quality.is_quorum_disturbed(view.cluster) and any(map(keeps_quorum, topology.partitions))
     on_network = {number for number, link in view.cluster.links.items() if link.network == network}
     if _carries_traffic(view, network):
-        # Corosync already sends on the network. If writes work anyway, its connected links do no harm, for
-        # example because the network drops only jumbo frames.
+        # Corosync already sends on the network, so ignore the pairs whose link on it is connected. If writes
+        # work anyway, those links do no harm, for example because the network drops only jumbo frames.
         pairs = [pair for pair in pairs if not view.linked[network].get(pair)]
     is_preferred = any(topology.find_preferred_link(pair) in on_network for pair in pairs)
     return can_write and (is_preferred or _would_readmit(view, network))

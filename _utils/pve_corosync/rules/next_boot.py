@@ -48,9 +48,9 @@ class StartReason:
     reason: str  #: the reason for programs: a keyword or a finding code
     text: str  #: the reason as text for the operator
     key: str = ""  #: the corosync.conf key to change
-    remedy: str = ""  #: set if applying the layout does not fix it
+    remedy: str = ""  #: what the operator must do; "" if applying the layout fixes the problem
     known: bool = True  #: False if the facts to decide it were not reported
-    reported: bool = False  #: another rule already reports it
+    reported: bool = False  #: whether another rule already reports the problem
 
 
 def _make_reason(reason: str, key: str = "", /, **values: Any) -> StartReason:
@@ -66,7 +66,9 @@ def check_next_start(cluster: Cluster) -> Iterator[Finding]:
     existing: list[StartReason] = []
     if cluster.base and cluster.wanted_file:
         wanted = check_file(cluster.wanted_file.text, encrypts)
-        if is_running:  # an existing fault must not block the change that restores quorum
+        # While a daemon runs, a fault that the current file has too is not reported as new. It must not block
+        # the change that restores quorum.
+        if is_running:
             existing = check_file(cluster.base.text, encrypts)
     affected: dict[StartReason, list[str]] = {}
     for name, reasons in find_rejoin_problems(cluster).items():
@@ -124,12 +126,15 @@ def _collect_rule_reasons(cluster: Cluster) -> Iterator[tuple[str, StartReason]]
     """Yield ``(node, reason)`` for a missing or different authkey, or a node name that does not resolve."""
     for item in (*totem.keys(cluster), *nodes.names(cluster)):
         reason = StartReason(item["code"], item["text"], remedy=item["remedy"], reported=True)
-        # These findings are warnings only if the name that does not resolve is the node's own.
+        # A finding on a name that does not resolve is a warning only if the name is the node's own, so the
+        # severity identifies that case.
         is_own_name = item["code"] in UNRESOLVED_CODES and item["severity"] == "warning"
         if is_own_name or item["code"] == "authkey-missing":
             yield item["data"]["node"], reason
         elif item["code"] == "authkey-differs" and item["severity"] == "error":
-            # the key in the daemons' memory is unknown; assume the one that most quorate nodes have
+            # The authkey in the daemons' memory is unknown, so assume the key that most quorate nodes have on
+            # disk. A node with another key would not rejoin; for the others, the reason is marked as not
+            # known.
             keys = multimode(node.key for node in cluster.nodes.values() if node.quorate)
             for name, node in cluster.nodes.items():
                 if node.authkey:
@@ -198,7 +203,10 @@ def _list_needed_addresses(cluster: Cluster, node: Node) -> list[str]:
 
 
 def _check_local_file(view: Topology, node: Node) -> StartReason | None:
-    """Return why a node would not rejoin with a local file that it does not run; None if it would."""
+    """Return why a node's local corosync.conf would keep it from rejoining; None if no reason is found.
+
+    It also counts as a reason if the node would rejoin with fewer links, or if the file could not be checked.
+    """
     if node.text("local") is None:
         return _make_reason("no-file", lacking=node.lacking("local"))
     if not node.conf:

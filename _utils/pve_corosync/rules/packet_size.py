@@ -33,7 +33,10 @@ DISCOVERED_MTU = 576
 
 
 def is_lowering(old: str | None, new: str | None) -> bool:
-    """Return whether a change of ``knet_mtu`` replaces a fixed size by a smaller one, or by discovery."""
+    """Return whether a change of ``knet_mtu`` replaces a fixed size by a smaller one, or by discovery.
+
+    A ``new`` of 0 means discovery. With a ``new`` of None, the result is False.
+    """
     return new is not None and (parse_integer(new) or 0) < (parse_integer(old) or 0)
 
 
@@ -64,7 +67,9 @@ class PacketSize:
         for link in self._list_needed():
             if self.is_added(link):
                 size = min(size, self.measure_limit(link) or untested)
-            elif self.is_failover:  # the link may have been optional so far, and too narrow for the size
+            elif self.is_failover:
+                # Lower the size to a running link's measured limit, too. The link may have been optional so
+                # far, and too narrow for the size.
                 size = min(size, self.measure_limit(link) or size)
         return size
 
@@ -77,7 +82,11 @@ class PacketSize:
         return replace(self.layout, totem=self.layout.totem | {KNET_MTU: value})
 
     def is_excused(self) -> bool:
-        """Return whether the running size may differ from the layout's size without failing a check."""
+        """Return whether the running size may differ from the layout's size without failing a check.
+
+        It may if a run must postpone raising the size. A fixed size below the layout's is also accepted in a
+        failover layout, or if it is the measured limit of a needed link.
+        """
         if 0 < self.running < self.wanted:
             is_largest = self.running in map(self.measure_limit, self._list_needed())
             if self.is_failover or is_largest:
@@ -128,7 +137,9 @@ class PacketSize:
             return False
         for link in self._list_needed():
             limit = self.measure_limit(link)
-            if limit is None and not self.is_added(link):  # the size may have been lowered for this link
+            # Assume that an untested running link passes no more than the running size, which may have been
+            # lowered for that link.
+            if limit is None and not self.is_added(link):
                 limit = self.running
             if limit and limit < self.wanted:
                 return True
@@ -146,7 +157,10 @@ class PacketSize:
         return sizes
 
     def _estimate_path(self, ends: dict[str, str]) -> Iterator[int]:
-        """Yield the MTUs that knet has discovered on a path, if they are clearly below the wanted size."""
+        """Yield the MTUs that knet has discovered on a path, if they are clearly below the wanted size.
+
+        Nothing is yielded while a fixed size runs, because knet then does no discovery.
+        """
         if self.running:
             return
         for name, peer in itertools.permutations(ends):

@@ -24,7 +24,10 @@ def check_noout(cluster: Cluster) -> Iterator[Finding]:
 
 
 def check_free_space(cluster: Cluster) -> Iterator[Finding]:
-    """Report the nodes that are low on disk space or inodes. A node with a full disk cannot fail over."""
+    """Report the nodes that are low on disk space or inodes. A node with a full disk cannot fail over.
+
+    A node that already reports that it cannot write files is left out.
+    """
     for name, node in cluster.nodes.items():
         for row in () if node.disk else node.low_disks:
             yield found("disk-low", row["lacks"], node=name, **row)
