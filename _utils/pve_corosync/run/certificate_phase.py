@@ -105,7 +105,7 @@ def _update_nodes(run: Phase, updates: dict[str, bool], answers: dict[str, dict]
 
     Nodes with an earlier release of this extension reload their services right after the renewal, so they go
     last. Nodes with the oldest releases go one at a time, because they may sign without the cluster-wide
-    lock.
+    lock. Nodes that get no new certificate are also called one at a time, after the groups.
 
     :param updates: ``{node: whether it gets a new certificate}``.
     :param answers: ``{node: result of pve_certs.facts}``, which also shows what the node's release supports.

@@ -175,7 +175,9 @@ class FailoverRun:
         """Return whether to run a phase. Only the removal of the backup link is ever left out."""
         if not phase.needs_backup_link:
             return True
-        if self.guard:  # the nodes may have rolled back during a long phase
+        # With write guards, the nodes may have rolled back by themselves during a long phase. So look for the
+        # backup link in current facts.
+        if self.guard:
             self.facts.read(Freshness.CURRENT)
         return self._has_backup_link()
 
@@ -273,7 +275,8 @@ class FailoverRun:
             outcome = replace(outcome, outage=find_outage(self.request, observation))
         self.facts.record(observation)
         if not outcome.outage:
-            # A job that has timed out may still change a node, and there is time to gather the facts again.
+            # Mark the cached facts as stale, because a Salt job of the failed phase that has timed out may
+            # still change a node. Without an outage, there is time to gather the facts again.
             self.facts.note_outside_work()
         if self._has_relapsed(outcome):
             return replace(outcome, has_relapsed=True, origin=write_guards.read_target(self.guard))
@@ -288,12 +291,17 @@ class FailoverRun:
         """
         if not self.guard:
             return False
-        if "back" in failed.report:  # the removal of the backup link has already attempted a rollback
+        # ``back`` shows that the failed phase, the removal of the backup link, has already attempted a
+        # rollback.
+        if "back" in failed.report:
             return True
         return write_guards.has_guarded_network_failed(self.request, self.facts.observed, self.guard)
 
     def _can_switch(self) -> bool:
-        """Return whether the run may switch to another layout; never if the operator has named the layout."""
+        """Return whether the run may switch to another layout; never if the operator has named the layout.
+
+        Each switch uses up one of ``spare_txns``, so the result is also False once none is left.
+        """
         return bool(self.spare_txns) and (self.request.chooses_layout or self.may_switch is not None)
 
     def _add_alternative(self, outcome: PhaseOutcome, observation: Observation) -> PhaseOutcome:
@@ -362,7 +370,8 @@ class FailoverRun:
             if not phase.is_rolled_back:
                 continue
             reports.append(self._run_phase(phase, given).report)
-            self.facts.note_outside_work()  # the write guards may start a rollback on the nodes, too
+            # Mark the cached facts as stale, because the write guards may start a rollback on the nodes, too.
+            self.facts.note_outside_work()
             if reports[-1]["retcode"]:
                 break
             given = replace(given, previous=reports[-1])
@@ -403,7 +412,9 @@ class FailoverRun:
         With ``failback: auto``, that flag keeps the automatic failback from starting during this run.
         """
         if self._find_link_report().get("result") == "refused":
-            return  # the nodes' record belongs to another run, which may still be active
+            # The link change was refused, so the nodes' layout record belongs to another run, which may still
+            # be active.
+            return
         nodes = self.request.view(self.facts.observed).members
         record = self.facts.observed.find_newest_note(self.request.config.cluster_name)
         if record and any(node.reached and node.reached.finishing for node in nodes.values()):

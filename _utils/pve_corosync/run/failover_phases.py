@@ -63,8 +63,8 @@ def _change_links(given: PhaseInput) -> Report:
     options: dict[str, Any] = given.link_options | {"has_later_phases": True}
     report = apply(given.request, given.backend, given.txn, keep_facts=given.backend.record, **options)
     if report["result"] == "already":
-        # The later phases change the state that these findings describe, so move them to "before". A link
-        # change that has steps moves its findings there itself.
+        # The links needed no change. Move the findings to the report's ``before``, because the later phases
+        # change the state that they describe. A link change that has steps moves its findings there itself.
         return report | {"before": report["findings"], "findings": []}
     return report
 

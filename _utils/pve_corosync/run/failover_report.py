@@ -43,7 +43,9 @@ def build_report(outcomes: Sequence[PhaseOutcome], command: str) -> Report:
     report = cast(Report, {key: value for key, value in decisive.items() if key in INHERITED_KEYS})
     if failed:
         report |= {"failed": phases.PHASES[failed], "again": command}
-    for outcome in outcomes:  # a certificate that has changed counts even if its phase has run again since
+    # Search all outcomes for changed certificates, because a phase that has run again no longer reports the
+    # certificates that it changed the first time.
+    for outcome in outcomes:
         if any(outcome.report.get("fingerprints", {}).values()):
             report["fingerprints"] = outcome.report["fingerprints"]
     changed = [row["phase"] for row in rows if row["changed"]]
@@ -57,7 +59,9 @@ def build_report(outcomes: Sequence[PhaseOutcome], command: str) -> Report:
     findings += chain.from_iterable(report["findings"] for report in reports.values())
     return report | {
         "phases": rows,
-        "result": "failed" if result == "not true" else result,  # only verify returns "not true"
+        # The result "not true" (the exit checklist has failed) is reserved for corosync.verify, so a failover
+        # reports "failed" instead.
+        "result": "failed" if result == "not true" else result,
         "retcode": exit_codes.FAILED if failed else exit_codes.OK,
         # of duplicate findings, keep the later phase's, which has newer data
         "findings": ordered({(item["code"], item["text"]): item for item in findings}.values()),
@@ -88,10 +92,13 @@ def merge_outcomes(outcomes: Sequence[PhaseOutcome]) -> dict[str, Report]:
             later[phase.key] = superseded.get(phase.key, report)
         else:
             later[phase.key] = report
-        if report["result"] == "reached":  # the removal of a backup link changes the links, too
+        # The links' row gets the result "reached" from any link change, including the removal of the backup
+        # link.
+        if report["result"] == "reached":
             links = links | {"result": "reached"}
         previous = phase
-    if not links:  # an orchestration has left the link change out
+    # There is no row for the links if an orchestration has left the link change out.
+    if not links:
         return later
     return {LINKS.key: links} | later
 
@@ -143,7 +150,8 @@ def add_verdict(
     """Add the diagnosis of the cluster and the next command to a finished run's report, in place.
 
     A successful run also gets the warnings from before the run that still apply. For a failed run, the
-    diagnosis is added only if repeating the command would not help.
+    diagnosis is added only if repeating the command would not help: an outage needs another layout, or a
+    serious fault remains after a rollback or an outage.
     """
     diagnosis = diagnose_request(request, observed, report["findings"])
     if not report["retcode"] or _needs_other_command(diagnosis, request):

@@ -25,7 +25,7 @@ def preview_failover(request: Request, backend: MasterBackend) -> Report:
     """Return the report of a dry run of :func:`.failover.run_failover`.
 
     The first phase that has anything to do is shown in detail. ``changes["later"]`` has one line for each
-    later phase.
+    later phase, unless that first phase is refused or the cluster needs no change.
     """
     reason: Report = {}
     if request.chooses_layout:

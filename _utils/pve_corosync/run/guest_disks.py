@@ -49,7 +49,7 @@ class _Query:
 
 
 def survey_guests(backend: MasterBackend, cluster: Cluster, inventory: Inventory) -> GuestSurvey:
-    """Ask all nodes which volumes they have on the local storages (``pools``) of an inventory.
+    """Ask all reachable nodes which volumes they have on the local storages (``pools``) of an inventory.
 
     Nodes that have not joined the cluster are asked too. If no guest has a local disk, no node is called.
     """
@@ -155,8 +155,9 @@ def add_missing_disks(backend: MasterBackend, cluster: Cluster) -> Cluster:
 
     The nodes' facts ``missing_disks`` and ``disks_error`` are updated too. A reinstalled node, which reports
     ``disks_in_doubt``, is asked about all its guests. Any other node is asked only about guests whose
-    replication or HA service fails, because HA recovers a guest without checking for its replica. On a
-    healthy cluster, no node is called.
+    replication or HA service fails, because HA recovers a guest without checking for its replica. Only nodes
+    with quorum and a writable ``/etc/pve`` are asked for missing disks. On a healthy cluster, no node is
+    called.
     """
     function = "pve_guests.missing_disks"
     quorate = {name: node for name, node in cluster.answered.items() if node.quorate and node.writable}
@@ -166,7 +167,8 @@ def add_missing_disks(backend: MasterBackend, cluster: Cluster) -> Cluster:
     for name, node in quorate.items():
         if name not in doubtful and (failing := sorted(_list_failing_guests(node) - {*node.missing_disks})):
             query = _Query(backend, [name], function, response_schemas.MISSING_DISKS, guests=failing)
-            # If the node does not answer, the failing job or HA service is still reported elsewhere.
+            # Ignore a failed call, because the failing replication job or HA service is still reported
+            # elsewhere.
             if guests := query.values.get(name):
                 missing[name] = (node.missing_disks | guests, node.disks_error)
     for name, (guests, error) in missing.items():

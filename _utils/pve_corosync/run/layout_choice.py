@@ -98,14 +98,16 @@ def _refuse_if_nothing_helps(diagnosis: Diagnosis, down: list[str]) -> None:
 def _choose_usual_layout(diagnosis: Diagnosis, usual: str, down: list[str], is_working: bool) -> LayoutChoice:
     """Return the choice if no other layout is needed or known to help: normally ``usual``.
 
-    If ``usual`` is not defined, the choice is the cluster's current layout.
+    If ``usual`` is not defined, the choice is the cluster's current layout. The layout is "" if the cluster
+    works, and ``usual`` is the pillar's layout with an edit that is not applied yet.
 
     :param is_working: Whether the cluster has quorum, and no node names, migration or replication on a
         network that is down.
     :raises LayoutError: ``usual`` is not defined, the cluster works, and no node is unreachable.
     """
     if is_working and usual != FAILOVER and usual == diagnosis.wanted and diagnosis.layouts.is_edited:
-        # A run to the pillar's layout would only apply an edit of the pillar.
+        # Choose no layout: the cluster works, and a run to the pillar's layout would only apply an edit of
+        # the pillar.
         return LayoutChoice("", format_message("choice/none"))
     if diagnosis.layouts.has(usual):
         return LayoutChoice(usual)
@@ -114,7 +116,8 @@ def _choose_usual_layout(diagnosis: Diagnosis, usual: str, down: list[str], is_w
         variant = "redundant" if down else "failover"
         words = {"down": down}
         raise LayoutError([found("layout-unknown", variant, words=words, value=usual, allowed=allowed)])
-    # No layout is known to help. The verdict in the run's report tells the operator what to do.
+    # No layout is known to help, so keep the current one. The verdict in the run's report tells the operator
+    # what to do.
     return LayoutChoice(diagnosis.layout.name)
 
 
@@ -140,7 +143,8 @@ def _find_begun_failover(request: Request, diagnosis: Diagnosis, down: list[str]
         return pin.layout
     if diagnosis.active_layouts or diagnosis.edit or not down:
         return ""
-    # No layout is active, and a network is down. Presume a failover that left no record, and choose again.
+    # No layout is active, and a network is down. Presume that an earlier failover has left no layout record,
+    # and choose a failover away from the pillar's layout again.
     return failover_choice.choose_failover(diagnosis, diagnosis.wanted).layout
 
 
