@@ -117,9 +117,9 @@ class WatchStatus(TypedDict, total=False):
     armed: bool
     text: str
     last_check: str  #: the last decision as text, with its age
-    policy: dict[str, Any] | None  #: None if the pillar has no watch
+    policy: dict[str, Any] | None  #: the watch's settings; None if the pillar has no watch
     paused_s: float
-    failovers: int  #: in the last 24 hours
+    failovers: int  #: the number of the watch's failovers in the last 24 hours
     last: dict[str, Any] | None  #: the last failover or failback
     said: dict[str, Any] | None  #: the last reported decision
     goal: dict[str, Any] | None
@@ -129,7 +129,7 @@ class Protection(TypedDict):
     """How well a cluster is protected against the failure of Corosync's network."""
 
     level: str  #: ``manual``, ``watch``, ``second-link`` or ``lossy-links``
-    #: for how many seconds writes usually stop if that network goes down; None if the operator must act
+    #: for how many seconds writes usually stop if Corosync's network goes down; None if the operator must act
     cut_s: int | None
     #: which of ``link`` (a second link), ``leave_lossy_links`` and ``watch`` a cluster with HA lacks
     missing: list[str]
@@ -164,12 +164,12 @@ class PastRun(TypedDict, total=False):
     jid: str
     cluster: str
     layout: str
-    by: str  #: "" if the journal lacks it, as in earlier releases
-    command: str  #: "" if the journal lacks it
+    by: str  #: who started the run; "" if the journal lacks that, as in earlier releases
+    command: str  #: the command line of the run; "" if the journal lacks it
     until: float | None  #: for a planned failover: when the maintenance is expected to end
     result: Result
     seconds: float | None
-    begun: str  #: the local time as text
+    begun: str  #: the run's start in local time, as text
     begun_at: float
     ended_at: float | None
     codes: list[str]
@@ -210,11 +210,15 @@ class Report(TypedDict, total=False):
     from_version: int | None
     to_version: int | None
     partitions: list[list[str]]
-    steps: Rows  #: in the report of a check of the watch, a dict with ``links`` and ``way``
+    #: the steps of the plan. In the report of a check of the watch, it is instead a dict with the results of
+    #: the link change (``links``) and of the whole run (``way``).
+    steps: Rows
     diffs: dict[str, str]
 
     # a run to a layout
-    first: Report | list[str]  #: the outcome of the first plan; in ``corosync.ready``, the nodes to reboot
+    #: in a run that has planned twice, the outcome of the first plan; in ``corosync.ready``, the nodes to
+    #: reboot
+    first: Report | list[str]
     before: list[Finding]  #: findings on the state before the run
     left: int  #: the number of unfinished steps, if quorum is back anyway
     back: dict[str, Any]  #: an excerpt of the rollback's report
@@ -251,13 +255,14 @@ class Report(TypedDict, total=False):
     again: str  #: the command that resumes the run
     #: the command that finishes an orchestration; for a fleet, the one that fails over all clusters in need
     command: str
-    full: bool  #: show the passed checks, too
+    full: bool  #: whether the screen lists each passed check of the exit checklist in full
     outputter: str
 
     # corosync.status
     in_force: list[str]  #: the active layouts
     wanted: str
-    planned: dict[str, Any] | None  #: the planned failover
+    #: fields of the layout record, if the cluster was failed over for maintenance with an expected end
+    planned: dict[str, Any] | None
     observed: dict[str, Any]
     networks: dict[str, dict[str, str]]
     traffic: Rows  #: the links that Corosync sends on
@@ -330,7 +335,8 @@ def normalize_report(report: Report) -> Report:
 def add_failure_finding(report: Report) -> Report:
     """Return the report of a failed command with a finding for the failure; any other report unchanged.
 
-    Some programs read only the findings, and would otherwise miss the failure.
+    Some programs read only the findings, and would otherwise miss the failure. Nothing is added if the report
+    has an error or a warning already, unless the verdict's kind is in ``VERDICTS``.
     """
     if not report.get("retcode"):
         return report

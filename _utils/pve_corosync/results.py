@@ -31,7 +31,7 @@ Result = Literal[
     "not yet",  # corosync.ready has found a node that must not be rebooted now
     "failed",
     "not true",  # the exit checklist failed
-    "interrupted",  # by the operator
+    "interrupted",  # the operator has interrupted the command
     "broken off",  # the journal has no end, and the run is gone
 ]
 
