@@ -18,8 +18,8 @@ from pve_corosync.run.survey import WAIT_S
 #: a job is waited for if its function has one of these prefixes: this project's modules, and the installation
 #: of the QDevice's packages.
 AWAITED_PREFIXES = ("corosync", "ha_manager.", "pmxcfs.", "pve", "pkg.install")
-#: jobs that are not waited for, despite their prefix. A replication can start at any moment anyway, and the
-#: last two functions are themselves only waiting for a run.
+#: jobs that a run does not wait for, although they match ``AWAITED_PREFIXES``. A replication can start at any
+#: moment anyway, and ``primary_gate`` and ``go_back`` are themselves only waiting for a run.
 HARMLESS_JOBS = ("pvesr.run", "pvesr.run_all", "corosync.primary_gate", "corosync.go_back")
 #: the call that returns a node's boot ID.
 BOOT_ID_CALL = ("corosync.ready_facts", {"brief": True})
@@ -70,7 +70,7 @@ def _await_jobs(backend: MasterBackend, nodes: Sequence[str]) -> list[str]:
 
 def _list_jobs(backend: MasterBackend, nodes: Sequence[str]) -> set[SaltJob]:
     running = _ask_nodes(backend, nodes, "saltutil.running", {})
-    # the function of a compound job is a list
+    # Convert "fun" to a string, because Salt reports a list there for a job that calls several functions.
     jobs = {
         SaltJob(node, str(row.get("fun")), row.get("jid")) for node, rows in running.items() for row in rows
     }
@@ -85,6 +85,7 @@ def _await_reboot(backend: MasterBackend, node: str, boot: str) -> list[str]:
     """Wait until a node that is about to reboot is back; return a description if it is not back in time.
 
     A node that is already offline is not waited for, because a run cannot mistake it for a working node.
+    The wait also ends, with an empty list, if the node reports that its reboot has failed.
 
     :param boot: The node's boot ID before the reboot.
     """

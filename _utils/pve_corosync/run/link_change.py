@@ -33,7 +33,9 @@ FAILURE_KEYS = ("retcode", "findings", "verdict", "back", "next")
 def change_links(
     request: Request, backend: MasterBackend, screen: ProgressScreen, **arguments: Any
 ) -> Report:
-    """Change the links to a layout's; the report of a successful run includes the cluster's new state.
+    """Change the links to those of the request's layout, show the progress, and return the report.
+
+    The report of a successful run includes the cluster's new state.
 
     :param arguments: Further keyword arguments for :func:`.apply.apply`.
     """
@@ -59,6 +61,8 @@ def change_links(
 
 def remove_backup_link(request: Request, backend: MasterBackend, names: Report) -> Report:
     """Remove the backup link once the node names have moved; return the move's report with that step added.
+
+    If the removal fails, the returned report is a failed one, with the findings of the removal.
 
     The report is returned unchanged if there is no backup link, or if a node still uses its old address.
 

@@ -17,8 +17,9 @@ TIMEOUT_S = 60.0
 def open_link_ports(run: LayoutRun, plan: Plan) -> None:
     """Open the nodes' firewalls for the links that a plan adds. No port is closed, so a rollback still works.
 
-    Only a planned change does this, because each second counts without quorum. It is no error here if a node
-    fails or has an earlier release. The port test that follows shows whether the packets arrive.
+    Nothing is done unless the change is a planned one: in an outage, the call would delay the return of
+    quorum. A node that fails or has an earlier release causes no error here. The port test that follows shows
+    whether the packets arrive.
     """
     if plan.path != "planned":
         return

@@ -40,18 +40,22 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
         has a later phase for that.
     """
     try:
-        observed, findings = run.gather()  # this also adapts run.request.layout to the cluster
-    finally:  # the report needs the key "primary" even if an outage interrupts the gathering
+        # Gathering also adapts run.request.layout to the cluster, so the layout is read only afterwards.
+        observed, findings = run.gather()
+    finally:
+        # Put the primary network into the report even if an outage has interrupted the gathering.
         network = run.request.layout.primary
         wanted = phases.wanted_primary(run.request.layout)
         run.report["primary"] = {"network": network, "addresses": wanted}
     observed, findings = _check_cluster(run, observed, findings)
-    # Check that the new network is not too slow. In a failover (services=False), the plan has done that.
+    # If nothing has measured the latency of the new primary network, test that it is not too slow. A failover
+    # (services=False) has done that test when it planned the links.
     if services and may_hide_delay(run.request, observed):
         measured = run.request.view(complete_facts(run.request, run.backend, observed, Purpose.CHANGE))
         findings += [item for item in check_stability(measured) if "round_trip_ms" in item["data"]]
     if run.refused(findings):
-        # If the pillar lacks a member, report that first. Only the steps that restore quorum tolerate it.
+        # If the pillar's nodes differ from those in corosync.conf, put that finding first in the refusal.
+        # Only the steps that restore quorum tolerate a member that the pillar lacks.
         run.add_findings(*node_rules.members(run.request.view(observed)), first=True)
         return "refused"
     call = describe_name_move(run.request)
@@ -101,7 +105,8 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
         return run.ends("failed", format_message("names-to/stopped", node=stopped))
     followed = True
     has_data_settings = phases.may_have_data_settings(run.request.view(observed))
-    # A failback always checks the record of what a failover has replaced in datacenter.cfg.
+    # A move to the pillar's layout runs this step even if datacenter.cfg sets neither migration nor
+    # replication, to check the record of the values that a failover has replaced in that file.
     if has_data_settings or run.request.layout.name == run.request.config.default_layout:
         moved_data, followed = _data_network(run, observed, changes)
         data += moved_data
@@ -124,7 +129,9 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
 def _check_cluster(run: Phase, observed: Cluster, findings: list[Finding]) -> Observation:
     """Wait for the links, and return the facts with all findings that decide whether the names may move."""
     observed = _wait_for_links(run, observed)
-    if run.request.layout.wrong_addresses:  # only pings show an outage of a network without a link
+    if run.request.layout.wrong_addresses:
+        # The pillar gives a node a wrong address. Ping the networks before judging that address,
+        # because only pings show the outage of a network that has no Corosync link.
         observed = complete_facts(run.request, run.backend, observed)
     cluster = run.request.view(observed)
     movers = [name for name in phases.movers(cluster) if name in run.request.nodes]
@@ -223,8 +230,9 @@ def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str], t
     """Restart pve-cluster node by node; return the node whose restart failed or was not confirmed, or "".
 
     A node restarts only when it can write, and sees the new addresses of the nodes before it. It tests a
-    write afterwards. All nodes confirm the new addresses at the end, and whenever a node cannot begin at
-    once. The long wait then happens in that confirming job, which is harmless if the run abandons it.
+    write afterwards. After the last restart, and whenever a node is not ready to restart at once, all nodes
+    confirm the new addresses in a separate Salt job. Long waits thus happen in a job that changes nothing,
+    and is harmless if the run abandons it.
 
     If a node's earlier release cannot make these checks itself, all nodes confirm each restart.
 
@@ -236,7 +244,12 @@ def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str], t
     moved: dict[str, str] = {}
 
     def restart(node: str, call: dict[str, Any]) -> tuple[dict, dict]:
-        """Restart a node's pve-cluster, after waiting for any new task that the restart would break."""
+        """Restart a node's pve-cluster, after waiting for any new task that the restart would break.
+
+        If the wait for the tasks fails, the node is not restarted, and gets an error in the result.
+
+        :returns: ``({node: result}, {node: error})``.
+        """
         text = format_message("restart-pve-cluster")
         while True:
             spare = {"spare": tasks.kinds} if tasks.kinds else {}

@@ -65,8 +65,9 @@ def find_outage(request: Request, observation: Observation) -> Outage | None:
     if relapses := write_guards.check_guards(request, observed):
         return Outage(relapses[0], observation)
     if is_presumption_refuted(observed):
-        # An unresponsive Corosync was blamed on lost pings, but UDP tests show stable links. So a filter
-        # limits the pings, and the daemon may only have paused.
+        # Report no outage. A Corosync daemon did not answer, and lost pings suggested a lossy link as the
+        # cause, but UDP tests show stable links. So a filter limits the pings, and the daemon may only have
+        # paused.
         return None
     diagnosis = diagnose_request(request, observed)
     if not diagnosis.is_split():
@@ -78,7 +79,8 @@ def find_outage(request: Request, observation: Observation) -> Outage | None:
     if is_congested(view):
         return None
     cut = view.select_cut(diagnosis.topology.dead())
-    # Blame a newly failed network if there is one. A network that a failover has left was already down.
+    # Prefer to blame the failed networks that the layout does not leave. A network that a failover leaves was
+    # down before this outage.
     new = {name: pairs for name, pairs in (cut | view.disturbing).items() if name not in view.left}
     networks = new or view.disturbing or cut
     words = {"faults": diagnosis.describe_down_networks(networks)}
@@ -126,7 +128,9 @@ class OutageMonitor:
         :returns: Whether the journals show that there may have been any such job or reboot.
         """
         leftovers = self.backend.read_leftovers()
-        with contextlib.suppress(Outage):  # the phase's first wait raises the Outage again
+        # An outage ends this wait without an exception. The monitor keeps the Outage, and raises it when the
+        # phase next waits for the nodes.
+        with contextlib.suppress(Outage):
             await_leftovers(self.backend, self.request.nodes, leftovers)
         return bool(leftovers)
 

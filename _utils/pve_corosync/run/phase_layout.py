@@ -12,8 +12,9 @@ from pve_corosync.verification.acceptance import check_layout
 def select_phase_layout(request: Request, backend: MasterBackend, moves_names: bool) -> Request:
     """Return the request unchanged if the phase can work for the pillar's layout, else for the active layout.
 
-    The node names can move to the pillar's layout once its links are running. Any other phase can use the
-    pillar's layout once the names are on its primary network.
+    The node names can move to the pillar's layout once its links are running, or if ``force`` has
+    ``links-not-ready``. Any other phase can use the pillar's layout once the names are on its primary
+    network; nodes without a mounted ``/etc/pve`` do not count.
 
     :param request: The request for the pillar's layout.
     :param moves_names: Whether the phase is the one that moves the node names.
@@ -23,7 +24,9 @@ def select_phase_layout(request: Request, backend: MasterBackend, moves_names: b
     if active.layout.name == request.layout.name:
         return request
     cluster = request.with_effective_layout(observed).view(observed)
-    if moves_names:  # the phase itself refuses a network that is down
+    if moves_names:
+        # Use the pillar's layout if its links run. Whether its primary network is up is not checked here,
+        # because the phase itself refuses to move the names to a network that is down.
         links_run = all(item["ok"] for item in check_layout(cluster)[0])
         return request if links_run or "links-not-ready" in request.force else active
     has_left = any(cluster.node(name).mounted for name in phases.movers(cluster))

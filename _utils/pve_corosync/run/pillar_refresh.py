@@ -34,7 +34,8 @@ def refresh_pillars(run: Run) -> Cluster | None:
         return None
     run.backend.report_progress(format_message("refreshing-pillar", nodes=nodes))
     run.ask(nodes, "saltutil.refresh_pillar", {"wait": True}, TIMEOUT_S)
-    observed, latest = run.backend.gather()  # a node saves its pillar to disk when it reports its facts
+    # Gather the facts again. That also makes each node save its refreshed pillar to disk.
+    observed, latest = run.backend.gather()
     run.report["findings"] = [item for item in run.report["findings"] if item["code"] != CODE]
     run.add_findings(*(item for item in latest if item["code"] == CODE))
     return observed
@@ -54,7 +55,11 @@ def preview_refresh(
 
 
 def predict_conflict(request: Request, backend: MasterBackend, findings: list[Finding]) -> list[Finding]:
-    """Predict the result of :func:`find_conflict` without a refresh, by compiling the nodes' pillars here."""
+    """Return errors for the nodes whose pillar would undo the run even after a refresh.
+
+    This predicts :func:`find_conflict` without a refresh. The master compiles the pillar of each node that
+    ``findings`` lists under ``pillar-differs``.
+    """
     return check_copies(request, {name: backend.compile_pillar(name) for name in _list_differing(findings)})
 
 

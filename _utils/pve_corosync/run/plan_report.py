@@ -20,7 +20,7 @@ from pve_corosync.verification import quorum_history
 
 
 def describe_request(request: Request) -> Report:
-    """Return the first keys of every report; skipped nodes and overridden errors are always shown."""
+    """Return the keys with which every report begins: cluster, layout, and ``skip`` and ``force`` if set."""
     report: Report = {"cluster": request.layout.cluster_name, "layout": request.layout.name}
     if request.skip:
         report["skip"] = list(request.skip)

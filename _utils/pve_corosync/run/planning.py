@@ -28,14 +28,16 @@ def plan_request(
     Within a run, call ``LayoutRun.make_plan`` instead, because a masterless run overrides that method.
 
     :param findings: Findings about the nodes' responses, to be added to the plan's findings.
+    :param escape: The unstable networks to leave, in place of those that ``observed`` shows.
     """
     cluster = observed.toward(request.layout, request.skip, request.strategy)
     cluster = replace(cluster, is_rollback=request.is_rollback)
     plan = planner.plan(
         cluster, request.force, request.config.fast_ping, request.restart_all, escape, request.backup
     )
-    # This check is kept out of the planner's rules, because a masterless run uses those rules to choose the
-    # layout for the change of its local file.
+    # Report skipped nodes that would stall each step, because they remain members over an unstable link. The
+    # check is not one of the planner's rules, because a masterless run uses those rules to choose the layout
+    # for the change of its local file.
     stalling = check_skipped_members(cluster) if plan.steps and request.strategy == "live" else ()
     if plan.steps and (guard := find_opposing_guard(observed, plan.steps[-1].conf)):
         findings = [make_failure_finding(guard), *findings]

@@ -25,8 +25,9 @@ class ProgressBackend:
         self.backend = backend
         self.screen = screen
         backend.warn = screen.show_warning
-        #: the start time of the current phase, and whether its end is in the journal.
+        #: the value of ``backend.elapsed()`` when the current phase began.
         self.phase_start = 0.0
+        #: whether the latest line written to the journal is the end of a phase.
         self.has_phase_ended = False
         self.is_first_phase = True
         #: the layout to which the current phase is rolling back.

@@ -45,7 +45,9 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
         return "refused"
     request = run.request
     layout = request.layout
-    if may_hide_loss(request, observed):  # the port test leaves out running links, so measure their loss here
+    if may_hide_loss(request, observed):
+        # Pings cannot show whether a running link loses packets, and the port test below leaves out running
+        # links. So measure their packet loss now.
         observed = complete_facts(request, run.backend, observed, Purpose.CHANGE)
     plan = plan_request(request, observed)
     run.add_findings(
@@ -84,7 +86,8 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     if result == "failed" and (down := _find_outage(run, observed)):
         run.backend.write_journal(journal.INCONCLUSIVE, down=sorted(down))
     elif not active and layout.name != request.config.default_layout:
-        # Store the result on the nodes for their metrics, which cover only rehearsals of a failover.
+        # The layout is that of a failover, so store on the nodes whether its rehearsal has passed. The nodes'
+        # metrics show that result, and cover no other rehearsals.
         run.give_back(request.nodes, rehearsed={"layout": layout.name, "ok": result == "done"})
     return result
 

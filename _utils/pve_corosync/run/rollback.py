@@ -94,11 +94,13 @@ class Rollback:
         """The configuration to restore; None if no rollback is needed, or no layout can describe it.
 
         A run may continue a change that an earlier run or phase has begun. The links that run now are then
-        not the original ones, so the target stored by the write guards of that change takes precedence.
+        not the original ones. So if a rollback is wanted, the target stored by the write guards of that
+        change is returned, even if :attr:`is_needed` is False.
         """
         request = self.run.request
         guard = write_guards.find_guard(request, self.run.before) if self.wanted else {}
-        if origin := write_guards.read_target(guard):  # this run continues a change
+        if origin := write_guards.read_target(guard):
+            # This run continues an earlier change, so use the target that its write guard has stored.
             return origin
         if not self.is_needed:
             return None
@@ -309,7 +311,7 @@ def decide_rollback(pending: dict | None, now: float, lock: dict | None, quorate
     seconds, and the clock may have been changed since.
 
     If the master is lost, the node rolls back only if it has lost quorum or the change required a
-    confirmation. Otherwise the change stays as it is, and the next run resumes it.
+    confirmation. Otherwise the answer is ``wait``: the change stays as it is, and the next run resumes it.
 
     :param pending: The record of the node's rollback timer (``node.systemd_timer``), or None. Its ``txn`` is
         the ID of the run, ``quorate`` says whether the node had quorum before the change, and ``quiet`` is
@@ -322,10 +324,12 @@ def decide_rollback(pending: dict | None, now: float, lock: dict | None, quorate
         return "done"
     if pending.get("due"):
         return "go"
-    if not lock or lock["txn"] != pending["txn"]:  # the run no longer holds this node
+    if not lock or lock["txn"] != pending["txn"]:
+        # The run that armed the timer no longer holds this node's lock, so there is nothing to roll back.
         return "done"
     last_renewal = lock["until"] - lock["ttl"]
-    if now - last_renewal < pending["quiet"]:  # the master may still be working
+    if now - last_renewal < pending["quiet"]:
+        # A step has renewed the lock recently, so the master does not count as lost yet.
         return "wait"
     has_lost_quorum = pending["quorate"] and not quorate
     return "go" if has_lost_quorum or pending["confirm"] else "wait"

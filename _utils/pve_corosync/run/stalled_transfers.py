@@ -67,7 +67,9 @@ def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) 
         volumes.update(stall["volume"] for stall in outcome["ended"] if not stall["job"])
         jobs["retried"].update(outcome["retried"])
         run.add_findings(*(report_ended(node, stall) for stall in outcome["ended"]))
-        if run.request.console:  # on a master, the exit checklist reports hanging migrations and backups
+        if run.request.console:
+            # A masterless run reports the migrations and backups that still hang here. In a run on the
+            # master, the exit checklist reports them.
             run.add_findings(*report_tasks(node, outcome["left"]))
     for node, error in errors.items():
         words = {"minion": run.request.minions[node]}

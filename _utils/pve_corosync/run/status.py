@@ -43,6 +43,8 @@ def examine_cluster(
 ) -> tuple[Report, Cluster]:
     """Return the report of ``corosync.status``, and the cluster with the measurements that were added.
 
+    Without a valid pillar, nothing is measured.
+
     Except for ``backend``, the parameters are those of ``diagnosis.status.build_status``.
     """
     if not pillar.config:
@@ -53,17 +55,20 @@ def examine_cluster(
     observed = complete_facts(request, backend, observed, is_patient=True)
     observed = add_missing_disks(backend, observed)
     report = build_status(name, pillar, observed, findings, skip=skip, **history)
-    # The facts of the exit checklist are not needed if the report has a fault already. An unfinished run is
-    # the exception, because these facts may show that its work is complete. They are also omitted if a
-    # network is down, because their SSH test would only time out.
+    # Do not gather the facts of the exit checklist if the report already has a fault, unless the fault is an
+    # unfinished run: those facts may show that the run's work is complete. Do not gather them if a network is
+    # down either, because their SSH test would only time out.
     is_explained = report["retcode"] and report["verdict"]["kind"] != "last-run"
     if is_explained or reach.view_networks(observed.toward(request.layout, request.skip)).failed:
         purpose = Purpose.VERDICT if backend.elapsed() < LATE_S else Purpose.CHOICE
         examined = time_writes(request, backend, observed, purpose)
-        if report["verdict"]["kind"] not in DIRE:  # the search for stalled transfers may take seconds
+        # Search for hanging transfers, which may take seconds, unless the verdict is an emergency such as
+        # lost quorum.
+        if report["verdict"]["kind"] not in DIRE:
             examined = add_stalls(backend, examined)
     else:
-        examined = checks.add_exit_facts(request, backend, observed)  # these facts include a test write
+        # The facts of the exit checklist include a test write, so time_writes is not needed here.
+        examined = checks.add_exit_facts(request, backend, observed)
         examined = examine_writes(request, backend, examined)
         idle = list_idle_networks(config.layouts, request.view(examined))
         if idle and report["verdict"]["kind"] == "healthy":

@@ -136,8 +136,8 @@ class StepCall:
     def _list_pending(self) -> list[str]:
         """Return the nodes whose result is still awaited.
 
-        If the node that writes /etc/pve/corosync.conf has failed, no node is awaited any more. The remaining
-        nodes then get an error as their result.
+        If the step changes /etc/pve/corosync.conf, and the node that writes that file has failed, no node is
+        awaited any more. The remaining nodes then get an error as their result.
         """
         pending = [n for n in self.nodes if n not in self.results]
         has_writer_failed = self.writer in self.results and not is_success(self.results[self.writer])

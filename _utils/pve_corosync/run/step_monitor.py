@@ -104,7 +104,10 @@ class StepMonitor:
         return next((number for number in rank_links(options) if step.links[number] in usable), None)
 
     def _gather(self) -> Observation:
-        """Gather the facts once; ``backend.gather`` would wait for the daemons that do not answer."""
+        """Gather the nodes' facts in one call with a short time limit, and leave out this run's locks.
+
+        ``backend.gather`` is not used, because it would wait for Corosync daemons that do not answer.
+        """
         settings = self.backend.settings
         call = build_facts_call(settings) | {"timeout": FACTS_S}
         nodes = [*self.planned_from.answered]

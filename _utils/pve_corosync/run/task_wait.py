@@ -168,6 +168,9 @@ class TaskWait:
     def _check_networks(self, failed_before: Collection[str]) -> list[Finding]:
         """Pause, gather the facts, and return an error if a network that the move leads to has newly failed.
 
+        A write guard that has fired is an error too. Unless the move counts as planned, only the guards are
+        checked.
+
         :param failed_before: The networks that were already down when the wait began, and are not reported.
         """
         request, backend = self.run.request, self.run.backend
@@ -210,7 +213,8 @@ def _find_work_before_start(run: LayoutRun, findings: list[Finding]) -> Work:
     run.observed = complete_facts(run.request, run.backend, run.observed, Purpose.CHANGE, findings)
     work = find_work(run.request, run.backend, run.observed)
     if work and errors(run.make_plan(findings).findings, run.request.force):
-        return {}  # the run will be refused anyway
+        # Do not wait for the tasks, because the plan has errors that will refuse the run anyway.
+        return {}
     return work
 
 
@@ -255,6 +259,7 @@ def _announce_wait(run: Run, work: Work, shown: str) -> str:
     """
     text = format_message("await-tasks", what=task_wait.describe_tasks(work))
     if text != shown:
-        # Use a warning, because a failover's screen drops ordinary progress that follows another line.
+        # Show the text as a warning. A failover's screen drops an ordinary line of progress if other output
+        # has appeared shortly before.
         run.backend.warn(text)
     return text
