@@ -81,7 +81,8 @@ class Archive:
             problem = "is incomplete or damaged"
         except OSError as exc:
             problem = f"cannot be read ({exc.strerror})"
-        raise ImportError(  # Salt shows its text, and logs no traceback
+        # Raise an ImportError, because Salt shows the text of that exception and logs no traceback for it.
+        raise ImportError(
             f"{self.path} {problem}. Check that the disk has room, and run on that machine:"
             " salt-call saltutil.sync_all (salt-run, if it is the master)"
         )
@@ -206,14 +207,17 @@ def _remove_damaged_bytecode(path: str) -> None:
             marshal.loads(data[_BYTECODE_HEADER_SIZE:])
         except _BYTECODE_ERRORS:
             os.unlink(path)
-    except OSError:  # none was written, or another process has deleted it
+    except OSError:
+        # Nothing needs deleting if Python wrote no bytecode, or another process has deleted the file.
         pass
 
 
 if __spec__ and __spec__.cached:
     _remove_damaged_bytecode(__spec__.cached)
 if __name__ == CORE:
-    # Only when imported as the package: setup and Salt's loader of utils run this file under other names.
+    # Python is importing this file as pve_corosync/__init__.py. Read the archive, register the finder for its
+    # modules, and run the package's real __init__.py from the archive. Setup and Salt's loader of utils
+    # import this file under other names, and skip this block.
     archive = Archive(os.path.dirname(__file__))
     if not any(type(finder).__module__ == CORE for finder in sys.meta_path):
         sys.meta_path.insert(0, _Finder())

@@ -193,7 +193,7 @@ def _delete_orphaned_bytecode(modules: Path) -> None:
 
 
 def _find_existing(folder: Path) -> Path:
-    """Return a folder, or else the nearest one above it that exists."""
+    """Return ``folder`` if it exists, or else its nearest parent that exists."""
     return next(path for path in (folder, *folder.parents) if path.exists())
 
 

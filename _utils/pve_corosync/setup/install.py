@@ -56,8 +56,8 @@ class Setup(MasterChange):
         if plan.syncs and self.announce(format_message("setup/sync", minions=self.minions)):
             self._sync_nodes()
         self._write_pillars(plan)
-        # Report the edits for the administrator only now that the pillar files exist. A top file that names a
-        # missing pillar breaks all states.
+        # Add the plan's findings, which may ask the administrator to edit a top file, only now that the
+        # pillar files exist. A top file that names a missing pillar breaks all states.
         self.findings += plan.findings
         nodes = self._write_tops(plan) or survey.nodes
         if not self.test:
@@ -73,7 +73,9 @@ class Setup(MasterChange):
         return self._list_next_steps(plan, nodes, has_edit=plan.lacks_pillar or lacks_protection)
 
     def _survey(self, own: salt_config.MasterFiles) -> MasterSurvey:
-        own.build_drop_in()  # called early for its errors, which can be found without asking any node
+        # Build the drop-in for master.d and discard it, so that an unsuitable master configuration refuses
+        # the setup before any node is asked.
+        own.build_drop_in()
         self.disk.require_access()
         self.require_idle()
         self.find_nodes()
@@ -85,7 +87,9 @@ class Setup(MasterChange):
         shared = [SharedNames(str(self.disk.modules), self.disk.list_foreign_modules(present), False)]
         for name in dict.fromkeys(["base", *environments]):
             shared += self._find_shared_names(own, settings, wanted, name)
-        if present.served == wanted.served:  # otherwise all nodes are synced anyway
+        if present.served == wanted.served:
+            # The master serves this release already, so ask which nodes run it. If the served files must
+            # change, setup syncs all nodes anyway.
             answers = self.cli.call(self.minions, "corosync.fleet_facts")
             self.answers = {minion: answer for minion, answer in answers.items() if self._is_current(answer)}
         is_short = any(cluster.list_absent() for cluster in group_clusters(nodes))
@@ -163,7 +167,9 @@ class Setup(MasterChange):
                 self.site.create(pillar.path, text)
 
     def _generate_pillar(self, minions: list[str]) -> str:
-        if not self.answers.keys() >= {*minions}:  # in a preview, the nodes may lack the code
+        if not self.answers.keys() >= {*minions}:
+            # Without the facts of every node, no pillar can be generated. That happens in a preview, when the
+            # nodes do not have this release's code yet.
             return ""
         facts = {minion: self.answers[minion]["facts"] for minion in minions}
         generated = pillar_generator.adopt(facts, self.target, self.protect, self._call_minions)

@@ -100,7 +100,8 @@ class MasterChange(BaseBackend):
 
         :raises RunError: The pillar of a node does not compile.
         """
-        if self.opts["pillar_cache"] and not self.test:  # Only a refresh renews the master's pillar cache.
+        if self.opts["pillar_cache"] and not self.test:
+            # The master caches pillars. Refresh them, or the survey would see outdated ones.
             self.refresh_pillar()
         answers = self.call_nodes(dict, *nodes.QUESTION)
         if broken := [minion for minion, answer in answers.items() if answer["is_broken"]]:
@@ -132,7 +133,11 @@ class MasterChange(BaseBackend):
                 raise RunError(found("run-under-way", "setup", cluster=lock.parent.name))
 
     def deploy(self, wanted: Deployment) -> None:
-        """Write a deployment and restart the master; restore the previous one if that fails."""
+        """Write a deployment and restart the master; restore the previous one if that fails.
+
+        :raises RunError: A run holds a cluster's lock, or the deployment has failed. In the second case, the
+            finding says whether the previous deployment could be restored.
+        """
         self.require_idle()
         previous = self.disk.read()
         try:

@@ -43,7 +43,8 @@ class NodeSurvey:
 
     minion: str
     name: str
-    cluster: str | None = None  #: None without a corosync.conf
+    #: the ``cluster_name`` in the node's corosync.conf; None if the node has no such file
+    cluster: str | None = None
     members: tuple[str, ...] = ()  #: the names of all nodes in its corosync.conf
     version: int = 0  #: the ``config_version`` of its corosync.conf
     quorate_ring: str | None = None  #: the ring id of its membership, if that has quorum
@@ -54,7 +55,7 @@ class NodeSurvey:
 
     @property
     def states(self) -> set[str]:
-        """The states of its highstate."""
+        """The names of the states that the top files assign to the node, in all environments."""
         return {name for names in self.top.values() for name in names}
 
     @property
@@ -79,7 +80,10 @@ class ClusterSurvey:
         return [node.minion for node in self.nodes]
 
     def list_absent(self) -> list[str]:
-        """Return the names of the members that did not answer."""
+        """Return the names of the members that did not answer.
+
+        The list is empty if as many machines have answered as the cluster has members, whatever their names.
+        """
         members = _list_members(self.nodes)
         return sorted(members - {node.name for node in self.nodes}) if len(members) > len(self.nodes) else []
 
@@ -128,7 +132,9 @@ def parse_node(
 def _read_quorate_ring(output: str) -> str | None:
     try:
         quorum = corosync.quorum(output)
-    except corosync.OutputError:  # Corosync is stopped, or hangs
+    except corosync.OutputError:
+        # corosync-quorumtool printed no status, because Corosync is stopped or hangs. Count that as no
+        # quorum.
         return None
     return quorum["ring_id"] if quorum["quorate"] else None
 
@@ -149,8 +155,9 @@ def list_outsiders(nodes: Sequence[NodeSurvey]) -> list[NodeSurvey]:
             outsiders.append(node)
     for cluster in clusters:
         quorate = [node for node in cluster.nodes if node.quorate_ring]
-        # Find the names that real members hold. A clone or a twin cluster can have quorum too, but not in one
-        # ring with a node whose name is unique.
+        # Collect in `taken` the node names that real members hold. A clone or a twin cluster can have quorum
+        # too. So a machine counts as real only if its quorate Corosync membership (ring id) includes a node
+        # whose name no other machine has.
         names = [node.name for node in cluster.nodes]
         rings = {node.quorate_ring for node in quorate if names.count(node.name) == 1}
         taken = {node.name for node in quorate if node.quorate_ring in rings}
@@ -168,7 +175,8 @@ def is_disowned(node: NodeSurvey, witnesses: Sequence[NodeSurvey]) -> bool:
     if only the witness has quorum. An older file shows nothing, since the machine may have joined later.
     """
     if node.quorate_ring and sum(other.quorate_ring == node.quorate_ring for other in witnesses) > 1:
-        return False  # it has quorum together with another node
+        # The machine has quorum together with another node, so it counts as a member.
+        return False
     for witness in witnesses:
         is_outvoted = bool(witness.quorate_ring) and not node.quorate_ring
         is_ahead = witness.version > node.version or (witness.version == node.version and is_outvoted)

@@ -134,7 +134,11 @@ def format_top(top: Top) -> list[str]:
 
 
 def _check_shared_names(shared: Sequence[SharedNames]) -> Iterator[Finding]:
-    """Refuse if the served copy would hide a file of the administrator, or be hidden by other code."""
+    """Refuse if the served copy would hide a file of the administrator, or be hidden by other code.
+
+    Yield a finding, without refusing, where the administrator's files hide only files of this project that
+    are not Salt modules.
+    """
     for row in (row for row in shared if row.names):
         if "_runners/corosync.py" in row.names:
             raise RunError(found("setup-conflict", "installed", place=row.place))
@@ -223,11 +227,13 @@ def _plan_pillar(plan: SetupPlan, survey: MasterSurvey, cluster: ClusterSurvey) 
     environment = survey.pillar_environments[name] or Environment()
     sls = _plan_pillar_file(plan, survey, cluster, name, environment)
     others = sorted({str(read_cluster_name(node.pillar)) for node in cluster.nodes if node.pillar})
-    # If there is another cluster, the offline minions may belong to it. Then list the minions by name.
+    # If some minions are offline and the master may manage another cluster, they may belong to that cluster.
+    # The top file entry then lists this cluster's minions by name, in place of setup's target.
     pattern = _choose_pattern(survey, cluster.nodes, bool(survey.offline and (others or sls != "corosync")))
     top = _get_own_top(plan, environment)
-    # If these nodes get another cluster's pillar now, setup must narrow that cluster's entry. It can do so
-    # only if the entry is in the top file that setup has written itself.
+    # Ask the administrator for the edit if setup may not write the top file. Ask also if the nodes get
+    # another cluster's pillar from an entry outside setup's own top file, because setup cannot exclude them
+    # from that entry.
     if top is None or not environment.top or (others and name not in (environment.own_top or ())):
         words = {"exclusion": f"and not {enclose(pattern)}", "others": others, "minions": cluster.minions}
         case = "foreign" if others else ""
@@ -245,7 +251,8 @@ def _plan_pillar_file(
 ) -> str:
     """Return the SLS of a cluster's pillar, and plan to generate it unless it exists."""
     taken = {*environment.pillars, *(pillar.sls for pillar in plan.pillars if pillar.environment == name)}
-    # Without a root, the pillar may come from Git, and may have a corosync.sls that setup cannot see.
+    # Use the SLS name "corosync" for a new pillar only if the environment has a local root. Otherwise the
+    # pillar may come from Git, and have a corosync.sls that setup cannot see.
     is_free = environment.root and "corosync" not in taken
     is_own = cluster.is_named_in(environment.pillars.get("corosync"))
     sls = "corosync" if is_free or is_own else "corosync-" + re.sub(r"\W", "-", cluster.name)
@@ -260,7 +267,10 @@ def _plan_pillar_file(
 
 
 def _plan_states(plan: SetupPlan, survey: MasterSurvey) -> None:
-    """Assign the states to the nodes that lack them, in each node's environment."""
+    """Plan the top file entries that assign this project's states, in each environment whose nodes lack any.
+
+    If setup may not write the top file, the plan gets a finding that asks the administrator for the edit.
+    """
     for name, environment in survey.state_environments.items():
         nodes = [node for node in survey.nodes if node.environment == name]
         missing = [state for state in STATES if any(state not in node.states for node in nodes)]

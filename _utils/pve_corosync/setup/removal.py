@@ -52,7 +52,8 @@ class Removal(MasterChange):
 
         self._delete(state_tops)
         if state_tops and not self.test:
-            # The deleted top files may have hidden another top file that also assigns this project's states.
+            # Check the nodes' states again. Setup's top files, now deleted, may have hidden another top file
+            # that also assigns this project's states.
             _require_unassigned(self.survey_nodes())
         self._clean_nodes(timed)
         self._delete(pillar_files)
@@ -82,8 +83,8 @@ class Removal(MasterChange):
                 raise RunError(found("setup-in-use", "absent", cluster=name, nodes=absent))
             if find_pin(config, cluster) or not all(node.quorate for node in cluster.answered.values()):
                 raise RunError(found("setup-in-use", "layout", cluster=name))
-            # A link that is down may be lossy. Without the strict ping settings, Corosync would return to
-            # that link, and writes would stall.
+            # Refuse while a link with strict ping settings is down, because that link may be lossy. Without
+            # those settings, Corosync would return to the link, and writes would stall.
             if links := _list_down_timed_links(cluster):
                 raise RunError(found("setup-in-use", "down", cluster=name, link=links[0]))
             if any(node.slow_links for node in cluster.answered.values()):
@@ -185,5 +186,7 @@ def _check_ports(cluster: Cluster) -> Iterator[Finding]:
     }
     for number, link in cluster.links.items():
         is_public = not all(map(addresses.private, link.addresses.values()))
-        if number in running and (number or is_public):  # Proxmox VE's own rules open only link 0
+        # Link 0 on a private network needs no warning, because Proxmox VE's own firewall rules open its port.
+        # They open no other link.
+        if number in running and (number or is_public):
             yield found("setup-link-stays", "public" if is_public else "", link=number, network=link.network)

@@ -75,7 +75,9 @@ class SaltCli:
             time.sleep(PAUSE_S)
             try:
                 answers = self.call(pending, function, wait=ANSWER_S)
-            except files.Failed:  # a master that is starting takes no job yet
+            except files.Failed:
+                # A master that is starting takes no job yet, so try again. If its service is not active, the
+                # systemctl call raises files.Failed and ends the polling.
                 subprocesses.output(["systemctl", "is-active", "salt-master"])
                 continue
             wanted |= {minion: answer for minion, answer in answers.items() if is_wanted(answer)}
@@ -89,7 +91,8 @@ class SaltCli:
     def _run_program(self, name: str, *arguments: str) -> list[Any]:
         """Run one of Salt's commands, and return the JSON values that it prints, one for each line.
 
-        Lines that are no JSON, such as those of ``show_jid``, are ignored.
+        Lines that are no JSON, such as those of ``show_jid``, are ignored. The list is empty if the target
+        matches no minion.
         """
         beside = os.path.join(os.path.dirname(sys.argv[0]), name)
         program = beside if os.path.isfile(beside) else name
@@ -101,7 +104,8 @@ class SaltCli:
             with contextlib.suppress(ValueError):
                 returns.append(json.loads(line))
         if errors := [row for row in returns if isinstance(row, str)]:
-            # Salt prints an exception as a JSON string.
+            # Salt prints an exception as a JSON string, so a line that is a plain string means that the
+            # command has failed.
             raise files.Failed(f"{name}: {shorten_error(errors[-1])}")
         if not returns or done.late:
             error = done.complaint if done.late else shorten_error(done.err or done.out)

@@ -25,7 +25,8 @@ Top = dict[str, dict[str, list[str]]]
 class Environment:
     """The files of one environment of the pillar or of the states."""
 
-    #: the folder for a new file; None if there is no folder, or if Git or another backend may have that file
+    #: the folder in which setup creates new files; None if the environment has no folder, or if the master
+    #: also gets such files from Git or another backend
     root: Path | None = None
     #: the environment's top file, or the path at which to create it; None if it is not on this machine
     top: Path | None = None
@@ -47,7 +48,10 @@ class SiteFiles:
         self.record = self.home / "created.json"
 
     def read_pillar_environment(self, name: str) -> Environment | None:
-        """Return the files of a pillar environment; None if the master does not have that environment."""
+        """Return the files of a pillar environment; None if the master does not have that environment.
+
+        With any ``ext_pillar``, the master is assumed to have every environment.
+        """
         roots = self._list_roots(PILLAR_ROOTS, name)
         if not roots and not self.opts["ext_pillar"]:
             return None
@@ -66,7 +70,8 @@ class SiteFiles:
             environment's top file.
         """
         home = name if is_pinned else self.opts.get("state_top_saltenv") or self._find_section(name)
-        # Create a top file only if the administrator has none. One more would change how Salt merges theirs.
+        # Setup may create a top file only if the administrator has none in any environment. A further top
+        # file would change how Salt merges the administrator's.
         return self._describe(FILE_ROOTS, str(home), {*self.list_tops(FILE_ROOTS)} <= {*self.list_unedited()})
 
     def list_tops(self, kind: str) -> list[Path]:
@@ -77,6 +82,8 @@ class SiteFiles:
 
     def has_remote(self, kind: str) -> bool:
         """Return whether the master also gets pillar or state files from Git, or from another backend.
+
+        For the pillar only Git counts, and no other ``ext_pillar``.
 
         :param kind: :data:`PILLAR_ROOTS` or :data:`FILE_ROOTS`.
         """
@@ -134,7 +141,8 @@ class SiteFiles:
     def drop_record(self) -> None:
         """Delete the record of the files that setup has created, and its folder if that is empty then."""
         self.record.unlink(missing_ok=True)
-        with contextlib.suppress(OSError):  # the folder has other files, or is gone
+        # Ignore the error if the folder still holds other files, or is already gone.
+        with contextlib.suppress(OSError):
             self.home.rmdir()
 
     def _read_record(self) -> dict[str, str]:
