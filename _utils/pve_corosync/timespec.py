@@ -43,6 +43,8 @@ def format_duration(seconds: float) -> str:
 def parse(value: Any, now: float | None = None) -> float:
     """Parse a time into epoch seconds; a time without a date means its next occurrence in local time.
 
+    A duration such as ``90m`` means that long after ``now``.
+
     :param now: defaults to the current time.
     :raises ValueError: the value does not match :data:`ALLOWED`.
     """
@@ -57,7 +59,8 @@ def parse(value: Any, now: float | None = None) -> float:
         times = []
         for day in days:
             moment = datetime.strptime(f"{day} {clock[2]}", "%Y-%m-%d %H:%M")
-            # when daylight saving time ends, one hour occurs twice
+            # Consider both readings of the local time, because one hour occurs twice when daylight saving
+            # time ends.
             times += [moment.timestamp(), moment.replace(fold=1).timestamp()]
     else:
         raise ValueError(value)

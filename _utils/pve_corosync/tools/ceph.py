@@ -34,7 +34,9 @@ def survey_daemons(node: str, run_all: RunAll, now: float) -> dict[str, Any]:
         hosts, dump, stat = (json.loads(maps[name].out) for name in ("hosts", "osds", "monitors"))
         ids = _list_daemons(hosts, "osd", node)
         monitors = _list_daemons(hosts, "mon", node)
-        metadata_servers = _list_daemons(hosts, "mds", node)  # only those in the map of the file systems
+        # `ceph node ls` lists only the metadata servers that are in Ceph's map of the file systems, so all of
+        # them count as up below.
+        metadata_servers = _list_daemons(hosts, "mds", node)
         quorum = [row["name"] for row in stat["quorum"]]
         osds = {f"osd.{row['osd']}": row for row in dump["osds"] if row["osd"] in ids}
         up = [name for name, row in osds.items() if row["up"]]

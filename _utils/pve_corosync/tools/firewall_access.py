@@ -75,7 +75,9 @@ def is_substitute(data: bytes, addresses: Collection[str]) -> bool:
     """Return whether a failover has put the node names on the network with these addresses.
 
     The failover has added an entry for each address there, unless a permanent entry accepts that address. An
-    entry for a whole subnet does not count, because that is the subnet which the names have left.
+    entry for a whole subnet does not count, because that is the subnet which the names have left. If the
+    failover has added no single address at all, the result is whether permanent entries cover all
+    ``addresses``, even if there was no failover.
     """
     networks = filter(None, map(firewall.parse_entry, read_entries(data)))
     added = [network for network in networks if network.num_addresses == 1]
@@ -104,7 +106,8 @@ def find_uncovered(data: bytes, sources: Iterable[str]) -> list[str]:
     """Return the sources that no permanent entry of the set ``management`` accepts or explicitly excludes."""
     lines = _list_lasting_lines(data)
     accepted = [entry for line in lines if (entry := firewall.parse_entry(line))]
-    # an entry with the same address as another one is an error to Proxmox VE
+    # Also leave out a source that the set excludes with "!". Adding it would give the set two entries with
+    # the same address, which is an error to Proxmox VE.
     excluded = [firewall.parse_entry(line.lstrip()[1:]) for line in lines if line.lstrip().startswith("!")]
     return [
         source
@@ -182,20 +185,24 @@ def _list_needed(data: bytes, move: NameMove, is_first: bool) -> list[str]:
         entries.append(f"{ALIAS} {alias}")
     local = [network] if alias != NOBODY and (network := firewall.parse_entry(alias)) else []
     if left and find_uncovered(data, [left]) and not firewall.is_covered(left, local):
-        # Each node has its own subnet. Use a rule, because the set would admit this subnet on all nodes.
+        # The nodes do not share the subnet that this node's name leaves. Keep that subnet's access with a
+        # rule for this node's address, because the set `management` would admit the subnet on all nodes.
         entries.append(
             f"IN ACCEPT -source {left} -dest {firewall.network(move.current[move.node])} {MANAGEMENT_PORTS}"
         )
     ends = [*move.wanted.values(), *(() if is_first else move.current.values())]
     addresses = [firewall.network(address) for address in ends]
-    # Proxmox VE's own outbound rules open the management ports only towards ``local_network``.
+    # If outgoing traffic is filtered, allow the management ports towards the nodes' addresses. Proxmox VE's
+    # own outbound rules open those ports only towards ``local_network``.
     if options["policy_out"] != "ACCEPT":
         entries += [
             f"OUT ACCEPT -dest {at} {MANAGEMENT_PORTS}"
             for at in addresses
             if not firewall.is_covered(at, local)
         ]
-    # proxmox-firewall before 1.2.0 ignores the alias, and the subnet too once this set exists (0d7d42d)
+    # If the set `management` has no permanent entry, also put the subnet of ``local_network`` into the set.
+    # proxmox-firewall before 1.2.0 (commit 0d7d42d) ignores that alias, and stops admitting the node's own
+    # subnet once the set exists.
     if not any(line.partition("#")[0].strip() for line in _list_lasting_lines(data)):
         addresses = [*map(ip.written, local), *addresses]
     listed = [network for entry in present if (network := firewall.parse_entry(entry))]

@@ -21,7 +21,7 @@ _RULE = re.compile(rf"^\s*IN (ACCEPT|DROP)\b(.*){firewall.MARK}\s*$", re.MULTILI
 
 
 def read_cluster_fw(data: bytes) -> Rules | None:
-    """Return the rules that this project has in cluster.fw; None if it has none."""
+    """Return the rules that this project has in cluster.fw; None unless they have peers and a TCP rule."""
     text = data.decode("latin-1")
     networks: dict[str, dict[str, str]] = {}
     for address, node, name in _PEER.findall(text):
@@ -76,7 +76,9 @@ def extend_rules(rules: Rules, networks: dict[str, dict[str, str]], ports: Itera
     for name, peers in networks.items():
         missing = {node: peer for node, peer in peers.items() if not _is_known(peer, known)}
         label = name
-        while label in extended:  # the running link may still use the old addresses of that network
+        # If the rules already have a network of this name, add the new peers under the name plus "+". The old
+        # addresses must stay, because a running link may still use them.
+        while label in extended:
             label += "+"
         extended |= {label: missing} if missing else {}
     more_ports = [port for port in firewall.more_ports(ports) if port not in rules["ports"]]

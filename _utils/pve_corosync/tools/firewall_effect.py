@@ -82,6 +82,9 @@ def has_own_nft_rules(ruleset: str) -> bool:
 
 
 def has_own_iptables_rules(rules: str) -> bool:
-    """Return whether the administrator filters Corosync's ports with iptables, from ``iptables -S``."""
+    """Return whether the administrator filters Corosync's ports with iptables, from ``iptables -S``.
+
+    That is assumed if the chain INPUT drops or rejects by default, or if a rule names Corosync's first port.
+    """
     drops_all = re.search(r"^-(P INPUT|A INPUT -j) (DROP|REJECT)", rules, re.MULTILINE)
     return bool(drops_all or _COROSYNC_PORT.search(rules))

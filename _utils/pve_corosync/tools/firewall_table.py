@@ -28,7 +28,8 @@ NFT_FILE = "/etc/pve-corosync/firewall.nft"
 #: the file of a new table that is not confirmed yet. Until then, a reboot loads the old table, ``NFT_FILE``.
 PENDING_NFT_FILE = f"{NFT_FILE}.new"
 UNIT = "pve-corosync-firewall.service"
-#: the name of the sets with the addresses that Corosync sends to, without the IP version.
+#: the stem of the names of the nftables sets ``contacted4`` and ``contacted6``, which hold the addresses that
+#: Corosync sends to.
 CONTACTED = "contacted"
 #: the seconds for which an address stays in the ``contacted`` sets. knet pings several times in each token
 #: timeout, which renews the entry.
@@ -146,7 +147,7 @@ def listed(output: str) -> dict | None:
     """Return what the loaded table holds: ``{"peers": [ip], "management": [cidr], "ssh", "ssh_ports": [port],
     "ports": [[low, high]]}``.
 
-    Return None if the output has no table with our input chain.
+    Return None if the output has no chain on the input hook.
 
     :param output: The output of ``nft -j list table inet pve_corosync``.
     """

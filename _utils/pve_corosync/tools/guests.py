@@ -12,14 +12,17 @@ from pve_corosync.texts import split_lines
 from pve_corosync.tools.corosync import matched
 from pve_corosync.tools.storage import drop_base
 
-#: folder below ``/etc/pve/nodes/NODE`` -> the kind as HA names it, ``vm:100``.
+#: ``{folder below /etc/pve/nodes/NODE: the prefix of its guests' IDs in HA}``, as in ``vm:100``.
 KINDS = {"qemu-server": "vm", "lxc": "ct"}
 PROGRAMS = {"qemu-server": "qm", "lxc": "pct"}
-#: the locks that a guest's failed node may have left, as HA's recovery removes them (Manager.pm).
+#: the locks that may remain in a guest's config after its node has failed. HA's recovery removes the same
+#: locks (Manager.pm).
 LEFTOVER_LOCKS = "backup mounted migrate clone rollback snapshot snapshot-delete suspending suspended".split()
-#: VMID NAME STATUS MEM(MB) BOOTDISK(GB) PID; a guest without a name is "VM 100".
+#: matches a row of ``qm list``: VMID NAME STATUS MEM(MB) BOOTDISK(GB) PID. A guest without a name is shown as
+#: "VM 100".
 _QM = re.compile(r"\s*(\d+) (.+?) +(\S+) +\d+(?:\.\d+)? +[\d.]+ \d+\s*\Z")
-#: VMID Status Lock Name; the lock is usually empty, and names contain no spaces.
+#: matches a row of ``pct list``: VMID Status Lock Name. The lock is usually empty, and names contain no
+#: spaces.
 _PCT = re.compile(r"(\d+) +(\S+) +(?:\S+ +)?(\S+)\s*\Z")
 _DRIVE = re.compile(r"^(?:rootfs|(?:ide|sata|scsi|virtio|efidisk|tpmstate|mp)\d+):\s*(\S+)", re.MULTILINE)
 _VOLUME = re.compile(r"(?:^|,)(?:file=|volume=)?([A-Za-z][\w.-]*:[^,]+)")
@@ -32,8 +35,8 @@ _HOST_PATHS = [
         r"^lxc\.mount\.entry\s*[:=]\s*(?!.*[ ,]optional\b)(/(?!/)\S*)",
         r"^hookscript:\s*(\S+)",
         rf"^{_HOOK}\s*[:=]\s*({_PROGRAM})",
-        # Any other hook command, and the address of a network share, may contain a password. So these two
-        # patterns capture only the setting's key, and not its value.
+        # A hook command that does not start with a plain path, and the address of a network share, may
+        # contain a password. So the next two patterns capture only the setting's key, and not its value.
         rf"^({_HOOK})\s*[:=][ \t]*(?!{_PROGRAM})\S",
         r"^(lxc\.mount\.entry)\s*[:=]\s*//",
     )
@@ -112,7 +115,11 @@ def list_bridges(text: str) -> list[str]:
 
 
 def list_host_paths(text: str) -> list[str]:
-    """Return the folders, devices and hook scripts that a guest needs on its node, besides storages."""
+    """Return the folders, devices and hook scripts that a guest needs on its node, besides storages.
+
+    For a network share, and for an LXC hook that does not start with a plain path, the list has the setting's
+    key, because the value may contain a password.
+    """
     current = _drop_snapshots(text)
     return [path for pattern in _HOST_PATHS for path in pattern.findall(current)]
 

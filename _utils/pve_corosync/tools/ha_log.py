@@ -31,6 +31,7 @@ def list_calm_spans(log: str, since: float, now: float) -> list[float]:
 
     :param log: The output of :data:`COMMAND` on a node that has quorum now. The part before the last start of
         pve-cluster or pve-ha-crm is ignored.
+    :param since: The earliest time to count, in epoch seconds. At most :data:`WINDOW_S` seconds are counted.
     """
     since = max(since, now - WINDOW_S)
     spans = []

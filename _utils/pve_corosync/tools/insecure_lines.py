@@ -19,7 +19,8 @@ from pve_corosync.tools import datacenter
 
 #: ``{key of datacenter.cfg: the value that turns encryption on}``
 SECURE = {"migration": datacenter.REPLACED, "replication": datacenter.REPLACED, datacenter.OLD_KEY: " 0"}
-#: the parsed values that turn encryption off and name no network. The second is for ``datacenter.OLD_KEY``.
+#: the parsed values of a datacenter.cfg line that turn encryption off and name no network. The type "1" is
+#: that of the old key ``migration_unsecure``.
 INSECURE = ({"type": "insecure"}, {"type": "1"})
 
 

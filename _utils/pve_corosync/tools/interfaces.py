@@ -33,7 +33,7 @@ _CREATING_KEYS = (
     "vrf-table",
     "veth-",
 )
-#: Open vSwitch types that are created; an ``OVSPort`` is a card.
+#: The values of ``ovs-type`` for which ifupdown2 creates the interface. An ``OVSPort`` is an existing card.
 _CREATED_OVS_TYPES = ("OVSBridge", "OVSBond", "OVSIntPort", "OVSTunnel", "OVSPatchPort")
 _YES = (["yes"], ["on"], ["1"])
 
@@ -180,7 +180,9 @@ def _add_addresses(interface: Interface, config: dict[str, list[str]]) -> None:
         try:
             ipaddress.ip_interface(value)
         except ValueError:
-            continue  # such as a comment after the address, which ifupdown2 rejects
+            # Skip a value that is no valid address. A comment after the address is one case, and ifupdown2
+            # rejects such a line too.
+            continue
         interface.addresses.append(canonical(host))
         if not prefix and not netmasks.get(index):
             interface.bare.append(canonical(host))
@@ -209,7 +211,7 @@ def _add_vlan_settings(interface: Interface, name: str, config: dict[str, list[s
         )
     interface.is_vlan_aware |= config.get("bridge-vlan-aware") in _YES
     interface.pvid = read_number("bridge-access") or read_number("bridge-pvid") or interface.pvid
-    # ifupdown2 reads only the first of several such lines
+    # If a stanza repeats a key such as bridge-vids, use only its first line, as ifupdown2 does.
     vids = config.get("bridge-access") or config.get("bridge-vids") or config.get("bridge-trunk") or [""]
     for first, last in re.findall(r"([0-9]+)(?:-([0-9]+))?", vids[0]):
         interface.vids.append([int(first), int(last or first)])
