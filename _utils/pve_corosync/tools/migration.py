@@ -96,7 +96,7 @@ def list_container_obstacles(
         elif name in by_name and not is_shared(by_name[name]):
             obstacles += _list_foreign_volume(vmid, volume)
     for section, text in zip(rest[::2], rest[1::2]):
-        if ":" in section:  # as pve:pending, which is no snapshot
+        if ":" in section:  # a section such as pve:pending is not a snapshot
             continue
         for _key, volume, _is_shared in _list_mounts(text):
             storage = by_name.get(volume.partition(":")[0])
@@ -130,7 +130,10 @@ def may_stay(answer: dict[str, Any], allowed: Collection[str], replicas: Collect
 
 
 def find_cause(log: Iterable[dict[str, Any]]) -> str:
-    """Return the first error in a migration's log. The task's status says only "migration aborted"."""
+    """Return the first error in a migration's log; "" if it has none.
+
+    The task's status says only "migration aborted".
+    """
     errors = (_ERROR.search(line["t"]) for line in log)
     return next((match[1] for match in errors if match), "")
 
@@ -141,7 +144,7 @@ def _get_objections(answer: dict[str, Any], node: str) -> dict[str, Any]:
 
 
 def _list_missing(answer: dict[str, Any], node: str, replicas: Collection[str]) -> list[str]:
-    """Return the storages, devices and snapshots that a guest needs on a node, and does not find there."""
+    """Return what keeps a guest from migrating to a node: missing storages and devices, and its snapshots."""
     objections = _get_objections(answer, node)
     missing = [*objections.get("unavailable_storages", ()), *objections.get("unavailable-resources", ())]
     return missing + _list_snapshots(answer, node in replicas)

@@ -68,7 +68,7 @@ class Packet(NamedTuple):
     counted: int  #: 1 in a packet of the burst
     size: int  #: the size sent (probe) or received (echo)
     mark: bytes  #: the run's token
-    clock: int  #: the prober's clock
+    clock: int  #: when the probe was sent, in nanoseconds on its sender's clock; the echo repeats it
 
     def pack(self, length: int = 0) -> bytes:
         """Serialize the packet, padded to a length."""
@@ -136,7 +136,11 @@ class Peer:
 
 
 def _find_median(values: list[float]) -> int | None:
-    """Return the median; importing ``statistics`` would cost each ``corosync.facts`` more than its burst."""
+    """Return the rounded median, or the upper of the two middle values; None for an empty list.
+
+    ``statistics`` is not used, because its import would delay each ``corosync.facts`` by more than the burst
+    of test packets does.
+    """
     return round(sorted(values)[len(values) // 2]) if values else None
 
 
@@ -145,7 +149,7 @@ class Session:
 
     def __init__(self, run: str, peers: Iterable[str], mtu: int, version: int = 4):
         self.mark = make_token(run)
-        #: bytes of the IP and UDP headers, and the sizes to try, largest first
+        #: ``headers``: the bytes of the IP and UDP headers. ``mtu_sizes``: the sizes to try, largest first.
         self.headers = (20 if version == 4 else 40) + 8
         self.mtu_sizes = sorted({size for size in SIZES if size < mtu} | {mtu}, reverse=True)
         self.peers = {name: Peer() for name in peers}
@@ -161,7 +165,8 @@ class Session:
         if now >= self.next_ping:
             self.next_ping = now + int(PING_EVERY * 1e9)
             for name, peer in self.peers.items():
-                if not peer.answered:  # if the largest size passes, the smaller sizes need no probes
+                if not peer.answered:
+                    # Send the largest size at once: if that packet arrives, smaller sizes need no probes.
                     packets.append((name, self._build_probe(now, name, self.mtu_sizes[0])))
                 packets.append((name, self._build_probe(now, name)))
         if now >= self.next_mtu:
@@ -177,7 +182,7 @@ class Session:
         return packets
 
     def get_next_due(self) -> int:
-        """Return the time of the next packet that is due."""
+        """Return when the next packet is due, or when the finished session ends if that is earlier."""
         times = [self.next_ping, self.next_mtu, self.ends_at]
         times += [peer.get_next_due() for peer in self.peers.values()]
         return min(time for time in times if time is not None)
@@ -191,7 +196,9 @@ class Session:
         before = peer.arrived, self._get_flags(peer)
         reply = self._process(now, peer, packet, len(data))
         if before != (peer.arrived, self._get_flags(peer)):
-            self.next_ping = now  # the peer has just begun, or waits for our flag
+            # Ping at once: the peer's first probe has just arrived, or this node has just finished measuring
+            # the peer, which waits for the flag DONE.
+            self.next_ping = now
         return reply
 
     def _process(self, now: int, peer: Peer, packet: Packet, length: int) -> bytes | None:

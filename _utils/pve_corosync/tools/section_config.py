@@ -14,9 +14,10 @@ _PROPERTY = re.compile(r"\s+(\S+)(?:\s+(.*\S))?\s*")
 
 
 def parse_sections(text: str) -> dict[str, dict[str, str]]:
-    """Return ``{"type:name": properties}``. A property without a value is "1", and its first value counts.
+    """Return ``{"type:name": properties}``. A property without a value is "1".
 
-    Only an empty line ends a section. Proxmox VE ignores a header within one, and properties outside of one.
+    If a property is repeated, its first value counts. Only an empty line ends a section. Proxmox VE ignores a
+    header within one, and properties outside of one.
     """
     sections: dict[str, dict[str, str]] = {}
     properties: dict[str, str] | None = None

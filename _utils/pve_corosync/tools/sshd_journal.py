@@ -13,7 +13,7 @@ _ACCEPTED = re.compile(r"Accepted (?P<method>\S+) for (?P<user>\S+) from (?P<fro
 def parse_logins(output: str) -> list[dict]:
     """Return the accepted logins, oldest first: ``[{"time": epoch, "user", "method", "from", "port"}]``.
 
-    :param output: of ``journalctl -o json``, one object per line.
+    :param output: The output of ``journalctl -o json``, one object per line.
     """
     logins = []
     for line in output.split("\n"):

@@ -1,6 +1,6 @@
 """Parsers for the servers in ``storage.cfg``, the networks in ``ceph.conf``, and ``pvesm``.
 
-Both files can contain passwords and keys. Only names of storages, hosts and networks are returned.
+Both files can contain passwords and keys. The parsers return neither.
 
 Sources: pve-storage 0c56bad, ``options`` of each plugin in PVE/Storage, PVE/CephConfig.pm and
 PVE/CLI/pvesm.pm.
@@ -34,7 +34,8 @@ LVM_TYPES = ("lvm", "lvmthin")
 FOLDER_TYPES = ("dir", "btrfs")
 #: the folder of the storage ``local``, on the root file system.
 INSTALLED_FOLDER = "/var/lib/vz"
-#: the words of ``content`` for guests' disks; the last two replace the others after pve-storage 9.1.7.
+#: the values of a storage's ``content`` that allow guests' disks. After pve-storage 9.1.7, ``vm-vol`` and
+#: ``ct-vol`` replace ``images`` and ``rootdir``.
 DISK_CONTENT = frozenset(("images", "rootdir", "vm-vol", "ct-vol"))
 #: the types whose default ``content`` is not guests' disks (``plugindata`` of each plugin).
 DISKLESS_TYPES = ("pbs", "cephfs", "esxi")
@@ -64,7 +65,7 @@ class Storage:
 
 
 class _PoolOptions(TypedDict, total=False):
-    mountpoint: str  #: the storage is usable only while this is mounted
+    mountpoint: str  #: the path that must be mounted for the storage to be usable
     images: str  #: the subfolder of guests' disks, if it is not ``images``
     has_base: bool  #: for shared LVM: whether it lies on a base storage, which Proxmox VE connects
 
@@ -109,7 +110,10 @@ def parse_storages(text: str, node: str) -> dict[str, Storage]:
 
 
 def parse_pools(text: str, shared: bool = False) -> dict[str, Pool]:
-    """Return the local storages or the shared ones, whether or not they are enabled."""
+    """Return the local storages in ``storage.cfg`` by name, including the disabled ones.
+
+    :param shared: Whether to return the shared storages instead.
+    """
     pools = {}
     for name, row in _read_storages(text).items():
         if is_shared(row) != shared:
@@ -118,7 +122,8 @@ def parse_pools(text: str, shared: bool = False) -> dict[str, Pool]:
         nodes = split_list(row.get("nodes", "")) or None
         is_enabled = row.get("disable", "0") == "0"
         pool = pools[name] = Pool(type=row["type"], place=place, nodes=nodes if is_enabled else [])
-        mountpoint = row.get("is_mountpoint", "no")  # a boolean or a path (DirPlugin.pm)
+        # ``is_mountpoint`` is either a boolean or the path of the mount point (DirPlugin.pm).
+        mountpoint = row.get("is_mountpoint", "no")
         if mountpoint.lower() not in ("0", "no", "off", "false"):
             pool["mountpoint"] = mountpoint if mountpoint.startswith("/") else place
         if images := re.search(r"(?:^|,)images=([^,]+)", row.get("content-dirs", "")):
@@ -160,7 +165,9 @@ def is_shared(properties: Mapping[str, str]) -> bool:
 
 
 def extend_status_timeout(timeout: float, storages: Iterable[Storage]) -> float:
-    """Return the seconds for ``pvesm status``, which waits for each silent server in turn.
+    """Return the timeout for ``pvesm status``, which waits for each silent server in turn.
+
+    Each storage with a server, except the first, extends the timeout, up to :data:`MAX_STATUS_S`.
 
     :param timeout: The seconds that suffice if only one server does not answer.
     """
@@ -185,7 +192,7 @@ def drop_base(volume: str) -> str:
 
 
 def parse_volumes(text: str) -> set[str]:
-    """Return the volumes in the output of ``pvesm list``.
+    """Return the volume IDs in the output of ``pvesm list``, without the bases of linked clones.
 
     :raises OutputError: the text lacks the header of that command's table.
     """

@@ -36,7 +36,7 @@ class Task:
 
     upid: str
     type: str
-    id: str  #: the VMID, if it works on one guest
+    id: str  #: the VMID, if the task works on one guest
     started: int
     ended: int | None = None
 

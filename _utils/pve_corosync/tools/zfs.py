@@ -55,7 +55,10 @@ def list_later_snapshots(snapshots: str) -> list[str]:
 
 
 def list_base_snapshots(snapshots: str) -> list[str]:
-    """Return the possible bases of a replication: all replication snapshots, and each dataset's newest."""
+    """Return the snapshots on which an incremental replication can be based.
+
+    These are all replication snapshots, and the newest snapshot of each dataset.
+    """
     names = split_lines(snapshots)
     newest = {name.partition("@")[0]: name for name in names}
     return [*(name for name in names if "@__replicate_" in name), *newest.values()]
