@@ -24,7 +24,10 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistIt
 
     A link may be down if it is optional or not on the primary network, and every pair of nodes has another
     link. A quorum device may give no vote. Without ``full``, a node may also lack ``/etc/pve``. The phases
-    after the links must not be held up by an arbiter or by such a node.
+    that follow the link change must not be held up by an arbiter, or by a node without ``/etc/pve``.
+
+    With ``full``, the warnings also cover imports that endanger disks, missing disks, stopped services and
+    hanging transfers.
 
     :param cluster: The cluster, viewed against the layout to check.
     :param full: Whether to include the items of the phases after the links; see ``checklist.attach``. Only

@@ -20,9 +20,9 @@ from pve_corosync.tools.storage import FOLDER_TYPES, LVM_TYPES, Pool, get_zpool,
 
 
 def check_guest_disks(cluster: Cluster) -> list[Finding]:
-    """Return a warning for each guest that lacks disks.
+    """Return a warning for each guest that lacks disks, and for each node whose disks could not be checked.
 
-    :param cluster: from ``run.guest_disks.add_missing_disks``.
+    :param cluster: The result of ``run.guest_disks.add_missing_disks``.
     """
     findings = [
         found("guest-disks-unknown", node=node.name, why=node.disks_error)

@@ -18,7 +18,8 @@ def check_guest_tasks(cluster: Cluster) -> list[Finding]:
         for guest, row in (leftovers.get("stale_locks") or {}).items():
             lock = row["lock"]
             case = f"{row['program']}-snapshot" if lock.startswith("snapshot") else row["program"]
-            # The lock is on the new clone, not on the source VM (PVE/API2/Qemu.pm).
+            # The lock ``clone`` gets a message of its own, because it is on the new clone, and not on the
+            # source VM (PVE/API2/Qemu.pm).
             if (case, lock) == ("qm", "clone"):
                 case = "qm-clone"
             findings.append(found("guest-lock-stale", case, node=name, guest=guest, lock=lock))

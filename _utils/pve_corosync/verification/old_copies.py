@@ -16,7 +16,10 @@ from pve_corosync.verification.guest_disks import describe_copies
 
 
 def compare_copies(copies: DivergedCopies | None, node: str, target: str) -> str:
-    """Return the remedy for disks that have no common snapshot on a guest's node and on a job's target."""
+    """Return the remedy for disks that have no common snapshot on a guest's node and on a job's target.
+
+    :param copies: The disks on both nodes. If None, the remedy cannot say which copy is newer.
+    """
     if not copies:
         return format_message("old-copy/unknown", node=node, target=target)
     return format_message(

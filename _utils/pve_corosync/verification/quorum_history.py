@@ -10,7 +10,12 @@ from pve_corosync.plan.rounds import Round
 
 
 def summarize_success(seconds: dict, rings: list[str], lost: dict[str, float]) -> str:
-    """Return the summary of a run that reached its layout."""
+    """Return the summary of a run that reached its layout: whether quorum was lost, and how long it took.
+
+    :param seconds: ``{milestone: seconds since the start of the run}``.
+    :param rings: The result of :func:`list_ring_ids`.
+    :param lost: ``{node: seconds without quorum}``.
+    """
     parts = []
     if lost:
         message_key = "reached/without" if len(lost) < 5 else "reached/many-without"
@@ -20,7 +25,9 @@ def summarize_success(seconds: dict, rings: list[str], lost: dict[str, float]) -
     parts += [
         format_message(f"reached/{key}", s=seconds[key]) for key in ("quorate", "writable") if key in seconds
     ]
-    if len(rings) == 1 and not lost and "quorate" not in seconds:  # stopped daemons have no ring
+    # Report an unchanged membership only if quorum did not have to return. A single ring id does not prove
+    # that, because a stopped Corosync reports no ring id.
+    if len(rings) == 1 and not lost and "quorate" not in seconds:
         parts += [format_message("reached/kept")]
     return format_message("reached", words=[*parts, format_message("reached/all", s=seconds["verified"])])
 

@@ -136,7 +136,8 @@ ADVISERS: dict[str, Callable[[World, Node], list[str]]] = {
 def find_manual_repairs(cluster: Cluster, items: list[ChecklistItem]) -> list[Finding]:
     """Return a warning with a manual remedy for each failed check, if no run can repair any of them.
 
-    Return an empty list if a run might repair at least one failed check, or if a node did not answer.
+    Replication jobs that only need their next scheduled run get a warning each instead, with the time of that
+    run. Return an empty list if a run might repair at least one failed check, or if a node did not answer.
 
     :param cluster: The cluster, viewed against the wanted layout.
     :param items: The exit checklist of that cluster.
@@ -159,7 +160,11 @@ def find_manual_repairs(cluster: Cluster, items: list[ChecklistItem]) -> list[Fi
 
 
 def _report_waiting_jobs(world: World) -> list[Finding]:
-    """Return a warning for each failed job if the scheduler will repair them all, and otherwise nothing."""
+    """Return a warning for each failed replication job, if their next scheduled runs should repair them all.
+
+    The list is empty if a job hangs, or if a failed job has no next run, shows no error, or has a fault of
+    its own, such as a lost snapshot.
+    """
     command = commands.command("replicate", world.layout.name, world.cluster.skip)
     warnings = []
     for node in world.here:
@@ -187,7 +192,10 @@ def _describe_next_try(due: str) -> str:
 def summarize(items: list[ChecklistItem], warnings: list[Finding]) -> str:
     """Return the summary of an exit checklist whose failed checks no run repairs.
 
-    :param warnings: from :func:`find_manual_repairs`.
+    The summary names the checks that need manual work. If there are none, only replication jobs are waiting
+    for the scheduler, and it says when the last of them is retried.
+
+    :param warnings: The result of :func:`find_manual_repairs`.
     """
     counts = {"good": sum(item["ok"] for item in items), "count": len(items)}
     if manual := [item["data"]["item"] for item in warnings if item["code"] == "check-by-hand"]:

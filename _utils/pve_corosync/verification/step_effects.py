@@ -36,7 +36,8 @@ def list_missing_effects(name: str, step: Step, outcome: StepOutcome, phase: str
         version is checked.
     """
     lacks = [outcome["error"]] if outcome["error"] else []
-    if outcome.get("code") != TIMED_OUT:  # the error of a timeout lists the unmet conditions already
+    # Add the unmet conditions, except after a timeout, whose error text lists them already.
+    if outcome.get("code") != TIMED_OUT:
         lacks += outcome["missing"]
     if not outcome["ok"]:
         return lacks or [format_message("lacks")]

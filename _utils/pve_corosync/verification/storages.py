@@ -12,8 +12,8 @@ from pve_corosync.findings import Finding, found
 def check_storages(cluster: Cluster) -> list[Finding]:
     """Return a warning for each inactive storage, and for nodes that could not read their storages' state.
 
-    :param cluster: The cluster with its exit facts. A node without these facts, or without ``/etc/pve``, gets
-        no finding.
+    :param cluster: The cluster with the facts that are gathered for the exit checklist. A node without these
+        facts, or without ``/etc/pve``, gets no finding.
     """
     inactive: dict[str, list[str]] = {}
     unread: dict[str, list[str]] = {}
