@@ -98,7 +98,7 @@ class WatchAction:
     ) -> Report:
         """Execute a decision that changes the cluster, and return the report of the run.
 
-        An event reports how the run has ended.
+        An event reports how the run has ended: ``ended``, or for a rejoin the code of its outcome.
 
         :param fields: The decision as a dict, as it was sent in the decision's event.
         :param times: The timeline so far, as ``{milestone: epoch seconds}``.
@@ -110,7 +110,8 @@ class WatchAction:
             act = self._change_timers(decision, decision.timers, state, times)
         else:
             layout, act = self._act(decision, str(decision.layout), state, times)
-        # If the event has ``ok: True``, reactors read this field as the active layout.
+        # Put the layout that the run aimed at last into the event. If the event has ``ok: True``, reactors
+        # read ``layout`` as the active layout.
         fields = fields | {"layout": layout}
         self.kept.fire("ended", {"ok": act["retcode"] == exit_codes.OK, "decision": fields, **act})
         return act | {"decision": fields}
@@ -186,7 +187,8 @@ class WatchAction:
         managed = self.managed
         request = build_request(self.request.config, layout.name, skip=self.seen.facts.skipped)
         request = request.with_effective_layout(self.seen.observed)
-        # a member that the pillar lacks keeps its addresses, and gets the file through /etc/pve
+        # Add the cluster members that the pillar lacks to the layout, with their present addresses. They get
+        # the new corosync.conf through /etc/pve.
         layout = dataclasses.replace(layout, nodes=request.layout.nodes)
         layout = effective_layout.match_nodelist(self.seen.observed, layout, adds_unknown=True)
         request = dataclasses.replace(request, layout=layout)
@@ -196,7 +198,7 @@ class WatchAction:
         def run() -> Report:
             with managed.lock(has_outage=lambda: self.seen.facts.may_displace):
                 if self.seen.runs not in (None, cluster_store.list_journals(managed.folder)):
-                    # Another run has begun since the check, and may have changed the links.
+                    # Refuse: another run has begun since the check, and may have changed the links.
                     raise RunError(found("watch-run-under-way", "master"))
                 about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
                 known = (self.seen.with_dead_locks, self.seen.findings)
@@ -274,7 +276,8 @@ class WatchAction:
         given: dict[str, Any] = {}
         planned = self.seen.facts.planned
         if planned and layout != self.home and time.time() < planned["until"]:
-            # The announced maintenance is not over, so the new failover keeps its end and its reason.
+            # The maintenance that the operator has announced is not over, so the new failover takes over its
+            # end time (``until``) and its reason (``why``).
             given = {"until": planned["until"], "why": planned["why"]}
         advised = self.seen.failover.skip if self.seen.failover.layout == layout else ()
         skip = [*dict.fromkeys([*self.seen.facts.skipped, *self.request.skip, *advised])]
@@ -291,11 +294,12 @@ class WatchAction:
     def _ha_refuses(self, request: Request, observed: Cluster, state: State) -> list[Finding]:
         """Return a finding if HA forbids the loss of quorum that the run would cause; else ``[]``.
 
-        ``followup.ha_refuses`` has the rule.
+        ``followup.ha_refuses`` has the rule. The result is also ``[]`` if the plan has errors, because the
+        run then refuses by itself.
         """
         plan = plan_request(request, observed)
-        # Blocking a lossy link can cost quorum, but writes stall already, so waiting would be worse. A block
-        # therefore counts only if it may last longer than HA allows.
+        # A step that blocks a lossy link can cost quorum, but writes stall already, so waiting would be
+        # worse. Count such a step as a loss of quorum only if the block may last longer than HA allows.
         loss_s = plan.expected_loss_s
         for step in plan.steps:
             if step.block and step.block["loss_s"] and step.block["until_s"] > SAFE_LOSS:
@@ -309,7 +313,7 @@ class WatchAction:
     def _move(self, request: Request, state: State) -> Report:
         """Run the failover or failback as ``corosync.failover`` does, and return its report.
 
-        To save time, the run starts from the facts of the last check, and does not ask the nodes again.
+        To save time, the run starts from the facts of the last check, unless another run has begun since.
         """
         managed = self.managed
         managed.skip = request.skip  # no phase waits for answers from the skipped nodes
@@ -317,8 +321,8 @@ class WatchAction:
         def may_switch(other: Request, observed: Cluster) -> bool:
             """Return whether the running failover may switch to the layout of another request.
 
-            It may not switch to the pillar's layout. A failback has rules of its own, which the next check
-            applies.
+            It may not switch while the watch is paused, or if HA forbids the other plan. Nor may it switch to
+            the pillar's layout: a failback has rules of its own, which the next check applies.
             """
             if other.layout.name == self.home or time.time() < self.kept.load().paused_until:
                 return False
@@ -326,7 +330,8 @@ class WatchAction:
 
         def fail_over() -> Report:
             with managed.lock(has_outage=lambda: self.seen.facts.may_displace or managed.has_outage()):
-                # If another run has begun since the check, its facts are outdated, and this run asks again.
+                # Reuse the check's facts, unless another run has begun since the check. The facts are
+                # outdated then, and the failover asks the nodes again.
                 known = None
                 if cluster_store.list_journals(managed.folder) == self.seen.runs:
                     known = (self.seen.with_dead_locks, self.seen.findings)

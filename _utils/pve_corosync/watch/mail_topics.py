@@ -58,11 +58,13 @@ def note_topics(
         networks = pin.list_left(config.networks)
         left = {kind + name for kind in (DOWN, UNSTABLE) for name in networks}
         awaits_repair = kept.awaits_repair or any(name in seen.view.down for name in networks)
-        if pin.is_held(now):  # the operator has announced work on these networks, so no mail is due
+        if pin.is_held(now):
+            # The operator has announced work on the networks that the failover has left, so their faults
+            # cause no mail.
             topics -= left
         elif pin.by == WATCH and abs(now - pin.since) < OUTAGE_S and REPAIRED not in told:
-            # Count these faults as mailed: the mail on the failover covers them, and another master may send
-            # it.
+            # The watch has just failed over. Count the faults of the networks that the failover has left as
+            # mailed: the mail on the failover covers them, and another master may send that mail.
             told |= left
     told |= {UNSTABLE + name for name in seen.view.unstable if DOWN + name in told}
     wait = find_failback_wait(seen.diagnosis) if awaits_repair and not state.away else None
@@ -82,8 +84,8 @@ def note_topics(
 def _list_network_topics(diagnosis: Diagnosis, kept: MailState) -> set[str]:
     """Return the topics for the networks that are down or unstable.
 
-    A network that is merely busy gets only the topic UNSTABLE. So transfers that come and go neither restart
-    the hour before its mail, nor cause another mail.
+    A network that is merely busy gets only the topic UNSTABLE, unless a mail has already reported it as down.
+    So transfers that come and go neither restart the hour before its mail, nor cause another mail.
     """
     view = diagnosis.networks
     faulty = find_faulty_networks(diagnosis)

@@ -44,9 +44,10 @@ SIDE_EFFECTS = ("watch-certificates", TASK_AT_RISK)
 
 
 def note_senders(state: State, policy: WatchPolicy, observed: Cluster) -> State:
-    """Return the state with ``senders`` set to the minions that can send a mail now, the best first.
+    """Return the state with ``senders`` set to the minions that answer, the best sender of a mail first.
 
-    If the pillar turns mails or failovers off, there are no senders, and a pending mail on a move is dropped.
+    Nodes with sendmail come first, and among them those with quorum. If the pillar turns mails or failovers
+    off, there are no senders, and a pending mail on a move is dropped.
     """
     if not (policy.failover and policy.mail):
         return replace(state, senders=[], mail=replace(state.mail, move="", notes=[]))
@@ -64,7 +65,8 @@ def report_certificates(moved: Report) -> list[Finding]:
 def note_move(state: State, goal: Goal, findings: list[Finding]) -> State:
     """Return the state with a pending mail on a failover or failback, if one try of that move calls for one.
 
-    A mail is due if the move has succeeded, has been given up, or keeps failing. The next check queues it.
+    A mail is due if the move has succeeded, has been given up, or keeps failing. The next check queues it. No
+    mail becomes pending if the state has no ``senders``.
 
     :param state: The state after the try.
     :param goal: The pending move, as it was during the try.
@@ -111,7 +113,11 @@ def _classify_try(goal: Goal, state: State, has_tasks: bool) -> str | None:
 
 
 def is_block_due(state: State, now: float) -> bool:
-    """Return whether the watch has been blocked for an hour, for a reason that no mail has named."""
+    """Return whether the watch has been blocked for an hour, for a reason that no mail has named.
+
+    The result is False while the watch is paused or has no ``senders``, and if the reason is only that the
+    cluster has no spare network.
+    """
     period = state.blocked
     if not period or not state.senders or now - period.since < HOUR_S or now < state.paused_until:
         return False
@@ -145,13 +151,15 @@ def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> Stat
     topics = sorted(kept.since)
     if period := state.blocked:
         if period.blocker.kind not in (readiness.OUTAGE, readiness.NO_NETWORK):
-            # These two kinds of blockers would add nothing to the text.
+            # Add a paragraph on why the watch is blocked. The blockers OUTAGE and NO_NETWORK get none,
+            # because it would add nothing to the text of the mail.
             paragraphs.append(_format(readiness.report_blocker(period.blocker)))
         topics.append(period.blocker.reason)
         mailed = sorted({*period.mailed, period.blocker.reason})
         state = replace(state, blocked=replace(period, mailed=mailed))
     key = kept.move or " ".join(topics)
-    # The node drops a mail with the same key as its last one for so many seconds.
+    # The sending node drops this mail if its previous mail had the same key, and was sent less than
+    # ``seconds`` ago. That time is short for a mail on a move, an outage, failing writes or a repair.
     is_urgent = kept.move or {OUTAGE, READ_ONLY, REPAIRED} & {*topics}
     seconds = SAME_NEWS_S if is_urgent else ROUTINE_S
     store.queue_mail(Mail(subject=subject, body="\n\n".join(paragraphs), key=key, seconds=seconds))
@@ -161,7 +169,8 @@ def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> Stat
 def exclude_members_without_mail(managed: ManagedCluster, observed: Cluster) -> None:
     """Tell the nodes which members cannot mail an alarm, because they lack the alarm timer or sendmail.
 
-    The alarm timers pass over these members when they choose the node that sends the mail.
+    The alarm timers pass over these members when they choose the node that sends the mail. Nothing is changed
+    while a node does not answer. If no member can mail an alarm, none is passed over.
     """
     if observed.silent:
         return

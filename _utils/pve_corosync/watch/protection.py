@@ -23,7 +23,9 @@ from pve_corosync.watch.timer_price import check_unattended_timers
 #: the reload to the first successful write (RECONNECT_S).
 DECISION_S = 2
 RECONNECT_S = 2
-#: the levels of protection. MANUAL and WATCH have one working link, and the other two have more.
+#: the levels of protection. Without a redundant link, an operator (MANUAL) or the watch (WATCH) must fail
+#: over. With one, Corosync switches links by itself (SECOND_LINK), and may also withstand packet loss on the
+#: link that it sends on (LOSSY_LINKS).
 MANUAL, WATCH = "manual", "watch"
 SECOND_LINK, LOSSY_LINKS = "second-link", "lossy-links"
 

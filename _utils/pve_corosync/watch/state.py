@@ -26,12 +26,12 @@ class Suspicion:
 
     #: what the fault costs the cluster: ``quorum``, ``primary`` or ``backup``, as in ``Fault.kind``
     kind: str
-    first: float  #: when it was first detected
+    first: float  #: when a check first detected the fault
     #: for each link that is down: ``[node, node, link number, down counts, pong counts]`` of its two ends
     links: list[list]
-    seen: float  #: when it was last detected
+    seen: float  #: when a check last detected the fault
     since: float  #: when the links went down
-    due: float  #: when the next check is due
+    due: float  #: the earliest time at which a second check can confirm the fault
     networks: list[str | None] = field(default_factory=list)  #: the networks that have the fault
     is_unstable: bool = False  #: whether one of these networks was unstable at the last check
 
@@ -42,15 +42,17 @@ class Goal:
 
     layout: str
     kind: str  #: ``failover``, ``home`` for a failback, or ``repeat`` for a run to the active layout
-    next: float  #: when the next try is due
+    next: float  #: when the next try of the failover or failback is due
     skip: list[str] = field(default_factory=list)
     tries: int = 0
-    links: bool | None = None  #: whether the link change succeeded
-    unstable: bool | None = None  #: whether the move leaves an unstable network
+    links: bool | None = None  #: whether the link change succeeded; None until a try has ended
+    unstable: bool | None = None  #: whether the move is away from an unstable network
     #: the networks whose faults the last try should have ended and that still have them, and ``*`` if writes
     #: are at stake. The wait for the next try applies only to these faults; a new one is handled at once.
     faults: list[str] | None = None
-    version: int | None = None  #: the highest ``config_version`` of its last try; None before 0.11.0
+    #: the cluster's highest ``config_version`` at the last try of the move; None in a state that a release
+    #: before 0.11.0 has saved
+    version: int | None = None
     origin: str | None = None  #: the layout that was active before the move, if that is known
 
 
@@ -79,8 +81,8 @@ class SeenOutage:
     """An outage that the last check has found; see ``watch.boot_grace``."""
 
     networks: list[str]  #: the networks that kept nodes from writing
-    first: float  #: when it was first detected
-    seen: float  #: when it was last detected
+    first: float  #: when a check first detected the outage
+    seen: float  #: when a check last detected the outage
 
 
 @dataclass(frozen=True)
@@ -89,7 +91,7 @@ class RejoinState:
 
     skipped: list[str] = field(default_factory=list)
     tries: int = 0
-    next: float = 0.0  #: when the next try is due
+    next: float = 0.0  #: when the next try of a rejoin is due
 
 
 @dataclass(frozen=True)
@@ -112,7 +114,7 @@ class BlockedPeriod:
     """A period in which every check has found the watch unable to act."""
 
     blocker: Blocker  #: the blocker that the latest check has found
-    since: float  #: the start of the hour after which the blocker is mailed
+    since: float  #: when the period began; the blocker is mailed an hour later
     mailed: list[str] = field(default_factory=list)  #: each ``Blocker.reason`` that a mail has reported
 
 
@@ -146,20 +148,21 @@ class State:
     last: dict[str, Any] | None = None  #: ``{"do", "layout", "ok", "time"}`` of the last action
     #: the times of the recent failovers, for ``at_most``
     failovers: list[float] = field(default_factory=list)
-    #: the times of the recent failovers that have left an unstable network
+    #: the times of the recent failovers away from an unstable network
     unstable: list[float] = field(default_factory=list)
     paused_until: float = 0.0
     said: dict[str, Any] | None = None  #: ``{"code", "text", "remedy", "time"}`` of the last event
     #: ``{"code", "text", "remedy", "time"}`` of the last check, which may have sent no event
     checked: dict[str, Any] | None = None
-    times: dict[str, float] = field(default_factory=dict)  #: the timeline of the last action
+    #: ``{milestone: time}`` of the watch's last failover or failback, such as ``decided`` and ``links``
+    times: dict[str, float] = field(default_factory=dict)
     #: the networks that a failover has left with no other evidence against them than hanging writes
     blamed: list[str] = field(default_factory=list)
     timers: TimerState = field(default_factory=TimerState)
     outage: SeenOutage | None = None
     rejoin: RejoinState = field(default_factory=RejoinState)
     blocked: BlockedPeriod | None = None
-    senders: list[str] = field(default_factory=list)  #: the minions that can send a mail, the best first
+    senders: list[str] = field(default_factory=list)  #: the minions to ask to send a mail, the best first
     #: paragraphs for the mail on the pending move (``goal``), collected over its tries
     move_notes: list[str] = field(default_factory=list)
     mail: MailState = field(default_factory=MailState)
@@ -177,7 +180,7 @@ class State:
 
     def list_recent_failovers(self, now: float) -> list[float]:
         """Return the times of the failovers in the last 24 hours."""
-        # the clock may have been set back
+        # Times in the future count too, because the clock may have been set back.
         return [at for at in self.failovers if abs(now - at) < DAY_S]
 
     def count_relapses(self, leaves_unstable: bool = False) -> int:

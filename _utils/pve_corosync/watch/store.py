@@ -159,7 +159,7 @@ class WatchStore:
         now = time.time()
         try:
             files.write_json(os.path.join(self._path(MAILS), f"{now:.3f}.json"), {**mail, "time": now})
-        except OSError as exc:  # no check fails for a mail
+        except OSError as exc:  # a mail that cannot be queued must not make the check fail
             log.warning("the mail %r is lost: %s", mail["subject"], exc)
 
     @contextlib.contextmanager
@@ -185,7 +185,8 @@ class WatchStore:
     def has_mail_since(self, since: float) -> bool:
         """Return whether the queue has a mail that was queued at this time or later.
 
-        The name of each mail's file is the time at which it was queued.
+        The name of each mail's file is the time at which it was queued. The result is False while another
+        process holds the queue's lock.
         """
         with self.open_mail_queue() as queue:
             return any(os.path.basename(path) >= f"{since:.3f}" for path in queue)
@@ -218,7 +219,11 @@ class WatchStore:
         self.record_check(minions, now + IDLE_S, now)
 
     def report_decision(self, state: State, decision: dict) -> State:
-        """Fire a decision's event, unless it repeats within :data:`REPEAT_AFTER_S`; return the new state."""
+        """Fire a decision's event, and return the state with the decision as the result of the last check.
+
+        No event is fired if the last one had the same code and remedy, and is less than
+        :data:`REPEAT_AFTER_S` old.
+        """
         now = time.time()
         event = {key: decision[key] for key in ("code", "text", "remedy")} | {"time": now}
         state = replace(state, checked=event)

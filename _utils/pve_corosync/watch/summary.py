@@ -57,7 +57,8 @@ def add_watch_status(
     if config and report["watch"]["state"] == "armed":
         report = announce_watch(report, config, state, cluster, now)
     if report["watch"]["last_check"] and report["verdict"]["kind"] == "away" and _is_counting(state):
-        # The text of the last check has an outdated time until the failback. The verdict has the current one.
+        # Replace the saved text of the last check, because the wait until the failback that it names is
+        # outdated. The verdict of status has the current wait.
         ago = lasting(now - state.checked["time"])
         report["watch"]["last_check"] = format_message("watch/last-waits", ago=ago)
     if silence and report["verdict"]["ok"]:
@@ -70,7 +71,10 @@ def add_watch_status(
 def _renew_blocker(
     state: State, config: ClusterConfig, cluster: Cluster, verdict: Verdict, skip: Collection[str], now: float
 ) -> State:
-    """Return the state with ``blocked`` as a check would set it now, judged by the facts of status."""
+    """Return the state with ``blocked`` as a check would set it now, judged by the facts of status.
+
+    A saved blocker of a kind that only a check can find (not in ``readiness.OBSERVED``) stays as it is.
+    """
     if state.blocked and state.blocked.blocker.kind not in readiness.OBSERVED:
         return state
     skip = [*dict.fromkeys([*skip, *config.skip])]
@@ -97,7 +101,7 @@ def _check_mail_setup(cluster: Cluster, minions: dict[str, str]) -> Iterator[Fin
 
 
 def _is_counting(state: State) -> bool:
-    """Return whether the last check found the networks repaired, but not for long enough."""
+    """Return whether the last check found the networks repaired, but not yet long enough for a failback."""
     return bool(state.healthy and state.checked and state.checked["code"] == "watch-healing")
 
 
@@ -157,7 +161,7 @@ def build_watch_status(
 
 
 def check_silence(policy: WatchPolicy | None, stored: dict[str, Any]) -> Finding | None:
-    """Return a finding if the master receives no beacon events, or the watch finishes no checks; else None.
+    """Return a finding if some node's beacon events do not arrive, or no checks finish; else None.
 
     :param policy: The pillar's settings for the watch; None if the pillar has no watch.
     :param stored: The result of ``watch.store.read_watch_data``.

@@ -25,8 +25,8 @@ from pve_corosync.watch.watched_cluster import Fault, Link, WatchedCluster
 #: the beacon sends an event every 10 s.
 SUSPECT_GAP_S = 30
 #: for a suspected network that is unstable or has no link: the seconds between two checks (PING_S), and after
-#: which the suspicion expires (PING_GAP_S). That is long, to bridge the gap between two processes of the
-#: watch.
+#: which the suspicion expires (PING_GAP_S). PING_GAP_S is long, to bridge the gap between two processes of
+#: the watch.
 PING_S = 5
 PING_GAP_S = 150
 #: the least time between the first check and the second: in seconds (SECOND_LOOK_S), and in ping intervals of
@@ -85,7 +85,8 @@ def judge_fault(
         marks = before.links
     due = max(since + hold, first + least_gap_s)
     suspicion = Suspicion(str(fault.kind), first, marks, now, since, due, [*fault.networks], bool(unstable))
-    # A check shows the cluster as it was when the nodes were asked, so compare with that time.
+    # A second check confirms the fault only if the nodes were asked at ``due`` or later, because their
+    # answers show the cluster as it was when they were asked.
     is_confirmed_by_check = before is not None and due <= asked
     # The beacon's record needs a margin, because the beacon notes an answered ping up to a second late.
     is_confirmed_by_beacons = recorded_s >= hold + least_gap_s + SECOND_LOOK_S
@@ -106,8 +107,8 @@ def is_unrefuted(before: Suspicion, seen: WatchedCluster) -> bool:
         # Keep the suspicion while a transfer explains the loss. Otherwise frequent transfers would keep
         # restarting the hold time.
         return not networks.isdisjoint(list_loaded(seen.view))
-    # On a slow network, the test write ends on a node that drops out of the membership, while the writes of
-    # the other nodes still hang.
+    # Keep the suspicion while the network is slow and writes hang on any node. On a slow network, the test
+    # write ends on a node that drops out of the membership, while the writes of the other nodes still hang.
     hangs = any(node.write_hangs for node in seen.diagnosis.nodes.values())
     return hangs and not networks.isdisjoint(seen.view.slow)
 
@@ -118,7 +119,10 @@ def adopt_outage(hold: float, now: float) -> Suspicion:
 
 
 def _list_down_links(seen: WatchedCluster, fault: Fault, unstable: set[str]) -> list[Link]:
-    """Return the links whose downtime shows when a fault began. Those of unstable networks do not."""
+    """Return the links whose downtime shows when a fault began.
+
+    Links on unstable networks are left out, except for links between nodes that have no connection left.
+    """
     links = seen.list_links({name: pairs for name, pairs in fault.networks.items() if name not in unstable})
     if fault.kind != "quorum":
         return links
@@ -139,7 +143,11 @@ def _compute_least_gap(seen: WatchedCluster) -> float:
 
 
 def _is_same(before: Suspicion, fault: Fault, marks: list[list], unstable: set[str]) -> bool:
-    """Return whether the same links have been down or unstable since an earlier check."""
+    """Return whether a fault continues the suspicion of an earlier check.
+
+    The fault must be of the same kind. And either one of the suspected networks is unstable now, or all of
+    them still have the fault and the counters of their links (``marks``) are unchanged.
+    """
     is_same = all(row in marks for row in before.links) and fault.networks.keys() >= {*before.networks}
     return before.kind == fault.kind and (is_same or not unstable.isdisjoint(before.networks))
 

@@ -52,7 +52,8 @@ class WatchedCluster:
     looks: dict[str, dict[str, Any]] = field(default_factory=dict)
     held: Collection[str] = ()  #: the nodes on which a run holds the lock
     locked: bool = False  #: whether a run of this master is under way
-    may_displace: bool = False  #: whether a failover in an outage may take the lock from that run
+    #: whether a failover in an outage may take the lock from a run that is under way
+    may_displace: bool = False
     skipped: tuple[str, ...] = ()  #: the nodes that the watch goes on without
     planned: dict[str, Any] | None = None  #: ``{"layout", "until", "why"}`` of a planned failover
     pin: LayoutRecord | None = None  #: the nodes' record of the current failover; None if there is none
@@ -197,13 +198,14 @@ class Answers:
     """What the nodes reported: for the decision, for the next check, and for the run that it starts."""
 
     asked: float  #: when the nodes were asked, in epoch seconds
-    change_mark: float  #: ``WatchStore.read_change_mark`` at that time
+    change_mark: float  #: the value of ``WatchStore.read_change_mark`` when the nodes were asked
     facts: WatchedCluster  #: the input of the decision
     observed: Cluster
     #: like ``observed``, but still with the locks that killed runs have left. A new run must take these over.
     with_dead_locks: Cluster
     findings: list[Finding]
-    #: the master's journals at that time, which show whether a run has begun since; None if one was under way
+    #: the master's run journals when the nodes were asked, which show whether a run has begun since; None if
+    #: a run was under way
     runs: list[str] | None
     #: the failover that status would recommend; empty unless the watch may choose the layout
     failover: Failover
@@ -233,14 +235,17 @@ def choose_nodes_to_skip(
     """Return the nodes to skip so that the others can fail over to a layout; none while a node can write.
 
     The failover search chooses them. The others keep more than half of all votes, which rules out split
-    brain.
+    brain. The list is also empty while a Corosync is briefly busy, or if the failover would have to restart
+    Corosync.
 
     :param skip: The nodes that are skipped anyway.
     :param looks: The nodes' reports of their Corosync daemons, from :func:`parse_responses`.
     """
-    # Corosync is busy for about a second after each change of the membership.
+    # Skip no node while a Corosync is busy: it is busy for about a second after each change of the
+    # membership.
     busy = any(look["state"] == "busy" for look in looks)
-    # If Corosync sends on a lossy network, it can stay busy for as long as the loss lasts.
+    # Do not wait for a busy Corosync if it sends on a lossy network, because it can then stay busy for as
+    # long as the loss lasts.
     is_disturbed = bool(quality.list_disturbing_paths(cluster))
     if busy and not is_disturbed:
         return []
