@@ -151,7 +151,7 @@ def prune_journals(folder: str) -> None:
 
     A journal that was written recently stays, because it may be in use.
     """
-    # Ignore a journal that cannot be removed: the next run prunes the folder again.
+    # If a journal cannot be removed, stop without an error: the next run prunes the folder again.
     with contextlib.suppress(OSError):
         for path in list_journals(folder)[MAX_JOURNALS:]:
             if os.stat(path).st_mtime < time.time() - RECENT_S:

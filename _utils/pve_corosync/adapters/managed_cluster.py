@@ -241,7 +241,8 @@ class ManagedCluster(MasterRunBackend):
     def gather_unlocked(self) -> tuple[Cluster, list[Finding]]:
         """Like :meth:`gather`, for a caller without the lock; the locks of dead runs are dropped.
 
-        It waits for ``ifquery``, so do not call it while quorum is lost.
+        A node with quorum runs ``ifquery`` if it has no current answer cached, which can take seconds. A node
+        without quorum never runs ``ifquery``, so this method may be called in an outage too.
         """
         dead_runs = self.dead_runs()
         cluster, findings = self.gather(quick=False)
