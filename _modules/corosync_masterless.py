@@ -237,7 +237,7 @@ def apply(
         IDs of runs that are known to have ended. Their locks on the nodes are ignored. The rollback timer
         passes the ID of the run that it undoes.
     """
-    # salt-ssh runs this function on every node, so each node then moves only its own node names.
+    # salt-ssh runs this function on every node, so each node then moves the node names only for itself.
     moving = NameScope.OWN if shell.over_ssh() else NameScope.ALL
     scope = moving if ((degraded and not hold) if names is None else names) else NameScope.NONE
     options: dict[str, Any] = {"degraded": degraded, "test": test, "patience": min(patience, 600.0)}
