@@ -82,8 +82,8 @@ def split_call(
     if not any(groups) or (kwarg.get("back") or {}).get("confirm"):
         return [(names, kwarg)]
     if function == "corosync.stage":
-        # Either all nodes arm a rollback timer, or none does. A node's code does not accept ``back``, so omit
-        # that argument for all nodes.
+        # Either all nodes arm a rollback timer, or none does. At least one node's code does not accept
+        # ``back``, so omit that argument for all nodes.
         return [(names, {name: value for name, value in kwarg.items() if name not in required})]
     return [
         (groups[unknown], {name: value for name, value in kwarg.items() if name not in unknown})

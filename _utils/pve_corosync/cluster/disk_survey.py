@@ -123,7 +123,7 @@ class GuestSurvey:
         }
 
     def list_lacking_pools(self, vmid: str, node: str) -> list[str]:
-        """Return the guest's local storages that a node cannot read, or that storage.cfg forbids it."""
+        """Return the guest's local storages that a node is known to lack, cannot read, or must not use."""
         reported = self.volumes.get(node, {})
         return [
             name

@@ -158,8 +158,8 @@ class _AddressCheck:
             lacking = [node for node in suspects if node.lacks(addresses[node.name])]
             if len(addresses) == 2 and (lacking or len(nodes) < 2):
                 suspects = lacking
-            # On a network of two nodes, one wrong address makes both nodes suspect. Blame only the node whose
-            # links and name agree less with the pillar.
+            # On a network of two nodes, one wrong address can make both nodes suspect. Blame only the node
+            # whose links and name agree less with the pillar.
             elif len(addresses) == len(suspects) == 2:
                 suspects = [min(reversed(suspects), key=self._count_agreements)]
             for node in suspects:

@@ -34,7 +34,8 @@ class Loss:
 def predict_loss(cluster: Cluster, *nodes: Node) -> Loss | None:
     """Return the effect on the other nodes' quorum if these nodes leave, or None if it is unknown.
 
-    The :class:`Loss` is empty if no node with quorum has any of ``nodes`` as a member.
+    If no node with quorum has any of ``nodes`` as a member, the :class:`Loss` is empty. But the result is
+    then None if one of ``nodes`` runs Corosync and has not reported whether it has quorum.
 
     :param cluster: The cluster with its active layout.
     """

@@ -42,7 +42,8 @@ class MoveGuard:
     names: Addresses  #: the addresses of the node names in this node's hosts file
     published: Addresses  #: the addresses in this node's ``/etc/pve/.members``
     offline: Collection[str]  #: the nodes outside this node's quorum, which get no traffic and no ping
-    #: pings the peers from this node, as ``ping_all`` does, and returns ``{address: whether it answers}``
+    #: pings the peers from this node with ``node.ping.ping_all``; the arguments are the networks, and seconds
+    #: to add to the timeout. It returns ``{address: whether it answers}``; None is silence behind a router.
     ping: Callable[[list[Addresses], float], Mapping[str, bool | None]]
     force: Collection[str] = ()
     admission: Admission = Admission.UNFILTERED

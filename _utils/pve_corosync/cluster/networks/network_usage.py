@@ -180,7 +180,8 @@ class _Networks:
     def find_in(self, node: Node, subnet: str) -> list[Usage]:
         """Return the networks on which a node has an address in ``subnet``, which may be a single address.
 
-        If the node has such an address on no known network, a network is added and named by its subnet.
+        If the node has such an address on no known network, a network is added and named by its subnet. But
+        an address on the interface of a known network, other than ``lo``, counts for that network.
         """
         known = [row for row in self.usage.values() if ip.is_in(row.addresses.get(node.name, ""), subnet)]
         if known:

@@ -38,8 +38,8 @@ LIFETIME_S = 900.0
 KEPT_SAMPLES = 60
 
 #: the state of a write guard.
-#: ``waiting``: Corosync does not send on the guarded network yet.
-#: ``watching``: Corosync sends on the guarded network, which has not failed.
+#: ``waiting``: Corosync does not prefer the guarded network yet.
+#: ``watching``: Corosync prefers the guarded network, which has not been found to have failed.
 #: ``blocking``: the guarded network has failed, and the guard blocks it so that another link takes over.
 #: ``stranded``: the guarded network has failed, and the links on other networks reach too few peers.
 #: ``ended``: the guard exits, because Corosync has moved on to another network, or because no other network
@@ -169,7 +169,8 @@ def is_rollback_due(guard: dict[str, Any], state: State, lock: dict[str, Any] | 
     """Return whether a node whose guarded network has failed must roll back by itself, as no run has.
 
     The node first waits for :data:`RUN_FIRST_S` or :data:`STRANDED_S`. It does not roll back if the guard's
-    record has no ``back``, or while the node is locked by a run that does not move to the failed network.
+    record has no rollback (``back``), or while the node is locked by a run that does not move to the failed
+    network.
     """
     if not guard.get("back") or (lock and not is_interrupted(guard, lock)):
         return False
