@@ -184,6 +184,8 @@ def _list_nodes_to_skip(reason: Reason) -> list[str]:
     The error's data decides. If it lists groups of nodes, all groups but the largest are skipped. If it lists
     pairs, the node in the most pairs is skipped. Otherwise the nodes that it names are skipped, such as those
     with a faulty corosync.conf. The list is empty for the codes of :data:`CLUSTER_WIDE_ERRORS`.
+
+    If a skipped node is connected to only some nodes (``skip-between``), those nodes are skipped too.
     """
     data = reason.data
     if reason.code in CLUSTER_WIDE_ERRORS:
