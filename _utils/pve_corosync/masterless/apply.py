@@ -140,8 +140,8 @@ def _ends_change(run: NodeRun, result: Result) -> bool:
 def _finish(run: NodeRun, result: Result) -> Result:
     """Record the layout and, if requested, move the node names to it; return the run's result.
 
-    After a successful move, the backup link is removed too, unless this run only follows a peer's. A preview
-    changes nothing.
+    Once the names of all nodes have moved, the backup link is removed too, unless another node's run has
+    asked for this run. A preview changes nothing.
     """
     if run.test:
         return result if run.names is NameScope.NONE else node_names.preview_names(run, result)

@@ -90,8 +90,8 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
         return _build_local_step("own-part", None, findings, list(request.peers), local_view)
     step = plan.steps[0] if plan.steps else None
     block = step.block if step else None
-    # Drop a step that neither adds nor changes a link: this node already prefers the link on the spare
-    # network.
+    # When leaving an unstable network, drop a step that neither adds nor changes a link: this node already
+    # prefers the link on the spare network.
     if step and escape.disturbed and not (step.add or step.change):
         step = None
     files = list_local_files(nodes)
