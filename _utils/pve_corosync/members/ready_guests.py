@@ -149,7 +149,7 @@ class GuestChecks(NodeChecks):
         disarmed = ha.disarmed if ha else (self.node.disarmed or {}).get("mode")
         if ha and not names and (self.guests is None or disarmed == IGNORE):
             names = list(ha.services)
-        # Refuse the reboot while HA is disarmed, because HA then neither moves its guests nor stops them.
+        # Refuse the reboot if the node has guests of a disarmed HA, which neither moves them nor stops them.
         if names and disarmed:
             yield self._fail("guests", "reboot-ha", disarmed, guests=names)
         elif names:

@@ -194,7 +194,8 @@ def _check_guests(
 def _set_names(run: Procedure, node: str, names: list[str]) -> None:
     """Update /etc/hosts on the nodes in ``names``, so that the node names resolve to the primary network.
 
-    Call this before the join: pmxcfs and the node's certificate take their addresses from /etc/hosts.
+    Call this before the node joins or is put into service, because pmxcfs and the node's certificate take
+    their addresses from /etc/hosts.
     """
     layout = run.request.layout
     for name in names:
