@@ -60,8 +60,8 @@ def switch_networks(
     own = primary_network.list_own_addresses() if subnets else []
     gone = datacenter.list_gone_subnets(subnets, own, networks, OVERRIDE in force, _is_down)
     new, still_replaced = encrypted, subnets
-    # In a failover, switch the subnets only after this node's name has moved. Without a subnet of their own,
-    # migration and replication use the node names.
+    # In a failover, switch the subnets only after this node's name has moved, because migration and
+    # replication use the node names once they have no subnet of their own.
     if not is_before_names:
         new, still_replaced = datacenter.follow(new, subnets, layout, home, left, networks, regained, gone)
     still_replaced = still_replaced | secured

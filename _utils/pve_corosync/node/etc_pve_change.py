@@ -68,7 +68,7 @@ def require_mounted(base: str) -> None:
 def make_parents(folder: str) -> None:
     """Create ``priv`` and ``priv/lock`` if they are missing."""
     for parent in (os.path.dirname(os.path.dirname(folder)), os.path.dirname(folder)):
-        # Check first, because even a mkdir of an existing folder costs a message to all nodes.
+        # Call mkdir only for a missing folder, because pmxcfs sends a mkdir to the cluster as a message.
         if not os.path.isdir(parent):
             mkdir(parent)
 

@@ -28,8 +28,8 @@ FIREWALL = "pve-firewall"
 #: the file that records the last reload of pve-firewall: the start times of pve-firewall and pve-cluster, and
 #: the node's address.
 STAMP = f"{files.STATE_DIR}/services-looked.json"
-#: the services that are reloaded only to close their open connections. They read the addresses in
-#: ``.members`` on each request.
+#: the services that are reloaded to close their open connections. They need no reload to learn new
+#: addresses, because they read ``.members`` on each request.
 RELOADED = ("pvestatd", "pvedaemon", "pveproxy")
 #: a marker file that exists while the services need a reload, because a node name has moved or a certificate
 #: is new.
