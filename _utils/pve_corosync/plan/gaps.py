@@ -67,9 +67,9 @@ def list_required(request: Request, observed: Cluster, purpose: Purpose) -> list
     For an inventory, these are all networks in an unknown state. For a change of links, they are among the
     networks of the layout. Any other purpose, and a masterless node without quorum, needs none.
 
-    Before a change with a regular quorum, the test of the UDP ports (``run.probe``) covers the layout's
-    networks. Only the networks that the change leaves are then listed, because no step may wait for a
-    temporary link on a network that is down.
+    If all nodes have quorum, and it was not restored by hand, the test of the UDP ports (``run.probe``)
+    covers the layout's networks. Only the networks that the change leaves are then listed, because no step
+    may wait for a temporary link on a network that is down.
     """
     if purpose is Purpose.INVENTORY:
         view = reach.view_networks(request.view(observed))
@@ -177,7 +177,7 @@ def may_hide_loss(request: Request, observed: Cluster) -> bool:
     """Return whether a link change needs a test for packet loss, because ICMP echoes cannot show the loss.
 
     That happens if a firewall drops the echoes. The result is False if the facts show loss already, or if the
-    links of the layout run already and the change cannot bring a lossy link back.
+    links of the layout run already without a backup link, and the change cannot bring a lossy link back.
 
     If the links are down and quorum is lost, the network counts as cut without a test, so that the usual
     failover is not delayed. If it is in fact lossy, the first step may hang; see
