@@ -73,6 +73,7 @@ def _format_next_outage(verdict: Verdict) -> Block:
     """Render what one more failure would do to the cluster.
 
     The text is shown only if the verdict's kind is ``healthy``, ``away`` (failed over) or ``unverified``.
+    Any other verdict is itself about that risk, or about something worse.
     """
     if verdict.get("kind") not in ("healthy", "away", "unverified"):
         return []

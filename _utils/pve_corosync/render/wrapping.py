@@ -36,7 +36,7 @@ def get_width() -> int:
 
 
 def wrap_text(text: str, indent: str = "", first: str = "") -> list[str]:
-    """Wrap a text to the current width, without breaking words or the commands of ``_COMMAND``.
+    """Wrap a text to the current width, without breaking words or the commands that ``_COMMAND`` matches.
 
     :param indent: The prefix of continuation lines.
     :param first: The prefix of the first line.
