@@ -216,8 +216,8 @@ class Report(TypedDict, total=False):
     diffs: dict[str, str]
 
     # a run to a layout
-    #: in a run that has planned twice, the outcome of the first plan; in ``corosync.ready``, the nodes to
-    #: reboot
+    #: in a run that has planned again after a failure, the ``summary`` and ``findings`` of the first attempt;
+    #: in ``corosync.ready``, the nodes that may be rebooted now, in the recommended order
     first: Report | list[str]
     before: list[Finding]  #: findings on the state before the run
     left: int  #: the number of unfinished steps, if quorum is back anyway
@@ -261,7 +261,8 @@ class Report(TypedDict, total=False):
     # corosync.status
     in_force: list[str]  #: the active layouts
     wanted: str
-    #: fields of the layout record, if the cluster was failed over for maintenance with an expected end
+    #: fields of the layout record, if the cluster was failed over for maintenance whose expected end has not
+    #: passed yet
     planned: dict[str, Any] | None
     observed: dict[str, Any]
     networks: dict[str, dict[str, str]]
