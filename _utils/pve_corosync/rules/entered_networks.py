@@ -129,7 +129,8 @@ def _is_planned_move(view: NetworkView, role: Role) -> bool:
     """Return whether the move to the target layout is a planned change that has not started yet.
 
     It is not if the move ends an outage, is partly applied, or would separate nodes. Nor is it if the layout
-    is already active, unless the pillar's layout now prefers another link.
+    is already active, unless the nodes have recorded another layout, or the pillar's layout now prefers
+    another link.
     """
     cluster, topology = view.cluster, view.topology
     layout = cluster.layout
