@@ -103,9 +103,9 @@ def _plan_updates(request: Request, answers: dict[str, dict], force: bool | None
 def _update_nodes(run: Phase, updates: dict[str, bool], answers: dict[str, dict]) -> dict[str, dict]:
     """Have nodes write their host key files and certificates; return ``{node: result}`` of each success.
 
-    Nodes with an earlier release of this extension reload their services right after the renewal, so they go
-    last. Nodes with the oldest releases go one at a time, because they may sign without the cluster-wide
-    lock. Nodes that get no new certificate are also called one at a time, after the groups.
+    Nodes with an earlier release of this extension reload their services right after the renewal, so they
+    renew after the others. Nodes with the oldest releases go last and one at a time, because they may sign
+    without the cluster-wide lock. Nodes that get no new certificate also go last, and one at a time.
 
     :param updates: ``{node: whether it gets a new certificate}``.
     :param answers: ``{node: result of pve_certs.facts}``, which also shows what the node's release supports.
