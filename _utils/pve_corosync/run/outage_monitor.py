@@ -79,8 +79,8 @@ def find_outage(request: Request, observation: Observation) -> Outage | None:
     if is_congested(view):
         return None
     cut = view.select_cut(diagnosis.topology.dead())
-    # Prefer to blame the failed networks that the layout does not leave. A network that a failover leaves was
-    # down before this outage.
+    # Blame a newly failed network if there is one. A network that a failover has left (``view.left``) does
+    # not count as new, because it had failed before.
     new = {name: pairs for name, pairs in (cut | view.disturbing).items() if name not in view.left}
     networks = new or view.disturbing or cut
     words = {"faults": diagnosis.describe_down_networks(networks)}

@@ -55,7 +55,7 @@ def preview_refresh(
 
 
 def predict_conflict(request: Request, backend: MasterBackend, findings: list[Finding]) -> list[Finding]:
-    """Return errors for the nodes whose pillar would undo the run even after a refresh.
+    """Return an error if the pillar of some nodes would undo the run even after a refresh.
 
     This predicts :func:`find_conflict` without a refresh. The master compiles the pillar of each node that
     ``findings`` lists under ``pillar-differs``.
