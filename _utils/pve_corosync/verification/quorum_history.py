@@ -25,8 +25,8 @@ def summarize_success(seconds: dict, rings: list[str], lost: dict[str, float]) -
     parts += [
         format_message(f"reached/{key}", s=seconds[key]) for key in ("quorate", "writable") if key in seconds
     ]
-    # Report an unchanged membership only if quorum did not have to return. A single ring id does not prove
-    # that, because a stopped Corosync reports no ring id.
+    # A single ring id does not prove that quorum was kept all the time, because a stopped Corosync reports no
+    # ring id. So also require that ``seconds`` has no time at which quorum returned (``quorate``).
     if len(rings) == 1 and not lost and "quorate" not in seconds:
         parts += [format_message("reached/kept")]
     return format_message("reached", words=[*parts, format_message("reached/all", s=seconds["verified"])])
