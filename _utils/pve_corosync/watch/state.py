@@ -45,7 +45,7 @@ class Goal:
     next: float  #: when the next try of the failover or failback is due
     skip: list[str] = field(default_factory=list)
     tries: int = 0
-    links: bool | None = None  #: whether the link change succeeded; None until a try has ended
+    links: bool | None = None  #: whether the link change succeeded; None if that is not known yet
     unstable: bool | None = None  #: whether the move is away from an unstable network
     #: the networks whose faults the last try should have ended and that still have them, and ``*`` if writes
     #: are at stake. The wait for the next try applies only to these faults; a new one is handled at once.
