@@ -43,7 +43,7 @@ __virtualname__ = "corosync"
 
 #: the longest wait in one call of ``outcome``, in seconds.
 MAX_WAIT_S = 60.0
-#: how long ``stage`` waits for Corosync to answer the check that ``look=True`` requests, in seconds.
+#: how long ``corosync.stage`` with ``look=True`` waits for Corosync to report its state, in seconds.
 DAEMON_TIMEOUT_S = 1.0
 
 
@@ -167,7 +167,8 @@ def _try_facts(arguments: dict) -> dict | None:
     try:
         return __salt__["corosync.facts"](**arguments)
     except Exception:
-        # The lock is already released. The master gets this error when it calls ``corosync.facts`` itself.
+        # ``corosync.finish`` has already released the run lock, and must not fail over the facts. Without
+        # them, the master calls ``corosync.facts`` itself, and sees any error there.
         log.debug("no facts after the run", exc_info=True)
         return None
 
@@ -224,15 +225,18 @@ def keep_undo(txn: Txn, entries: Rows) -> bool:
 
     Raises CommandExecutionError if the write fails. The caller must then do nothing that needs undoing.
     """
-    # The run stores this record before it makes the change that needs undoing, so that the record exists even
-    # if the run is killed right after the change.
+    # The run stores these actions, such as arming HA again, before it takes HA out of service. The next run
+    # then finds them even if this run is killed right after that change.
     files.write_json(files.path(runs.UNDO), {"txn": txn, "since": time.time(), "undo": list(entries)})
     return True
 
 
 @internal
 def drop_undo() -> bool:
-    """Remove the undo record once its actions are done, and return whether there was one."""
+    """Remove the record that ``corosync.keep_undo`` stored, and return whether there was one.
+
+    The record lists the calls that put HA back in service after a run. Remove it once they are done.
+    """
     return files.remove(files.path(runs.UNDO))
 
 
@@ -263,7 +267,8 @@ def arm_back(txn: Txn, layout: Name | None, pillar: Data, quiet: Seconds, confir
     :param layout: The layout to restore.
     :param pillar: The pillar ``corosync`` that defines the layout.
     :param quiet: Seconds without contact after which the run counts as lost.
-    :param confirm: Whether the run needs confirmation. If so, the node rolls back even if it kept quorum.
+    :param confirm: Whether the operator must confirm the change. If so, a lost run is always rolled back.
+        Otherwise it is rolled back only if the node had quorum before the change and has lost it.
 
     Raises CommandExecutionError if the timer could not be set.
     """
@@ -302,7 +307,8 @@ def disarm_back(txn: Txn | None = None) -> str | None:
 def await_confirm(txn: Txn, seconds: Seconds) -> bool:
     """Set the rollback timer to the deadline for a run's confirmation, and return whether the timer is set.
 
-    The node rolls back at the deadline, unless ``corosync.disarm_back`` is called first.
+    A change made with ``confirm`` stays only if the operator runs ``corosync.confirm`` in time. The node
+    rolls back at the deadline, unless ``corosync.disarm_back`` is called first.
 
     :param txn: The finished run whose rollback is pending.
     :param seconds: The time allowed for the confirmation.
@@ -322,7 +328,8 @@ def _arm_timer(record: dict, delay: float) -> bool:
 def _build_rollback_command() -> list[str]:
     """Return the command line that rolls this node back. The caller appends the ID of the run."""
     call = shell.salt_call()
-    # The rollback's record contains the pillar, so point Salt at a folder with no pillar to compile.
+    # The rollback uses the pillar that was stored with its timer (see ``arm_back``), and needs no other. So
+    # point salt-call at a folder with no pillar to compile.
     command = [call[0], f"--pillar-root={files.path(files.RUN_DIR)}", *call[1:]]
     return [*command, "--retcode-passthrough", "corosync.go_back"]
 
@@ -333,8 +340,9 @@ def guard_writes(request: Text) -> dict:
     """Start or stop the write guard, which takes this node off a network that fails during a change.
 
     :param request: The JSON object ``{"guard": record}`` in hexadecimal digits, because the call may come
-        over SSH. The record is the write guard's, with the ``sockets`` of all nodes. A record of None stops
-        the guard, unless the guard has already found that its network failed.
+        over SSH. The record names the run, the guarded network and any layout to roll back to. Its
+        ``sockets`` is ``{node: [[address, port]]}`` of Corosync's links on that network. A record of None
+        stops the guard, unless the guard has already found that its network failed.
 
     Returns ``{"armed": bool}``. Raises CommandExecutionError if the guard could not be started.
     """
@@ -358,21 +366,24 @@ def step(txn: Txn, step: Data, writer: Text = "", phase: Phase = "") -> StepOutc
     """Execute one step of a staged run on this node, wait for its effect, and return the outcome.
 
     :param txn: The run, as given to ``corosync.stage``.
-    :param step: The step from the plan: ``number``, ``act``, ``version``, ``conf``, ``wait``, ``deadline_s``,
-        ``remove``. ``act`` is ``local`` (write the local file, reload the partition), ``cluster`` (the writer
-        replaces the cluster file, pmxcfs distributes and reloads), ``publish`` (the writer copies the local
-        files' content to the cluster file, nothing reloads) or ``restart``. With ``block``, unstable links
-        are blocked if the reload has no effect. With ``trial``, test writes follow the step. With
-        ``carrier``, the step ends early if that network fails.
+    :param step: The step from the plan: ``number``, ``act``, ``version``, ``conf`` (the new corosync.conf),
+        ``wait`` (the conditions to wait for), ``deadline_s`` and ``remove`` (link numbers). ``act`` is
+        ``local`` (write the local file, reload the partition), ``cluster`` (the writer replaces the cluster
+        file, pmxcfs distributes and reloads), ``publish`` (the writer copies the local files' content to the
+        cluster file, nothing reloads) or ``restart``. Three keys are optional. With ``block``, unstable links
+        are blocked if the reload has no effect. With ``trial``, test writes follow the step. ``carrier`` is
+        ``{node: address}`` of the network that Corosync sends on meanwhile; the step ends early if that
+        network fails.
     :param writer: The corosync name of the node that writes the cluster file.
     :param phase: For ``restart``: ``files`` only writes the local file, ``restart`` restarts corosync. It may
         also be given in the step.
 
     Returns ``{"node", "txn", "number", "act", "ok", "error", "seen", "missing", "notes", "backups", "log",
-    "started", "seconds", "without_quorum_s"}``; ``seconds`` counts from the start of this call. A failure
-    may have a ``code``: ``timed-out``, ``file-edited``, ``writes-stalled`` or ``carrier-failed``. A repeated
-    call for the same step only returns the stored outcome. Raises CommandExecutionError, before anything is
-    written, if the run is not staged here.
+    "started", "seconds", "without_quorum_s"}``; ``seen`` is the state that the node observed, and ``missing``
+    lists the conditions that were not met. ``seconds`` counts from the start of this call. A failure may have
+    a ``code``: ``timed-out``, ``file-edited``, ``writes-stalled`` or ``carrier-failed``. A repeated call for
+    the same step only returns the stored outcome. Raises CommandExecutionError, before anything is written,
+    if the run is not staged here.
     """
     return step_executor.execute_step(txn, step, writer, phase)
 
@@ -380,7 +391,9 @@ def step(txn: Txn, step: Data, writer: Text = "", phase: Phase = "") -> StepOutc
 @internal
 @public
 def give_up_step(txn: Txn, number: Number, wait: Seconds = 0) -> StepOutcome | StillRunning | None:
-    """Abort a running step with the code ``carrier-failed``. The files that the step has written stay.
+    """Abort a running step, because the network that Corosync sends on during the step has failed.
+
+    The step's outcome gets the code ``carrier-failed``. The files that the step has written stay.
 
     The arguments and the result are those of ``corosync.outcome``.
     """
@@ -393,8 +406,9 @@ def give_up_step(txn: Txn, number: Number, wait: Seconds = 0) -> StepOutcome | S
 def abandon_links(request: Text) -> dict:
     """Block links on this node for 30 s. A peer whose writes stall on these links calls this over SSH.
 
-    :param request: The JSON object ``{"ends": the trial or block of a step}``, which names the links and
-        their sockets. It is encoded in hexadecimal digits, so that no shell interprets any of its characters.
+    :param request: The JSON object ``{"ends": {"links", "sockets"}}``, with the numbers of the links to
+        block, and ``{node: [[address, port]]}`` of these links. It is encoded in hexadecimal digits, so that
+        no shell interprets any of its characters.
 
     Returns ``{"blocked": bool}``. Nothing is blocked unless other links connect this node with every peer.
     """
@@ -416,9 +430,10 @@ def reload(timeout: Seconds = daemon.RELOAD_TIMEOUT) -> dict:
         deferred reload is sent again.
 
     Returns ``{"accepted": bool, "refused": bool, "running": bool, "text": text, "seconds": float}``.
-    ``accepted`` is only the response of this node's daemon: wait for the version with ``corosync.wait``. A
-    ``refused`` reload leaves the running links unchanged, but damages cmap (no ``nodelist.local_node_pos``)
-    until a reload succeeds. Both are false if there was no response, or if the reload was still deferred at
-    the timeout.
+    ``running`` is false if the tool could not connect to Corosync. ``text`` is the error, or "". ``accepted``
+    is only the response of this node's daemon: wait for the version with ``corosync.wait``. A ``refused``
+    reload leaves the running links unchanged, but damages cmap (no ``nodelist.local_node_pos``) until a
+    reload succeeds. Both are false if there was no response, or if the reload was still deferred at the
+    timeout.
     """
     return daemon.reload(timeout)

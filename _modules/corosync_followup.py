@@ -2,7 +2,8 @@
 Follow-up work on a node after a link change: its primary address, its services and the cluster's authkey.
 
 Part of the execution module ``corosync``. Salt loads the files of one virtual name in alphabetical order
-until it finds the function. This file must sort before those that import the planner.
+until it finds the function. This file must sort before those that import the planner, or a call of its
+functions would wait for that import too.
 
 :depends: corosync
 

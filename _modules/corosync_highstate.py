@@ -48,10 +48,12 @@ def proved(layout: Name | None = None, hold: Flag = False, home: Flag = False) -
         Without ``layout``, expect the layout of the last failover, if there was one.
 
     home
-        With ``hold``, expect the pillar's layout, unless a planned failover is still in effect.
+        Limit ``hold`` to a planned failover that is still in effect. After any other failover, expect the
+        pillar's layout, as a failback would.
 
     Returns ``{"unproved": [text], "version", "note", "away"}``. ``unproved`` is empty if nothing needs to
-    change. ``note`` is for internal use, and ``away`` is the same as in ``corosync.apply``.
+    change. ``version`` is the ``config_version`` that Corosync runs. ``note`` is for internal use. ``away``
+    describes the failover that ``hold`` keeps, with the command to fail back, or is None.
 
     CLI Example:
 
@@ -113,7 +115,9 @@ def clear_job_cache(test: Flag = False) -> dict[str, str]:
 
     :param test: Only report what would happen.
 
-    Returns ``{"path", "outcome": "absent", "kept", "running" or "started"}``.
+    Returns ``{"path", "outcome": "absent", "kept", "running" or "started"}``. ``kept`` means that the
+    minion's configuration enables the cache or cannot be parsed, and ``running`` that an earlier deletion has
+    not ended.
     """
     outcome = salt_job_cache.clear_cache(__opts__, test)
     return {"path": salt_job_cache.locate_cache(__opts__), "outcome": outcome.value}

@@ -171,8 +171,8 @@ def apply(
     degraded
         Fail over, also without quorum. Run the same command on every node. Each node adds a link to its
         local corosync.conf, and the node that sees quorum return within ``patience`` completes the
-        change. If this node has quorum and others are cut off, it adds the link to the cluster file, and
-        the same command on the others adopts that file.
+        change. If this node has quorum and others are cut off, it adds the link to
+        ``/etc/pve/corosync.conf``, and the same command on the others adopts that file.
 
     rejoin
         Bring only this node back into the cluster. If its Corosync is stopped, or has no quorum and a
@@ -219,8 +219,9 @@ def apply(
 
     hold
         Keep the layout of the last failover if no ``layout`` is given, as highstate does. The report's
-        ``away`` then shows when and by whom it was made, and the command to fail back. A given ``layout``
-        counts as configuration, and is kept only while the configuration names it.
+        ``away`` then shows when and by whom it was made, and the command to fail back. A ``layout`` that is
+        given with ``hold`` does not count as a failover, so a later highstate keeps it only if the state or
+        the pillar names it.
 
     home
         With ``hold``, fail back to the pillar's layout, unless a planned failover is still in effect.
@@ -265,8 +266,9 @@ def follow_layout(request: Text) -> Report:
     A node that moves the names in a masterless run, such as a failover, calls this on its peers over SSH.
 
     :param request: A JSON object with ``layout``, ``skip``, ``force``, ``pillar`` and ``phase``. It is
-        encoded in hexadecimal digits, so that no shell interprets any of its characters. An earlier release
-        sends no ``phase``, which means all phases after the links.
+        encoded in hexadecimal digits, so that no shell interprets any of its characters. ``pillar`` is the
+        caller's pillar ``corosync``. ``phase`` is the one phase to run: ``move_primary``, ``update_certs`` or
+        ``reload_services``. An earlier release sends no ``phase``, which means all three.
 
     Returns the report of ``corosync.apply``.
     """

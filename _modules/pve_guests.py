@@ -170,7 +170,9 @@ def describe(node: pve.NodeName | None = None, guest: Name | None = None) -> gue
 def volumes(pools: Data) -> dict:
     """Return ``{storage: {volume: {"synced", "is_written"}}}``, with None for a storage that cannot be read.
 
-    A volume also has ``is_receiving`` while ZFS holds a partly received incremental stream for it.
+    ``synced`` is the time of the volume's last replication, or None. ``is_written`` is whether the volume was
+    written to since then. A volume also has ``is_receiving`` while ZFS holds a partly received incremental
+    stream for it.
 
     :param pools: As in the result of ``pve_guests.describe``. This node need not be in a cluster.
     """

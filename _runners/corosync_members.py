@@ -47,9 +47,9 @@ def rebuild(
     """
     Join a reinstalled node to its cluster again, over the active links.
 
-    The run is refused if the join would delete a guest's only copy, if HA would stop a container for more
-    than a restart, or if the node lacks an address that the join needs. The preview lists the node's guests
-    that lack disks, and where their copies are.
+    The run is refused if the join would delete a guest's only copy, if HA would move a container to the
+    joined node and stop it for longer than a restart takes, or if the node lacks an address that the join
+    needs. The preview lists the node's guests that lack disks, and where their copies are.
 
     The run sets the node names on the new node and makes its SSH key known to the others. It then runs
     ``pvecm add`` with the node's previous ID and votes. If Proxmox VE refuses to overwrite the old entry,
@@ -75,8 +75,9 @@ def rebuild(
         Return the text and the main keys instead of the full report. Orchestrations use this.
 
     force
-        Error codes to override: ``rebuild-address``, ``rebuild-failback``, ``rebuild-job-removal``,
-        ``rebuild-unchecked``.
+        Error codes to override: ``rebuild-address`` (the node lacks an address), ``rebuild-failback`` (HA
+        would stop a container), ``rebuild-job-removal`` (the removal of a replication job would delete a
+        guest's only copy), ``rebuild-unchecked`` (the guests could not be checked).
 
     Exit code: 0 if the node has joined and all checks pass, 1 if not, 2 for a wrong argument.
 
