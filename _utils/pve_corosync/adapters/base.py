@@ -24,10 +24,12 @@ PAUSE_S = 0.5
 
 
 def gather_until_settled(gather: Callable[[], tuple[Cluster, list]]) -> tuple[Cluster, list]:
-    """Repeat a check until every running Corosync has responded or the time is up, and return its result.
+    """Gather the nodes' facts until every running Corosync has responded or the time is up.
 
-    A Corosync that does not respond and has a failing link is not waited for: it gets a presumed state
-    (``cluster.busy_daemon``).
+    Return the cluster and the findings of the last check, which is one call of ``gather``.
+
+    A Corosync that does not respond and has a failing link is not waited for: it is presumed to have no
+    quorum, and to run its local corosync.conf (``cluster.busy_daemon``).
 
     For any other Corosync, the check is repeated at least once even if the first check used up the time: on
     an overloaded node, a tool that was too slow once may succeed now.
@@ -85,8 +87,8 @@ def ignore_hangup() -> Iterator[None]:
     """Ignore SIGHUP, so that a run finishes even if its terminal is closed.
 
     The operator's SSH session may drop during a run, perhaps because of the run. SIGHUP would end the process
-    without running any ``finally``, leaving the nodes locked and HA released. Salt itself handles only INT
-    and TERM.
+    without running any ``finally``, leaving the nodes locked and HA disarmed or stopped. Salt itself handles
+    only INT and TERM.
     """
     # only the main thread can set a handler
     is_main_thread = threading.current_thread() is threading.main_thread()

@@ -267,13 +267,13 @@ class LivenessCheck:
         self.on_silence = on_silence
         self.due = time.monotonic() + first
         self.question: str | None = None
-        self.unanswered: set[str] = set()  #: minions that have not replied to the last question
+        self.unanswered: set[str] = set()  #: minions that owe a reply to the last ``saltutil.find_job``
         self.responsive: set[str] = set()  #: minions that replied to the last question, or the one before
         self.reported_slow = False  #: whether slow minions were reported
         self.doubts: collections.Counter[str] = collections.Counter()
 
     def seconds_left(self) -> float:
-        """Return the seconds until the next question."""
+        """Return the seconds until the pending minions are next asked whether they still run the job."""
         return max(0.0, self.due - time.monotonic())
 
     def handle_answer(self, answer: Answer) -> None:
@@ -310,7 +310,8 @@ class LivenessCheck:
     def give_up(self, minions: Collection[str]) -> dict[str, str]:
         """Stop waiting for the slow minions among these, and return ``{minion: reason}``.
 
-        Later calls do not extend their wait for these minions.
+        A minion is slow if its answer is overdue, but it or its machine still responds. Later jobs of this
+        publisher give these minions no extra time.
         """
         late = self.find_slow(minions)
         self.call.publisher.stuck |= late

@@ -17,8 +17,9 @@ log = logging.getLogger(__name__)
 LEAST_S = 0.01
 MOST_S = 1.0
 BACKOFF = 1.2
-#: Salt functions whose answers grant access. If the job cache is enabled and lacks such an answer, the answer
-#: does not count, even if the disk is full.
+#: Salt functions whose answers give a machine access to the cluster or its QDevice. Any minion can forge an
+#: answer on the event bus. So such an answer does not count if the enabled job cache lacks it, even if a full
+#: disk may have kept Salt from storing it.
 GRANTING = ("corosync.device_request", "corosync.rebuild_wanted", "pvecm.identity")
 
 
@@ -64,7 +65,8 @@ class AnswerReader:
         #: ``{(jid, minion): the latest event}`` for answers that were seen on the bus, but are not in the job
         #: cache yet
         self.announced: dict[tuple[str, str], dict] = {}
-        #: seconds until the job cache is read again. It grows, because a forged answer is never stored.
+        #: seconds until the job cache is read again. It grows, because a forged answer never appears in the
+        #: cache, and would otherwise keep the polling at its fastest rate.
         self.poll_s = LEAST_S
 
     def read_next(self, wait: float) -> Answer | None:
@@ -93,8 +95,9 @@ class AnswerReader:
     def _prove(self, jid: str, minion: str, event: dict) -> dict | None:
         """Return the answer that an event announces, or None while the job cache does not confirm it.
 
-        If the cache does not work, the event itself is trusted, because a broken cache must not stop a
-        failover. The exception is an answer to a function of :data:`GRANTING` that an enabled cache lacks.
+        If the cache is disabled or unreadable, the event itself is trusted, because a broken cache must not
+        stop a failover. It is also trusted if the cache may have lost the answer, as on a full disk, except
+        for the functions of :data:`GRANTING`: a forged answer to these would give access to the cluster.
         """
         if not self.cache or not self.cache.is_enabled(jid):
             return event

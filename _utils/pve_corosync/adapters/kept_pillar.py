@@ -23,7 +23,8 @@ log = logging.getLogger(__name__)
 ReadSentDigest = Callable[[str, float], str | None]
 
 FILE = "pillar.json"
-#: ``since`` is when the copy was stored. ``digests`` is ``{minion: digest of its pillar at that time}``.
+#: The file with the master's copy of the last good pillar. ``since`` is when the copy was stored. ``digests``
+#: is ``{minion: digest of its pillar at that time}``.
 _SCHEMA = {
     "since!": number,
     "digests!": {text: text},
@@ -32,7 +33,11 @@ _SCHEMA = {
 
 
 def load(folder: str) -> dict:
-    """Return the stored pillar with its time and digests; ``{}`` if the file is missing or unreadable."""
+    """Return the master's copy of the last good pillar; ``{}`` if the file is missing or unreadable.
+
+    The keys are ``pillar``, ``since`` (when the copy was stored) and ``digests``, which is
+    ``{minion: digest of its pillar at that time}``.
+    """
     try:
         return stored_records.read(os.path.join(folder, FILE), _SCHEMA) or {}
     except OSError as exc:
@@ -41,9 +46,14 @@ def load(folder: str) -> dict:
 
 
 def save(folder: str, pillar: dict, digests: dict[str, str], read_sent: ReadSentDigest) -> None:
-    """Store a pillar in a cluster's folder, unless the stored record is current. A failure is only logged.
+    """Store a pillar in a cluster's folder as the master's last good copy. A failure is only logged.
+
+    The file is normally not rewritten if it already has this pillar and these digests. :func:`is_outdated`
+    uses the digests to see whether a minion's pillar has changed since.
 
     :param digests: ``{minion: digest of the pillar that it has now}``.
+    :param read_sent: Returns the digest of the last pillar that Salt sent to a minion, if sent after a given
+        time.
     """
     kept = load(folder)
     digests = kept.get("digests", {}) | digests
@@ -51,9 +61,10 @@ def save(folder: str, pillar: dict, digests: dict[str, str], read_sent: ReadSent
     if own == compute_digest(kept.get("pillar")) and digests == kept["digests"]:
         behind = [minion for minion in digests if digests[minion] != own]
         # The pillar to save equals the stored copy, so the file is normally left as it is. The minions in
-        # ``behind`` still have an older pillar. If Salt sent one of them that older pillar after the copy was
-        # stored, an edit was reverted and has now been made again. Then store the copy with a new date, or
-        # is_outdated would prefer that minion's pillar.
+        # ``behind`` have a different pillar. If Salt sent one of them that pillar after the copy was stored,
+        # the pillar was changed in between and has now been changed back. Then store the copy with a new
+        # date. Otherwise is_outdated would take that minion's pillar for the newer one, and a failover could
+        # use it in place of the copy.
         was_taken_back = any(read_sent(minion, kept["since"]) == digests[minion] for minion in behind)
         if not was_taken_back:
             return
@@ -68,9 +79,10 @@ def save(folder: str, pillar: dict, digests: dict[str, str], read_sent: ReadSent
 def is_outdated(kept: dict, minion: str, answer: dict, read_sent: ReadSentDigest) -> bool:
     """Return whether a minion's pillar is newer than the master's copy, or the master has no copy.
 
-    Timestamps alone are not enough: clocks differ, and a node dates a pillar only when it first stores it. If
-    an edit is reverted, the next refresh changes nothing on the node, so only Salt's master knows of that
-    refresh.
+    Digests are compared as well as timestamps, because clocks differ, and a node dates a pillar only when it
+    first stores it. If an edit is reverted before the node has received it, the next refresh brings the
+    pillar that the node already has. Only Salt's master knows of that refresh, and ``read_sent`` returns the
+    digest of the pillar that it sent.
 
     :param kept: The master's copy, as :func:`load` returns it.
     :param answer: The minion's pillar, as ``cached_pillar.describe_pillar`` returns it.

@@ -60,7 +60,9 @@ class ManagedCluster(MasterRunBackend):
         #: ``{node: return event}`` with the facts that the latest call returned, if that was
         #: ``corosync.finish``
         self._returned_facts: dict[str, dict] = {}
-        self.is_admitted = False  #: whether the nodes' facts have been received once without an error
+        #: whether the nodes' facts have once passed without an error, such as code that differs from the
+        #: master's. From then on, differing code is only a warning.
+        self.is_admitted = False
         unknown = []
         for node in self.skip:
             if node not in self.minions:
@@ -71,12 +73,13 @@ class ManagedCluster(MasterRunBackend):
         self.accepted = master.accepted(list(self.minions.values()), "list")
         self.boot = files.boot_id()  #: the boot ID of the master's machine
         super().__init__(master, name)  # starts the run's clock
-        #: ``{minion: digest of its pillar}``, for minions whose pillar is not newer than :attr:`pillar`
+        #: ``{minion: digest of the pillar that the minion has}``, as this command has stored them with the
+        #: master's last good pillar. A later change of a digest shows that the minion has received an edit.
         self._digests: dict[str, str] = {}
         if reader.map_minions(kept_pillar.load(self.folder).get("pillar")) == self.minions:
-            # The stored last good pillar has the same nodes and minions as the current pillar, and has
-            # matched the cluster before. So store the current pillar now, without facts of the nodes: not
-            # every command asks for them.
+            # A pillar is stored as the last good one only if the nodes' facts show that it describes this
+            # cluster. The stored pillar has passed that check, and the current one has the same nodes and
+            # minions. So store it now, without facts: not every command asks for them.
             self._keep_pillar(Cluster())
 
     @property
@@ -170,7 +173,8 @@ class ManagedCluster(MasterRunBackend):
         for name, node in observed.answered.items():
             # Record each node's pillar digest at this command's first check, and later only if the node has
             # this command's pillar. A node that changes to any other pillar has received an edit that is
-            # newer than this command's pillar.
+            # newer than this command's pillar. Its recorded digest must stay, so that
+            # ``kept_pillar.is_outdated`` sees the change and prefers that node's pillar to the master's copy.
             if is_first or node.pillar == own:
                 news[self.minions[name]] = own if node.pillar is None else node.pillar
         is_due = is_first or news.items() - self._digests.items()
@@ -239,7 +243,10 @@ class ManagedCluster(MasterRunBackend):
         return find_outage(request, observe_networks(request, self)) is not None
 
     def gather_unlocked(self) -> tuple[Cluster, list[Finding]]:
-        """Like :meth:`gather`, for a caller without the lock; the locks of dead runs are dropped.
+        """Like :meth:`gather`, for a caller that does not hold the cluster's lock on the master.
+
+        Run locks that dead runs have left on the nodes are omitted from the facts, and reported as findings.
+        They stay on the nodes.
 
         A node with quorum runs ``ifquery`` if it has no current answer cached, which can take seconds. A node
         without quorum never runs ``ifquery``, so this method may be called in an outage too.

@@ -83,9 +83,10 @@ class MasterRunBackend(base.BaseBackend):
                 self._give_way = lambda: False
 
     def stop_if_displaced(self) -> None:
-        """Give up the lock and raise :class:`Displaced` if a command that may displace this run waits.
+        """Release the cluster's lock and raise :class:`Displaced` if a command with precedence waits for it.
 
-        Every later call raises too.
+        A failover in an outage takes precedence over a planned change, and an operator's command over a
+        preview. Every later call raises too.
         """
         if not self._is_displaced and self._give_way():
             self._is_displaced = True
@@ -99,7 +100,7 @@ class MasterRunBackend(base.BaseBackend):
         """Wrap a call to minions, so that it raises :class:`Displaced` once this run has lost its lock.
 
         There are two exceptions. A displaced run may still gather facts for its report. And a port test that
-        has begun is finished, because a failover needs those ports.
+        has begun is awaited, because it occupies the ports that a failover needs until it ends.
         """
         if self._is_displaced and function == "corosync.facts":
             yield
@@ -131,7 +132,10 @@ class MasterRunBackend(base.BaseBackend):
             self.master.on_wait = previous
 
     def dead_runs(self) -> frozenset[str]:
-        """Return :attr:`finished_runs` for a caller without the lock; none while another run holds it."""
+        """Return the IDs of this master's earlier runs, for a caller without the cluster's lock.
+
+        The result is empty while another run holds that lock, because one of the IDs may be that run's.
+        """
         if not cluster_store.is_idle(self.folder):
             return frozenset()
         return self.finished_runs
@@ -140,7 +144,9 @@ class MasterRunBackend(base.BaseBackend):
     def finished_runs(self) -> frozenset[str]:
         """The run IDs by which the nodes may know the earlier runs that have a journal on this master.
 
-        These runs are certain to be finished only if the caller holds the lock, or the lock is free.
+        A run has several IDs, because it appends a suffix to its job id for a second attempt, a rollback, a
+        further layout, and the removal of its backup link. These runs are certain to be finished only if the
+        caller holds the cluster's lock on this master, or that lock is free.
         """
         suffixes = ["".join(row) for row in itertools.product(("", *NEXT), ("", LAST), ("", AGAIN, BACK))]
         names = set()

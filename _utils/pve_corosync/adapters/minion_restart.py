@@ -17,13 +17,15 @@ from pve_corosync.messages import format_message
 
 log = logging.getLogger(__name__)
 
-#: the mine key that announces a restart. Its value is the node's time at the end of the highstate.
+#: the mine key by which a node tells the master that its salt-minion is about to restart. Its value is the
+#: node's time at the end of the highstate, from which the master's wait for the minion counts.
 MINE_KEY = "pve_corosync_restart"
 MARK = "/run/pve-corosync-restart"
 #: seconds after the announcement for which a restarting minion is waited for. The wait is short because the
 #: node may have died instead, and HA leaves only a minute for a failover.
 RESTART_S = 20.0
-#: the longer wait of ``corosync.probe``, which follows the first highstate and is never urgent.
+#: seconds that ``corosync.probe`` waits for a restarting minion, in place of ``RESTART_S``. The probe follows
+#: the first highstate and is never urgent.
 REHEARSAL_S = 180.0
 ASK_S = 2.0
 
@@ -57,8 +59,8 @@ def await_restarts(publisher: JobPublisher, mines: Mapping[str, Mapping[str, Any
             if not answer or answer.jid not in asked or answer.minion not in pending:
                 continue
             if answer.event.get("return") is True:
-                # The file MARK still exists, so the minion has not restarted yet. Ask again under a new job
-                # id.
+                # The file MARK exists until the restart is done, so this answer is from the old minion
+                # process. Ask again under a new job id, because a minion runs each id only once.
                 jid = None
             else:
                 del deadlines[answer.minion]

@@ -40,8 +40,9 @@ class NodeJournal:
     def write(self, event: str, at: float, data: dict[str, Any]) -> None:
         """Add a line to the journal. Lines are buffered until the run changes something.
 
-        The phases after the links run nested in the first phase, so their ``begun`` and ``ended`` lines are
-        dropped.
+        The later phases, such as the move of the node names, run nested in the phase that changes the links.
+        Their ``begun`` and ``ended`` lines are dropped, because a reader would take an inner ``ended`` for
+        the end of the run.
         """
         self._open_phases += (event == "begun") - (event == "ended")
         if (event == "begun" and self._open_phases > 1) or (event == "ended" and self._open_phases):

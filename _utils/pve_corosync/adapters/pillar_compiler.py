@@ -40,22 +40,26 @@ class PillarCompiler:
     def __init__(self, master: Master, say: Callable[[str], None] = lambda text: None):
         self.master = master
         self.say = say
-        self.is_late = False  #: whether a pillar was not compiled in time for the current attempt
+        #: whether the current attempt of :meth:`run` has stopped waiting for a pillar to compile, so that the
+        #: last good copy is used instead
+        self.is_late = False
         self._has_news: Callable[[], bool] = lambda: False
         self._compile = master.pillar
         self._tasks: dict[str, BackgroundTask] = {}
-        self._latest = ""  #: the only minion whose task may still be running
+        self._latest = ""  #: the only minion whose pillar may still be compiling in the background
         self._is_hurried = False
         self._seconds_left = FIRST_WAIT_S
         master.pillar = self._get_pillar
 
     @property
     def has_arrived(self) -> bool:
-        """Whether the pillar that was late for the current attempt has finished compiling since."""
+        """Whether a pillar that :meth:`run` stopped waiting for in this attempt has now been compiled."""
         return self.is_late and self._tasks[self._latest].wait(0)
 
     def is_outdated(self, copy: object) -> bool:
-        """Return whether the late pillar has been compiled since, and differs from the copy in use.
+        """Return whether a late pillar has now been compiled, and differs from the copy used in its place.
+
+        A pillar is late if :meth:`run` stopped waiting for it, and left it compiling in the background.
 
         The result is False if the compilation raised an error, or had errors and lacks ``corosync``.
 
@@ -65,7 +69,8 @@ class PillarCompiler:
             return False
         try:
             pillar = self._tasks[self._latest].get_result() or {}
-        except Exception:  # whatever an external pillar raises, the failover continues with the copy
+        except Exception:
+            # An external pillar can raise anything. The failover then keeps the last good pillar.
             return False
         is_lost = pillar.get("_errors") and "corosync" not in pillar
         return not is_lost and compute_digest(pillar.get("corosync")) != compute_digest(copy)
@@ -79,10 +84,13 @@ class PillarCompiler:
     ) -> Result:
         """Return ``use(load())``. While a pillar is late, repeat both calls until there is a result.
 
+        A pillar is late if it does not compile within an attempt's time limit. ``load`` then uses the last
+        good copy of that pillar, while the compilation continues in the background.
+
         :param load: Loads the data that depends on the pillars.
         :param use: Does the work. While :attr:`is_late` is true, it returns None if the work can wait for the
-            real pillar. A refusal (``RunError`` or ``LayoutError``) then causes another attempt too, because
-            the last good copy may lack what was requested.
+            compiled pillar. While a pillar is late, a refusal (``RunError`` or ``LayoutError``) causes
+            another attempt too, because the last good copy may lack what was requested.
         :param has_news: Returns whether something has happened that calls for the next attempt at once.
         :raises RunError: There is no result after ``limit_s`` seconds, or ``load`` or ``use`` raised it.
         """

@@ -23,7 +23,7 @@ ENVIRONMENTS = ("saltenv", "pillarenv")
 _FORM = {"saltenv! pillarenv!": response_schemas.maybe(response_schemas.text)}
 _STORED_FORM = _FORM | {"asked!": response_schemas.number}
 _OPTIONS = {"value": "[ps]*env", "wildcard": True, "omit_grains": True, "omit_pillar": True}
-#: seconds to wait for the first minion's answer.
+#: seconds to wait for the first answer when minions are asked for their grains or environments.
 WAIT_S = 5.0
 #: seconds to wait for a further answer: GRACE_S if all minions are needed, SHORT_GRACE_S if one is enough.
 GRACE_S = 1.0
@@ -57,8 +57,9 @@ class PillarInputs:
         self.read_request_time = read_request_time
         self.state_dir = state_dir
         self.asks_environments = asks_environments
-        #: ``{minion: {"saltenv", "pillarenv", "asked"}}``, where ``asked`` is the time of the question.
-        #: ``reported`` has the answers that are still valid, and ``stored`` those of earlier commands.
+        #: ``{minion: {"saltenv", "pillarenv", "asked"}}``, where ``asked`` is when the master asked the
+        #: minion for these two settings. ``stored`` has the answers of earlier commands. ``reported`` has
+        #: this command's answers, and the stored ones that are newer than the minions' last pillar request.
         self.reported: dict[str, dict] = {}
         stored = lookup.get(state_dir, lookup.ENVIRONMENTS) if asks_environments else {}
         self.stored = {
@@ -122,14 +123,18 @@ class PillarInputs:
                 self.offline.add(name)
         stored = self.stored | self.reported
         if one_is_enough and answers and lacking[0] in self.offline:
-            # The preferred minion gave no valid answer, but another minion answered. Drop its stored
-            # environments, so that the next command prefers another minion.
+            # The first-ranked minion gave no valid answer, but another minion answered. ``_rank`` prefers
+            # minions whose environments are stored, so drop those of the first-ranked minion. The next
+            # command then waits for another one.
             stored.pop(lacking[0], None)
         if stored != self.stored:
             lookup.put(self.state_dir, lookup.ENVIRONMENTS, stored)
 
     def _find_valid_answers(self, minions: list[str]) -> dict[str, dict]:
-        """Return the stored environments that were asked for after these minions' latest pillar request.
+        """Return the ``saltenv`` and ``pillarenv`` that earlier commands stored, where still valid.
+
+        A minion reads these settings when it starts, and then requests its pillar. So a stored answer is
+        valid if the master asked for it after the latest pillar request of any of these minions.
 
         Only minions with known grains count. The result is empty if the time of the last request is unknown
         for one of them.

@@ -134,13 +134,20 @@ class MasterFiles:
         return settings
 
     def list_own_roots(self, drop_in: Mapping[str, Any], environment: str) -> list[Path]:
-        """Return the administrator's ``file_roots`` folders that an environment has with this drop-in."""
+        """Return an environment's ``file_roots`` folders, except the folder that this project adds.
+
+        :param drop_in: The content to assume for this project's file in ``master.d``.
+        """
         roots = self._merge(drop_in)["file_roots"]
         patterns = [root.replace(ANY_ENV, environment) for root in roots[_find_key(roots, environment)]]
         return [Path(root) for pattern in patterns for root in glob.glob(pattern) if root != self.root]
 
     def is_private(self) -> bool:
-        """Return whether the drop-in may repeat entries of a file that not every user may read."""
+        """Return whether this project's file in ``master.d`` must not be world-readable.
+
+        That file can repeat entries of ``file_roots`` and ``reactor``. So it must be private if a file that
+        sets one of these keys is not world-readable.
+        """
         sources = self._list_sources("file_roots") + self._list_sources("reactor")
         return any(not path.stat().st_mode & stat.S_IROTH for path in sources)
 
@@ -158,7 +165,7 @@ class MasterFiles:
         return [key for key, is_left in has_entries.items() if is_left]
 
     def _merge(self, drop_in: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the settings that Salt would load if the drop-in had this content."""
+        """Return the settings Salt would load if this project's file in ``master.d`` held ``drop_in``."""
         settings = salt.config.DEFAULT_MASTER_OPTS.copy() | self._read_own(self.main)
         for patterns in (settings["default_include"], settings.get("include")):
             settings |= self._include(patterns, self.main, drop_in)
@@ -249,7 +256,11 @@ class MasterFiles:
         return next((value for value, wanted in choices if self._merge({key: value})[key] == wanted), None)
 
     def _list_obstacles(self, settings: Mapping[str, Any]) -> Iterator[tuple[str, str, Path]]:
-        """Yield ``(reason, key, file)`` for each setting that prevents a safe merge of the drop-in."""
+        """Yield ``(reason, key, file)`` for each setting of the master that is in the way of the setup.
+
+        Such a setting prevents a safe merge of this project's file in ``master.d`` with the master's other
+        configuration files.
+        """
         roots = self.settings["file_roots"]
         if "roots" not in self.opts["fileserver_backend"]:
             yield "backend", "fileserver_backend", self.main

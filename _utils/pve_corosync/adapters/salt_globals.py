@@ -8,4 +8,4 @@ __context__: dict[str, Any]
 __grains__: dict[str, Any]
 __opts__: dict[str, Any]
 __pillar__: dict[str, Any]
-__salt__: Any  #: functions by their names, such as ``pve_node.facts``
+__salt__: Any  #: functions by their names, such as ``corosync.facts``

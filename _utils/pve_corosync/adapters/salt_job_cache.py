@@ -17,7 +17,7 @@ from pve_corosync.adapters.minion_restart import MARK
 from pve_corosync.node import files, subprocesses
 
 UNIT = "pve-corosync-job-cache"
-#: the file of the state ``corosync.minion``, relative to the folder of the minion's configuration.
+#: the settings file that the state ``corosync.minion`` writes, relative to the minion's configuration folder.
 OWN_SETTINGS = "minion.d/reconnect.conf"
 #: waits for the minion's restart ($1 exists until then), and deletes the cache ($2). The minion adds to the
 #: cache until that restart, which the state postpones for at most ten minutes.
@@ -25,12 +25,12 @@ _SCRIPT = 'for _ in $(seq 330); do [ -e "$1" ] || break; sleep 2; done; exec rm 
 
 
 class Outcome(enum.Enum):
-    """What became of the cache."""
+    """Whether :func:`clear_cache` has started to delete the minion's job cache, or why not."""
 
     ABSENT = "absent"
     #: the cache is not deleted: the administrator's configuration enables it, or cannot be read
     KEPT = "kept"
-    RUNNING = "running"  #: a deletion that an earlier call started is still running
+    RUNNING = "running"  #: an earlier ``clear_cache`` is still deleting the job cache
     STARTED = "started"
 
 
@@ -47,7 +47,8 @@ def clear_cache(opts: Mapping[str, Any], test: bool) -> Outcome:
     if not os.path.isdir(locate_cache(opts)):
         return Outcome.ABSENT
     own_settings = files.read_text(os.path.join(os.path.dirname(opts["conf_file"]), OWN_SETTINGS))
-    # With test=True, the state has not replaced its old settings file, which may still enable the cache.
+    # With test=True, the state ``corosync.minion`` has not rewritten OWN_SETTINGS, which may still set
+    # ``cache_jobs``. A real highstate would remove that setting, so it is no reason to keep the cache.
     is_own_setting = test and "cache_jobs" in own_settings
     if not is_own_setting and _is_configured(opts["conf_file"]):
         return Outcome.KEPT

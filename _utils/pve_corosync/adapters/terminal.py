@@ -108,7 +108,8 @@ def write(text: str) -> None:
 def exit_on_interrupt(command: str) -> None:
     """Make Ctrl-C end this process from now on, with one line that names the command to resume.
 
-    Otherwise Salt would continue an orchestration, or show all of its states.
+    Otherwise Salt would catch the interrupt, and either continue the running orchestration or print the
+    results of all the orchestration's states.
     """
     if threading.current_thread() is not threading.main_thread():
         return
