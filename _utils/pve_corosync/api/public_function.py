@@ -46,8 +46,9 @@ class PublicFunction:
         if len(args) <= position or _is_valid(args[position], self.argument_types[inserted][0]):
             return args, kwargs
         named = dict(zip(names[position + 1 :], args[position:]))
-        # Without the inserted parameter, the call would have too many values, or two values for one
-        # parameter. It is wrong in both orders, so leave it unchanged for the validation to reject.
+        # Read by the older signature, which lacks the parameter ``inserted``, the call would have too many
+        # values, or two values for one parameter. It fits neither the older nor the current signature, so
+        # leave it unchanged for the validation to reject.
         if len(args) >= len(names) or named.keys() & kwargs.keys():
             return args, kwargs
         return args[:position], named | kwargs

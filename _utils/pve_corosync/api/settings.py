@@ -13,8 +13,8 @@ from pve_corosync.findings import found
 #: operator may also write them as durations with a unit.
 SETTINGS = {
     "minions": "*",  # glob that selects the accepted minions which may be cluster nodes
-    "gather_timeout": 5,  # how long each check waits for an unresponsive node
-    "stage_timeout": 15,  # how long the nodes may take to check the files of all steps
+    "gather_timeout": 5,  # how long each request for the nodes' facts waits for an unresponsive node
+    "stage_timeout": 15,  # how long the nodes may take to validate the corosync.conf of every step of a run
     "step_margin": 3,  # how long the master waits for a node's answer after the step's deadline
     # how long a poll for a step's outcome waits for more answers after the latest one, before it is repeated
     "answer_grace": 5,
