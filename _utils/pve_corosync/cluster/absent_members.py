@@ -78,7 +78,10 @@ def has_substitute(view: NetworkView, failed: Collection[str]) -> bool:
 
 
 def list_members(view: NetworkView, faults: dict[str, list[Pair]]) -> list[str]:
-    """Return the absent members that occur in the pairs of ``faults``, which is ``{network: pairs}``."""
+    """Return the absent members that occur in the pairs of ``faults``, which is ``{network: pairs}``.
+
+    An absent member is still connected to Corosync, but does not answer Salt or is skipped.
+    """
     affected: set[str] = set()
     for pairs in faults.values():
         affected.update(*pairs)

@@ -32,10 +32,13 @@ class Fate(TypedDict):
     """What a reboot does to one address."""
 
     fate: str
-    #: Why a reboot loses the address: ``absent``, ``card``, ``no-port``, ``no-slave``, ``down``, ``vids``,
-    #: ``tag``, ``prefix`` or ``refused``. It is "" if the address is not lost.
+    #: Why a reboot loses the address: ``absent`` (the interfaces file does not set it at boot), ``card`` (a
+    #: network card will be missing), ``no-port`` or ``no-slave`` (an empty bridge or bond), ``down`` (an
+    #: interface is kept down), ``vids`` (a bridge filters out its VLAN), ``tag`` (its VLAN tag changes),
+    #: ``prefix`` (the file gives it no subnet) or ``refused`` (ifupdown2 rejects the file). It is "" if the
+    #: address is not lost.
     cause: str
-    #: The interfaces that the cause is about, or ifupdown2's error.
+    #: The interfaces because of which a reboot loses the address; with ``refused``, ifupdown2's error.
     names: list[str]
 
 
@@ -147,7 +150,10 @@ def predict_fates(config: Config, links: list[NetDevice], cards: dict[str, str])
 
 
 def list_by_interface(config: Config, fates: dict[str, Fate], links: list[NetDevice]) -> dict[str, list[str]]:
-    """Return ``{interface: its addresses that are not lost}``, the form that earlier releases read."""
+    """Return ``{interface: its addresses that a reboot does not lose}``, as earlier releases read it.
+
+    :param fates: ``{address: what a reboot does to it}``.
+    """
     listed: dict[str, list[str]] = {}
     for link in links:
         planned = config.interfaces.get(link.name, Interface())
@@ -218,8 +224,9 @@ class _Boot:
                 return True
             was_leased = address.is_leased and address.version in applied.dynamic
             return not (address.host in applied.addresses or was_leased) and bool(planned or exists_anyway)
-        # ifupdown2 has no record of what it has applied. If the file gives the interface an address that the
-        # interface lacks now, the file has a pending change, and the present address counts as lost.
+        # ifupdown2 has no record of what it has applied, so guess where ``address`` came from. If the file
+        # gives the interface another address that it lacks now, the file was probably edited to replace
+        # ``address``. Then ``address`` counts as lost at a reboot, and not as set by another tool.
         if planned is None:
             return exists_anyway or address.is_leased
         return set(static) <= {present.host for present in link.addresses}
@@ -279,7 +286,10 @@ class _Boot:
         return found
 
     def _find_present_tags(self, link: NetDevice, tags: Tags = ()) -> set[Tags]:
-        """Return the VLAN tags with which the frames of an interface leave the node now, for each way out.
+        """Return the VLAN tags with which the frames of an interface leave the node now.
+
+        The set has one tuple for each distinct tagging, because a bridge or bond can lead to several cards.
+        ``tags`` are those that the interfaces above ``link`` have already added.
 
         The tag of an Open vSwitch port is known only from ifupdown2's record of what it has applied.
         """

@@ -34,7 +34,10 @@ def is_presumed(node: Node) -> bool:
 
 
 def is_presumption_refuted(cluster: Cluster) -> bool:
-    """Return whether a daemon with a presumed state has no unstable link after all, by later tests."""
+    """Return whether later tests find no failing link on a node whose Corosync was presumed inquorate.
+
+    :func:`presume_busy_daemons` presumes that of an unresponsive Corosync only because of a failing link.
+    """
     return any(
         is_presumed(node) and not _has_unstable_link(cluster, node) for node in cluster.answered.values()
     )

@@ -45,12 +45,19 @@ def is_outdated(answer: Answer, address: str | None) -> bool:
 
 
 def needs_renewal(answer: Answer, address: str | None, keep: bool) -> bool:
-    """Return whether a node with this primary address gets a new certificate."""
+    """Return whether a node's certificate is outdated for this primary address, and may be renewed.
+
+    :param answer: The node's result of ``pve_certs.facts``.
+    :param keep: Whether the pillar has ``certificates: keep``.
+    """
     return is_outdated(answer, address) and not find_keep_reason(answer, keep)
 
 
 def can_restore(answer: Answer, address: str | None) -> bool:
-    """Return whether the node's certificate lacks an address that a saved earlier certificate covers."""
+    """Return whether the node's certificate lacks ``address``, and a saved earlier certificate covers it.
+
+    The result is False if ``address`` is None.
+    """
     return address in answer.get("restorable", ()) and address not in answer["certificate"]["sans"]
 
 
@@ -75,7 +82,10 @@ def accept_kept(answer: Answer, keep: bool) -> Answer:
 
 
 def accept_all_kept(cluster: Cluster, keep: bool) -> Cluster:
-    """Return the cluster with :func:`accept_kept` applied to the exit facts of every node."""
+    """Return the cluster, changed so that certificates that must not be renewed pass the exit checklist.
+
+    :param keep: Whether the pillar has ``certificates: keep``.
+    """
     nodes = []
     for node in cluster.answered.values():
         if answer := node.exit.get("certificates"):

@@ -1,8 +1,8 @@
 """Compatibility with earlier releases: their responses and stored data are converted as they are read.
 
-Every published state is a release: f11903f, 74b1a18, 2ead78c, cbbb383, 4a41133, 06d0202, d549978, 196f9fa,
-00eaaa4f, 05c8d87c and 39979bbb. ``tests/compat`` records what they promised and stored. This is the only
-module that matches their sentences. Some compatibility code must live elsewhere:
+Every published commit counts as a release: f11903f, 74b1a18, 2ead78c, cbbb383, 4a41133, 06d0202, d549978,
+196f9fa, 00eaaa4f, 05c8d87c and 39979bbb. ``tests/compat`` records what they promised and stored. This is the
+only module that matches the wording of their messages. Some compatibility code must live elsewhere:
 
 - ``node.upgrade``: a process with old code in memory imports it by that name;
 - ``node.systemd_timer``, ``corosync.go_back``, ``pve_firewall``: the commands of timers still armed;
@@ -24,7 +24,8 @@ from pve_corosync.cluster.conf_copies import FILES
 from pve_corosync.findings import CODES
 
 #: a node reports this fact if its code accepts the argument ``facts`` of ``corosync.finish``, and the
-#: argument ``after`` of a restart of pve-cluster.
+#: argument ``after`` of a restart of pve-cluster. Both save separate calls: ``facts`` adds the node's facts
+#: to the result, and ``after`` runs ``corosync.primary_gate`` before and after the restart.
 COMBINES_CALLS = "combines_calls"
 #: optional arguments, each with the key in a node's facts that shows that its code accepts the argument.
 OPTIONAL_ARGUMENTS = {
@@ -77,8 +78,8 @@ def split_call(
     for name in names:
         unknown = {argument for argument, key in required.items() if key not in reported.get(name, [key])}
         groups.setdefault(frozenset(unknown), []).append(name)
-    # A change that must be confirmed needs its rollback timer. Its call is sent unchanged, so that nodes with
-    # older code refuse it.
+    # A change that the operator must confirm needs its rollback timer. So the argument ``back`` is not
+    # removed for nodes with older code: they refuse the call, instead of making the change without a timer.
     if not any(groups) or (kwarg.get("back") or {}).get("confirm"):
         return [(names, kwarg)]
     if function == "corosync.stage":
@@ -171,8 +172,10 @@ def convert_outcome(outcome: dict[str, Any]) -> dict[str, Any]:
 def convert_journal(lines: list[dict[str, Any]]) -> list[dict[str, Any]]:
     """Return the lines of a journal in the current form.
 
-    Up to 4a41133 a rebuild records only the text of each action, and a successful run only the codes of its
-    findings. f11903f records no findings, and no state before the first step.
+    In releases up to commit 4a41133, a rebuild records only the text of each action, and a successful run
+    only the codes of its findings. Each action then counts as successful, and each code gets its title as
+    text. The release f11903f records no findings, and no state before the first step. That state is derived
+    from the recorded partitions.
     """
     converted = []
     regained = any("quorate" in (line.get("seconds") or ()) for line in lines if line["event"] == "ended")
@@ -190,10 +193,10 @@ def convert_journal(lines: list[dict[str, Any]]) -> list[dict[str, Any]]:
 
 
 def _derive_state(partitions: list[list[str]], regained: bool) -> list[dict[str, Any]]:
-    """Derive the nodes' state before the first step from their partitions.
+    """Return a row for each node with its state before the first step, for a journal that lacks these.
 
-    If the run restored quorum, every partition without a majority started without quorum. In all other cases,
-    only the node's name is returned.
+    If the run restored quorum (``regained``), the nodes of each partition without a majority get ``quorate``
+    and ``writable`` as False. Every other row has only the key ``node``.
     """
     count = sum(map(len, partitions))
     state = []

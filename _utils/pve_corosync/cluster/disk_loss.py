@@ -42,7 +42,8 @@ class DiskLoss:
     guest: str
     node: str
     disks: list[str]  #: all disks of the guest on local storages
-    missing: list[str]  #: the local disks that the guest's node lacks, or must not use
+    #: the local disks that the guest's node lacks, or has on a storage that is not enabled for that node
+    missing: list[str]
     shared: list[str]  #: the guest's disks on shared storages
     copies: dict[str, Copies]  #: the guest's disks on each node that has any, the guest's node included
     unreadable: list[str]  #: the storages of the guest's node that may still hold missing disks
@@ -52,8 +53,8 @@ class DiskLoss:
     holder: str | None  #: the node from whose copies the guest would be recovered; None if there is none
     pools: dict[str, Pool]
     now: float = field(compare=False)
-    #: the holder's disks whose first replication may have been cut off. Such a copy may end at an old
-    #: snapshot of the guest.
+    #: the disks on the node to recover from (``holder``) whose first replication may have been cut off. Such
+    #: a copy may end at an old snapshot of the guest.
     unfinished: list[str] = field(compare=False)
     #: the node to recover from, if the operator has named one; ``holder`` is then the same node
     chosen: str | None = field(default=None, compare=False)
@@ -69,7 +70,7 @@ class DiskLoss:
 
     @property
     def surviving(self) -> list[str]:
-        """The disks that are left on the guest's node.
+        """The disks that are left on the guest's node, unless a recovery from another node loses nothing.
 
         The list is empty if the node to recover from has all of the guest's disks, with all of their data.
         """
@@ -78,7 +79,10 @@ class DiskLoss:
 
     @property
     def rivals(self) -> list[str]:
-        """The further nodes whose copies may have data that the node to recover from (``holder``) lacks."""
+        """The further nodes whose copies of the guest's disks may have data that ``holder`` lacks.
+
+        ``holder`` is the node to recover from. The guest's own node is not listed.
+        """
         third = {name: row for name, row in self.copies.items() if name not in (self.node, self.holder)}
         return [name for name, row in third.items() if not supersedes(self.held, row)]
 

@@ -170,7 +170,8 @@ class GuestSurvey:
         from it.
 
         :param is_unseen: Whether a missing disk of this storage was found on no node. Directory storages have
-            no replicas, so only then does an empty directory count as possibly unmounted.
+            no replicas, so a disk that was found on one node is not expected on another. An empty directory
+            therefore counts as possibly unmounted, and hiding the disk, only if this is true.
         """
         pool = self.inventory["pools"][storage]
         if self._can_import(node, pool):
@@ -198,8 +199,9 @@ class GuestSurvey:
 def _choose_holder(copies: Mapping[str, Copies]) -> str | None:
     """Return the node to recover a guest from: the node that has copies of the most disks.
 
-    In a tie, the node wins whose copies contain all the data of the most other nodes. Next, copies that were
-    written to win, and then the newer copies. The result is None if no node has a copy.
+    In a tie, each node scores a point for every other node whose data its copies fully contain, and the
+    highest score wins. Next, copies that were written to since their last replication win, and then the more
+    recently replicated copies. The result is None if no node has a copy.
     """
 
     def rank(node: str) -> tuple[int, int, bool, int]:

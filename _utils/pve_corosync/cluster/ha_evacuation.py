@@ -38,7 +38,9 @@ class Evacuation:
     def observe(self, report: Mapping[str, Any], now: float) -> None:
         """Update ``failing`` and ``is_stalled`` from the node's next answer to ``ha_manager.at_reboot``.
 
-        Earlier releases send no ``attempts`` and no ``state``.
+        ``failing`` lists the services whose migration has failed too often. ``is_stalled`` means that
+        services remain, and none has been moving for :data:`STALL_S`. Earlier releases send no ``attempts``
+        (the ID of each current migration) and no ``state`` (the HA manager's state for the node).
         """
         attempts = report.get("attempts") or {}
         for service, uid in attempts.items():

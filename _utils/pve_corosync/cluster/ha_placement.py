@@ -193,8 +193,9 @@ def plan_start(service: ServiceRecord, holder: str, recover: str, start: str) ->
     if is_outside:
         commands.append(_format_rule_change("node-affinity", service.get("rule", ""), "--strict", "0"))
         undo.append("--strict 1")
-    # If a start on ``holder`` would break the guest's resource affinity rules, disable the rules. If only
-    # this guest were kept in place, HA would move the rules' other guests instead.
+    # If a start on the node with the disks (``holder``) would break the guest's resource affinity rules,
+    # disable the rules. Merely tying this guest to ``holder`` would make HA move the rules' other guests to
+    # satisfy them.
     if holder in service.get("separate_on", ()) or {*service.get("together_on", ())} - {holder}:
         for rule in service.get("partner_rules", ()):
             commands.append(_format_rule_change("resource-affinity", rule, "--disable", "1"))

@@ -107,7 +107,10 @@ class Services:
         )
 
     def describe_node(self, node: str) -> dict[str, Any]:
-        """Return those keys of the result of ``ha_manager.at_reboot`` that come from the manager's files."""
+        """Return a node's HA state and its services, according to HA's files in ``/etc/pve``.
+
+        This is part of the result of ``ha_manager.at_reboot``, which explains each key.
+        """
         return {
             "maintenance": node in self.in_maintenance,
             "state": self.nodes.get(node, ""),
@@ -132,7 +135,7 @@ class Services:
         return [row.name for row in self.rows if row.node == node and row.state == "error"]
 
     def list_targets(self, node: str) -> list[str]:
-        """Return the other nodes that are online for HA."""
+        """Return the nodes to which HA could move the services of ``node``: all others that are online."""
         return sorted(name for name, state in self.nodes.items() if state == "online" and name != node)
 
     def list_stuck(self, node: str) -> list[str]:

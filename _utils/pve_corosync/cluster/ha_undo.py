@@ -18,8 +18,9 @@ ARM = "ha_manager.arm"
 UNITS = {"ha_manager.start_lrm": "pve-ha-lrm", "ha_manager.start_crm": "pve-ha-crm"}
 #: the mode in which a run disarms HA.
 OWN_MODE = "freeze"
-#: the longest time, in seconds, from writing an undo record until the run has taken HA out of service. Until
-#: then, an armed HA does not show that the record is obsolete.
+#: the longest time, in seconds, from storing the calls that put HA back in service (the undo record) until
+#: the run has taken HA out of service. Until then, an armed HA may mean that the run has yet to disarm it,
+#: and not that the calls are done.
 RELEASE_S = 900
 #: seconds after which an undo record is ignored. By then, an operator may have armed HA and disarmed it again
 #: unnoticed.
@@ -29,8 +30,9 @@ TRUSTED_S = 86400
 def is_undo_pending(node: Node) -> bool:
     """Return whether a node has a valid undo record, so that a run may put HA back in service.
 
-    A record is not valid if it is older than :data:`TRUSTED_S`, or if it would arm HA although an operator
-    has disarmed HA in another mode than :data:`OWN_MODE`.
+    The undo record lists the calls that reverse a run's disarming or stopping of HA. It is not valid if it is
+    older than :data:`TRUSTED_S`, or if it would arm HA although an operator has disarmed HA in another mode
+    than ``freeze``, which runs use.
     """
     if not node.undo or _measure_age(node) > TRUSTED_S:
         return False
@@ -41,7 +43,8 @@ def is_undo_pending(node: Node) -> bool:
 def may_be_fulfilled(node: Node) -> bool:
     """Return whether a node's undo record is old enough for a check of whether HA is back in service.
 
-    The record's run must have had the time to take HA out of service, and no run may hold the node's lock.
+    The undo record lists the calls that put HA back in service after a run. That run must have had the time
+    to take HA out of service, and no run may hold the node's lock.
     """
     return bool(node.undo) and not node.busy and _measure_age(node) > RELEASE_S
 
@@ -63,8 +66,9 @@ def is_undo_fulfilled(node: Node, active_units: Collection[str]) -> bool:
 
 
 def _measure_age(node: Node) -> float:
-    """Return the age of the undo record in seconds, by the node's own clock; 0 if its time is not known.
+    """Return the seconds since a run stored the calls that put HA back in service (``node.undo``).
 
-    The age is an absolute value, because the clock may have been set back.
+    The node's own clock is used, and the result is 0 if its time is not known. The age is an absolute value,
+    because the clock may have been set back.
     """
     return abs(node.time - node.undo["since"]) if node.time else 0.0

@@ -41,14 +41,18 @@ def rebase_layouts(layouts: Layouts, cluster: Cluster) -> Layouts:
             return recorded
         if record.base and not any(runs_exactly(cluster, layout) for layout in layouts.values()):
             # The running links match no layout of the pillar, because a run has stopped halfway or the links
-            # have drifted. So keep the recorded base.
+            # have drifted. So derive layouts from the links that ran before the failover, which the layout
+            # record has as its ``base``.
             return recorded
     running = read_running_base(cluster, layouts)
     return layouts.with_base(resolve_base(running, layouts)) if running else layouts
 
 
 def rebase_config(config: ClusterConfig, cluster: Cluster, anew: bool = False) -> ClusterConfig:
-    """Return the configuration with :func:`rebase_layouts` applied to its layouts.
+    """Return the configuration with the *base* of its layouts set by :func:`rebase_layouts`.
+
+    The base is what a failover derives a layout from: the running links and primary network, or during a
+    derived failover those that ran before it.
 
     :param anew: Whether to determine the base again, even if the layouts already have one.
     """
@@ -66,8 +70,9 @@ def find_record(cluster: Cluster, layouts: Layouts) -> LayoutRecord | None:
 def name_recorded_layout(record: LayoutRecord, layouts: Layouts) -> str:
     """Return the name of a record's layout under the present pillar, which may have renamed networks.
 
-    If the layout is not a derived one, or can no longer be derived, the recorded name is returned. If none of
-    the networks that it avoids exists any more, the name of the base is returned.
+    A layout that is not derived keeps its recorded name. If none of the networks that a derived layout avoids
+    exists any more, the result is the name of the layout from which it was derived (the base). Otherwise it
+    is derived again, and keeps its recorded name if that fails.
     """
     if not record.derived:
         return record.layout
@@ -84,20 +89,20 @@ def _derive_recorded(record: LayoutRecord, layouts: Layouts) -> Layout | None:
 
 
 def list_regained_networks(cluster: Cluster) -> list[str]:
-    """Return the networks that the recorded layout left, and on which ``cluster.layout`` relies again.
+    """Return the networks that the last run moved away from, and on which the target layout relies again.
 
-    A layout relies on the networks of its links and node names, and on the networks that it restores in
-    datacenter.cfg.
+    The target is ``cluster.layout``. It relies on the networks of its links and node names, and on the
+    migration and replication networks that a failback puts back into datacenter.cfg.
 
-    If the recorded layout is defined in the pillar and not derived, the networks of optional links are
-    omitted. So is the primary network, because it may be needed to end an outage. ``rules.entered_networks``
-    checks that network for the role that it gains.
+    If the last run's layout is defined in the pillar and not derived, two kinds of network are omitted: those
+    of the target's links that are marked ``optional``, and its primary network, which may be needed to end an
+    outage. ``rules.entered_networks`` checks whether that network can take on its new use.
     """
     layout = cluster.layout
     record = cluster.find_newest_note(layout.cluster_name)
-    # If the record already names this layout, and it is the pillar's layout, only the networks to restore in
-    # datacenter.cfg count. Either a failback has already changed the links, or the pillar's ``layout`` now
-    # names the failover's layout.
+    # The nodes' layout record may already name the target, which is also the pillar's layout. Either a
+    # failback has already changed the links, or the pillar's ``layout`` now names the failover's layout. In
+    # both cases no link returns to a network, so only the networks to restore in datacenter.cfg are regained.
     if record and record.layout == layout.name and layout.name in (record.wanted, layout.home):
         return list_replaced_networks(cluster)
     if not record or (record.derived is False and record.layout == layout.name):

@@ -38,7 +38,9 @@ def find_backup_links(cluster: Cluster, layout: Layout) -> dict[int, Link]:
 def _is_from_pillar(cluster: Cluster, layout: Layout, node: Node, number: int) -> bool:
     """Return whether a link with priority 0 is an ordinary link of the recorded layout.
 
-    Otherwise it is the backup link of a change to ``layout``.
+    The recorded layout is the one that the last run reached, by the nodes' layout record. Priority 0 marks a
+    backup link, but the pillar may give it to an ordinary link too. False means that the link is the backup
+    link of a change to ``layout``.
     """
     record = cluster.find_newest_note(layout.cluster_name)
     if not record:
@@ -46,9 +48,10 @@ def _is_from_pillar(cluster: Cluster, layout: Layout, node: Node, number: int) -
     is_unchanged = node.version == record.version
     if record.layout != layout.name:
         return is_unchanged
-    # The link is an ordinary one if the record lists it in ``lowest``, the links to which the pillar gives
-    # priority 0. It is also ordinary if corosync.conf is unchanged since a record without ``finishing``. Such
-    # a record is from a release before 0.7.0, which keeps no backup link.
+    # Priority 0 normally marks a backup link. The link is an ordinary one if the nodes' layout record lists
+    # it in ``lowest``, the links to which the pillar gives priority 0. It is also ordinary if corosync.conf
+    # is unchanged since a record that lacks the key ``finishing``. That key only dates the record here: one
+    # without it is from a release before 0.7.0, which keeps no backup link.
     return number in (record.lowest or ()) or (is_unchanged and record.finishing is None)
 
 

@@ -30,6 +30,7 @@ Addresses = dict[str, str]
 def resolve_base(stored: StoredBase, layouts: Layouts) -> Layout:
     """Convert a stored base to a layout, with the pillar's nodes and network names.
 
+    A base is the configuration that ran before a failover, in the form in which the layout record stores it.
     If the result equals the pillar's layout from which the base came, that layout itself is returned.
     """
     defined = layouts.get(stored["layout"], layouts.home)
@@ -51,7 +52,10 @@ def resolve_base(stored: StoredBase, layouts: Layouts) -> Layout:
 
 
 def read_running_base(cluster: Cluster, layouts: Layouts) -> StoredBase | None:
-    """Return the running configuration as a base; None if it is unknown, or no layout could describe it."""
+    """Return the running configuration as a *base*, from which a failover derives its layout.
+
+    The result is None if that configuration is unknown, or no layout could describe it.
+    """
     view = _find_shared_view(cluster)
     running = _read_links(cluster, view, layouts.home.nodes)
     if 0 not in running or view.cluster_name != layouts.home.cluster_name:
@@ -166,10 +170,10 @@ def _has_links(layout: Layout, running: dict[int, Addresses]) -> bool:
 def _describe_link(
     number: int, addresses: Addresses, view: View, defined: Layout, layouts: Layouts
 ) -> StoredLink:
-    """Return a running link as a ``StoredLink``, for the base of a failover.
+    """Return a running link as part of the configuration from which a failover derives its layout.
 
-    The options omit the strict ping settings, and the settings of ``layouts.fast_ping`` that an unfinished
-    run has left on the link.
+    The options omit the strict ping settings, and any ``fast_ping`` settings that an unfinished run has left
+    on the link. A run gives these to its temporary links, so that they connect sooner.
     """
     options = read_own_options(view, number, addresses, defined)
     same = next((link for link in defined.links.values() if _is_same(link.addresses, addresses)), None)
