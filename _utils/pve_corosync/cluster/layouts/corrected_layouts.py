@@ -42,7 +42,10 @@ def _replace_addresses(layout: Layout, wrong: list[WrongAddress]) -> Layout:
     }
 
     def correct_list(addresses: list[str]) -> list[str]:
-        """Return the corrected addresses of the networks whose addresses are all in this list."""
+        """Return a list of pillar addresses with each wrong one replaced by the node's actual address.
+
+        Only the networks whose addresses are all in ``addresses`` are kept. Other addresses are dropped.
+        """
         names = [name for name, row in layout.networks.items() if {*row.values()} <= {*addresses}]
         return [address for name in names for address in networks[name].values()]
 

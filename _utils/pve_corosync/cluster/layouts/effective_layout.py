@@ -37,9 +37,10 @@ def adapt_layout(cluster: Cluster, layout: Layout) -> Layout:
 def find_not_joined(cluster: Cluster, layout: Layout) -> list[str]:
     """Return the nodes that are in the layout or have answered, but have not joined the cluster.
 
-    Such a node is in no nodelist but its own, and so has no vote. These nodes are not returned: a node that
-    another node still lists (the nodelists conflict), a node that the nodelist has under another name, and
-    the node of a cluster whose nodelist was cut down to one entry.
+    Such a node is in no nodelist but its own, and so has no vote. Three other kinds of nodes are missing from
+    the cluster's nodelist, but count as joined: a node that another node still lists (the nodelists
+    conflict), a node that the cluster's nodelist has under another name, and a node that was dropped when
+    that nodelist was cut down to one entry.
     """
     rows = cluster.nodelist
     if not rows:
@@ -53,10 +54,10 @@ def find_not_joined(cluster: Cluster, layout: Layout) -> list[str]:
 
 
 def is_listed(cluster: Cluster, name: str) -> bool:
-    """Return whether another node still lists this node in its corosync.conf or its running daemon.
+    """Return whether another node still lists the node ``name`` in its corosync.conf or running daemon.
 
-    If the cluster's nodelist has only one entry, the node's own list counts too. That nodelist may have been
-    cut down by hand to regain quorum.
+    If the cluster's nodelist has only one entry, it is enough that ``name`` lists itself. The nodelist may
+    have been cut down by hand to regain quorum, which does not mean that the dropped node has never joined.
     """
     listing_nodes = {node for node, other in cluster.nodes.items() if name in other.nodelist}
     for text in cluster.parsed:
@@ -115,10 +116,10 @@ def match_nodelist(cluster: Cluster, layout: Layout, adds_unknown: bool) -> Layo
 
 
 def _find_address(cluster: Cluster, name: str, network: dict[str, str]) -> str:
-    """Return a node's address on a network, according to the nodelist.
+    """Return the address on a network of a member that the pillar lacks, according to the nodelist.
 
-    Every node needs an address on every link. So if no link is on that network, another address of the node
-    in the same IP family is returned, or "" if there is none.
+    If no link is on that network, the nodelist has no such address. But a link there would need an address
+    for every node. So another address of the node in the same IP family stands in, or "" if there is none.
 
     :param network: ``{node: address}`` of the other nodes on the network.
     """
@@ -147,8 +148,9 @@ def name_network(layout: Layout, addresses: dict[str, str]) -> str:
 def find_cut_off(cluster: Cluster, layout: Layout) -> list[str]:
     """Return the layout's skipped nodes that are cut off and may rejoin over the current links.
 
-    A node is included even if it reports a stopped Corosync. A run does not wait for a skipped node's
-    response, so that response must not change the layout between the run's plan and its checklist.
+    The effective layout keeps the down links in place for these nodes. A node is included even if it reports
+    a stopped Corosync: a run does not wait for a skipped node's response, so the run's plan and its checklist
+    would otherwise keep different links, depending on whether the response has arrived.
     """
     fresh = [name for name, node in cluster.answered.items() if node.fresh]
     skipped = [name for name in layout.nodes if name not in (*cluster.nodes, *fresh)]
@@ -199,7 +201,7 @@ def keep_running_options(cluster: Cluster, layout: Layout) -> Layout:
 
 
 def _relax_new_backups(cluster: Cluster, layout: Layout) -> Layout:
-    """Return the layout with each new link made optional that is on a network which the layout leaves.
+    """Return the layout with its new links on the networks that it leaves made optional: they may be down.
 
     A link is new if no daemon uses its addresses. Such a link exists only to show when the network is
     repaired. A failover must not wait for the very network that it leaves.
@@ -235,9 +237,10 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
         is_unanimous = all(node.running.get(number) == addresses for node in running)
         is_needed = _is_down(cluster, running, number) or _was_kept(layout, running[0], number)
         if is_unanimous and set(addresses) == set(layout.nodes) and is_needed:
-            # If the layout already has this link as a kept link, reuse its options instead of those in
-            # corosync.conf. The planner adapts a layout a second time, and the plan and the checklist must
-            # still use the same layout.
+            # If the layout already has this link as one that stays in place (``Link.kept``), reuse its
+            # options. The planner calls ``adapt_layout`` again on an adapted layout. If that call took the
+            # options from corosync.conf, which the run changes, the plan and the checklist could use
+            # different layouts.
             known = layout.links.get(number)
             is_adapted = known and known.kept and known.addresses == addresses
             options = known.options if known and is_adapted else cluster.view.interfaces.get(number, {})
@@ -258,11 +261,11 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
 
 
 def _rank_kept_last(layout: Layout, links: dict[int, Link]) -> dict[int, Link]:
-    """Return the links, with the kept links (``Link.kept``) ranked below all others where necessary.
+    """Return the links, with those that stay in place for a skipped node ranked last where necessary.
 
-    That is necessary if the layout leaves the network of a kept link, or if a kept link occupies the number
-    of the layout's preferred link. The priorities follow from the layout alone, so they are the same before
-    and after a run.
+    That is necessary if the layout leaves the network of such a kept link. It is also necessary if a kept
+    link occupies the number of the layout's preferred link, because the lowest number wins among equal
+    priorities. The priorities follow from the layout alone, so they are the same before and after a run.
     """
     kept = {number: link for number, link in links.items() if link.kept}
     configured = {link.network: link.options for link in layout.links.values()}

@@ -78,17 +78,19 @@ class StoredLink(StoredNetwork):
 
 
 class _StoredBase(TypedDict):
-    layout: str  #: the pillar's layout from which the base came
+    layout: str  #: the pillar's layout from which the configuration before the failover came
     links: list[StoredLink]
     primary: StoredNetwork
     totem: dict[str, str | None]
-    abandoned: list[str]  #: the addresses of the networks that the base had left, if it was a failover itself
+    #: the addresses of the networks that an earlier failover had already left when this failover began
+    abandoned: list[str]
 
 
 class StoredBase(_StoredBase, total=False):
     """The configuration that ran before a failover; ``cluster.layouts.base_layout`` makes a layout of it."""
 
-    leaves_lossy_links: bool  #: ``leave_lossy_links`` was in effect; the key is stored only if it is true
+    #: ``leave_lossy_links`` was in effect before the failover; the key is stored only if it is true
+    leaves_lossy_links: bool
 
 
 @dataclass(frozen=True)
@@ -103,9 +105,11 @@ class LayoutRecord:
     by: str  #: who moved the cluster to this layout; ``run`` is the ID of that run
     run: str
     time: float  #: when this record was written
-    why: str | None = None  #: the reason for a planned failover; ``until`` is the time at which it ends
+    #: the operator's reason for a planned failover; ``until`` is the time at which that failover expires
+    why: str | None = None
     until: float | None = None
-    offset: float | None = None  #: the UTC offset of the time zone of ``until``, in seconds
+    #: the UTC offset, in seconds, of the time zone of ``until``, the planned failover's expiry
+    offset: float | None = None
     #: ``left`` has ``{network: addresses}`` of the networks that the layout left. ``via`` has the same for
     #: the spare network of a derived layout. Both, and ``derived``, are None in a record from before release
     #: 0.5.0.
@@ -137,11 +141,15 @@ class LayoutRecord:
     halfway: bool | None = None
 
     def list_left(self, networks: Networks) -> list[str]:
-        """Return the present names of the networks that the layout left."""
+        """Return the networks that the recorded failover moved away from, as the pillar names them now."""
         return self.list_avoided(networks) if self.left is None else _locate(self.left, networks)
 
     def list_avoided(self, networks: Networks, cause: str | None = None) -> list[str]:
-        """Return the present names of the networks that a derived layout avoids, for one cause or any."""
+        """Return the networks that the recorded derived layout avoids, as the pillar names them now.
+
+        :param cause: Return only the networks that were left for this cause: :data:`ASKED` (on request), or a
+            value of ``reach.NetworkState`` such as "down". The default is any cause.
+        """
         if self.left is None:
             return [] if cause else derived_layouts.parse_name(self.layout, networks)[0]
         causes = self.causes or dict.fromkeys(self.left if self.derived else (), "")
@@ -149,10 +157,11 @@ class LayoutRecord:
         return _locate({name: self.left[name] for name in names}, networks)
 
     def list_announced(self, networks: Networks, now: float) -> list[str]:
-        """Return the present names of the networks that the operator has taken out of use for maintenance.
+        """Return the networks that the operator has vacated for maintenance, as the pillar names them now.
 
-        These are the networks that were left on request, or else all that a planned failover has left. The
-        list is empty once the planned failover has expired.
+        These are the networks that a derived layout avoids although they worked (:data:`ASKED`). If there are
+        none, they are all networks that a failover with an end time (``until``) has left. The list is empty
+        once that time has passed.
         """
         asked = self.list_avoided(networks, ASKED)
         if not self.is_planned(now):
@@ -166,7 +175,10 @@ class LayoutRecord:
         return next(iter(_locate(self.via, networks)), "")
 
     def can_describe(self, layout: Layout) -> bool:
-        """Return whether a layout avoids the same networks as the record, and uses no other spare network."""
+        """Return whether a layout avoids the same networks as the failover that this record describes.
+
+        If the layout uses a spare network, that must be the recorded failover's spare network too.
+        """
         substitutes = ("", self.find_substitute(layout.networks))
         return self.list_avoided(layout.networks) == list(layout.avoids) and layout.via in substitutes
 
@@ -189,7 +201,12 @@ class LayoutRecord:
 
 
 def describe_networks(layout: Layout) -> dict[str, Any]:
-    """Return the record fields ``left``, ``via``, ``derived``, ``base`` and ``lowest`` for a layout."""
+    """Return the fields of a :class:`LayoutRecord` that describe a layout's networks and links.
+
+    ``left`` has the addresses of the networks that the layout leaves, and ``via`` those of its spare network.
+    ``derived`` says whether it is a derived layout, and ``base`` is the configuration from which it was
+    derived. ``lowest`` has the numbers of its links with priority 0.
+    """
     addresses = {name: sorted(rows.values()) for name, rows in layout.networks.items()}
     abandoned = set(layout.abandoned_addresses)
     return {

@@ -26,7 +26,8 @@ from pve_corosync.pillar.layout import Layout
 
 #: the fields of a layout record that describe a planned failover.
 PLANNED = ("layout", "until", "offset", "why")
-#: the fields that carry over to the next record while announced work on a network goes on.
+#: the fields of a layout record that announce maintenance on a network. A further failover copies them to its
+#: own record, if the maintenance goes on and the new layout also leaves a network that the old one left.
 WORK = ("why", "until", "offset", "announced")
 #: a failover for a fault within so many seconds after an automatic failback counts as a relapse.
 RELAPSE_S = 86400
@@ -67,9 +68,10 @@ def get_planned_failover(config: ClusterConfig, cluster: Cluster) -> dict[str, A
 
 
 def check_announced_work(layout: Layout, cluster: Cluster) -> list[Finding]:
-    """Return a warning if a failover to ``layout`` would use a network that was left for announced work.
+    """Return a warning if a failover to ``layout`` would use a network that is under maintenance.
 
-    A failback gets no warning, because it declares the work finished.
+    The operator has announced that maintenance with ``until`` or ``why`` in an earlier failover. A failback
+    gets no warning, because it declares the work finished.
     """
     record = cluster.find_newest_note(layout.cluster_name)
     if not record or not record.is_held(time.time()) or layout.name in (layout.home, record.layout):
@@ -117,7 +119,8 @@ def build_record(
     if before and before.derived:
         for cause in {*(before.causes or {}).values()}:
             causes |= dict.fromkeys(before.list_avoided(reached.networks, cause), cause)
-    # A ``why`` that is given in an outage only describes the outage, and announces no work on a network.
+    # The operator's reason (``why``) for a failover in an outage only describes the outage. So it does not
+    # set ``announced``, which marks maintenance and would hold off an automatic failback.
     is_work = not faults or ASKED in (causes[name] for name in reached.avoids)
     if planned and config.failback == "auto" and is_work:
         is_over = origin["until"] and origin["until"] <= time.time()
@@ -147,7 +150,7 @@ def _count_relapses(before: LayoutRecord, is_home: bool, by: str, has_fault: boo
     :param is_home: Whether the run has reached the pillar's layout.
     """
     was_home = before.layout == before.wanted
-    # The count stays if the run has neither left the pillar's layout, nor returned to it.
+    # A run that has neither left the pillar's layout, nor returned to it, keeps the number of relapses.
     if is_home == was_home:
         return before.relapses
     if is_home:

@@ -29,9 +29,11 @@ class Position:
     A run changes the position, so call :func:`locate` again whenever the nodes have reported new facts.
     """
 
-    layouts: Layouts  #: the pillar's layouts, with the base from which further layouts are derived
+    #: the pillar's layouts, with the configuration before a failover, from which further layouts are derived
+    layouts: Layouts
     active: list[str]  #: the layouts that the daemons run; several if nothing tells them apart
-    #: the newest layout record of the nodes that answer, with the present name of its layout
+    #: the newest of the records in which the nodes that answer store the layout that the last run reached. If
+    #: the pillar has renamed networks since, a derived layout's name is updated to match.
     record: LayoutRecord | None
 
     @property
@@ -55,7 +57,10 @@ class Position:
 
     @property
     def current(self) -> str:
-        """The default layout of a command: the enforced layout, unless only other layouts are active."""
+        """The default layout of a command: the one that highstate applies (:attr:`enforced`).
+
+        If that layout is not active and others are, it is the first of :attr:`active` instead.
+        """
         return self.enforced if self.enforced in self.active or not self.active else self.active[0]
 
     @property
@@ -66,17 +71,21 @@ class Position:
 class LayoutEvidence(NamedTuple):
     """The evidence that a layout is active, given that its links run. The strongest evidence comes first."""
 
-    #: the record names the layout, and its run did not stop halfway. The record also has the running
-    #: ``config_version``, or has ``keeps_links`` set.
+    #: the nodes' layout record names the layout, and its run did not stop halfway. The record also has the
+    #: running ``config_version``, or says that the run left the links unchanged (``keeps_links``).
     is_just_recorded: bool
-    #: exactly the layout's links run, or the record names the layout, which may then have kept or added links
+    #: exactly the layout's links run, or the nodes' layout record names the layout. In the second case the
+    #: links may differ from the layout's, because the run may have kept or added some.
     is_exact: bool
     is_preferred: bool  #: a daemon prefers the same link as the layout does
     is_recorded: bool
 
 
 def locate(cluster: Cluster, layouts: Layouts) -> Position:
-    """Return the position of a cluster among the pillar's layouts and the recorded derived one."""
+    """Return which layouts a cluster runs, together with the nodes' newest layout record.
+
+    The candidates are the pillar's layouts, and the derived layout that the record names, if any.
+    """
     layouts = rebase_layouts(layouts, cluster)
     record = find_record(cluster, layouts)
     names = [*layouts]
@@ -107,9 +116,10 @@ def is_active(cluster: Cluster, layout: Layout) -> bool:
     evidence = _weigh(cluster, layout, record) if is_described else None
     if not evidence:
         return False
-    # The pillar's layout is active only if it was just recorded, or if Corosync prefers the same link. For a
-    # failover layout, ``_weigh``'s check is enough: Corosync prefers no link on a network that the layout
-    # leaves. That check proves nothing for the pillar's layout, which leaves no network.
+    # The pillar's layout is active only if the nodes' layout record names it and is up to date, or if
+    # Corosync prefers the link that the layout prefers. For a failover layout, ``_weigh``'s check is enough:
+    # Corosync prefers no link on a network that the layout leaves. That check proves nothing for the pillar's
+    # layout, which leaves no network.
     return evidence.is_just_recorded or evidence.is_preferred or layout.name != layout.home
 
 
@@ -120,7 +130,12 @@ def prefers_other_link(cluster: Cluster, layout: Layout) -> bool:
 
 
 def _weigh(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> LayoutEvidence | None:
-    """Return the evidence that a layout is active; None if the layout cannot be the active one."""
+    """Return how well the running links and the layout record show that a layout is active.
+
+    The result is None if the layout's links do not run. Unless an up-to-date record names the layout, it is
+    also None if the daemons prefer another link and no edit of the pillar explains that, or if the record has
+    the running ``config_version`` and shows a failover from this layout to another of the pillar.
+    """
     matched = match_links(cluster, layout)
     if not matched:
         return None
@@ -152,13 +167,17 @@ def _has_left(record: LayoutRecord | None, layout: Layout) -> bool:
 
 
 def _may_be_edited(cluster: Cluster, layout: Layout, record: LayoutRecord | None) -> bool:
-    """Return whether an edit of a layout's priorities may explain why the daemons prefer another link."""
+    """Return whether the layout may be active, with link priorities that were since edited in the pillar.
+
+    That would explain why the daemons prefer another link than the layout does.
+    """
     preferred = [layout.links[number] for number in _list_preferred_links(cluster, layout)]
     if any(layout.abandons(link) for link in preferred):
         return False
     if record and record.derived and record.wanted == layout.name != record.layout:
-        # The record is of a derived failover away from this layout, so a failover has set the priorities, and
-        # not an edit. A later failover may have changed them again, and died without a record.
+        # The layout record shows a failover from this layout to a derived one. So whichever link the daemons
+        # prefer, a failover has set the running priorities, and no pillar edit explains them. That includes a
+        # later failover that may have changed them again, and died without a record.
         return False
     if record and _has_left(record, layout):
         return any(link.network in record.list_left(layout.networks) for link in preferred)
@@ -166,10 +185,11 @@ def _may_be_edited(cluster: Cluster, layout: Layout, record: LayoutRecord | None
 
 
 def _is_twin(layout: Layout, recorded: Layout, record: LayoutRecord) -> bool:
-    """Return whether the record fits ``layout`` as well as it fits ``recorded``, which has the same links.
+    """Return whether the layout record, which names ``recorded``, could equally stand for ``layout``.
 
-    That is so if both have the same primary network, ``recorded`` is not a derived layout, and ``layout`` was
-    not the pillar's layout when the record was written.
+    Both layouts have the same links. They must also have the same primary network, and ``recorded`` must not
+    be a derived layout. Nor may ``layout`` have been the pillar's layout when the record was written, because
+    the record then shows a failover away from it.
     """
     return not recorded.avoids and layout.primary == recorded.primary and layout.name != record.wanted
 
