@@ -12,10 +12,10 @@ from pve_corosync.cluster.networks import blame
 from pve_corosync.cluster.networks.samples import FAILED_AFTER_S, Sample, collect_evidence
 from pve_corosync.cluster.node import Node
 
-#: seconds after which a node that waits for a step checks the step's network. Even without a fault, pmxcfs
-#: delays a reload by one second.
+#: seconds after which a node that waits for a step checks whether the network on which Corosync sends has
+#: failed. Even without a fault, pmxcfs delays a reload by one second.
 CHECK_AFTER_S = FAILED_AFTER_S
-#: seconds between two such checks.
+#: seconds between two checks of whether Corosync's network has failed during a step.
 CHECK_EVERY_S = 2.0
 
 
@@ -36,7 +36,11 @@ def is_cut_off(node: Node, carrier: Mapping[str, str]) -> bool:
 def has_failed(samples: Sequence[Sample], carrier: Mapping[str, str]) -> bool:
     """Return whether a step hangs because the network on which Corosync sends has failed.
 
-    A link that is merely down does not count while another link connects the peer, because it delays nothing.
+    The network has failed if it loses packets. Unless Corosync has just paused, it has also failed if a peer
+    is cut off (:func:`is_cut_off`), or Corosync keeps retransmitting on it. A link that is merely down does
+    not count while another link connects the peer, because it delays nothing.
+
+    :param carrier: ``{node: address}`` of the network on which Corosync sends during the step.
     """
     evidence = collect_evidence(samples, carrier, hangs=True)
     evidence = replace(evidence, has_link_failed=is_cut_off(samples[-1].node, carrier))

@@ -42,7 +42,9 @@ def describe_servers(
     mounts: str = "",
     routes: str = "",
 ) -> Servers:
-    """Return the fact ``servers`` from the contents of a node's files.
+    """Return the storage servers, Ceph networks and arbiter that a node depends on, read from its files.
+
+    The node reports the result as its fact ``servers``.
 
     :param arbiter: The arbiter's host in corosync.conf.
     :param mounts: The content of ``/proc/mounts``.

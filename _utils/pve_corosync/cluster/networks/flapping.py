@@ -16,8 +16,9 @@ from pve_corosync.cluster.node import Node
 #: a link flaps if it has failed this often within ``link_log.WINDOW_S``, and the last time within RECENT_S.
 MIN_FAILURES = 3
 RECENT_S = 45
-#: a single lost ping can take a link down. The failures count as real outages only if they lose OUTAGE_PINGS
-#: pings each on average, and OUTAGE_SHARE of all pings.
+#: a single lost ping can take a link down. A flapping link's failures count as real outages, which would
+#: disturb other traffic too, only if they lose OUTAGE_PINGS pings each on average, and OUTAGE_SHARE of the
+#: pings sent since the first loss within ``link_log.WINDOW_S``.
 OUTAGE_PINGS = 2
 OUTAGE_SHARE = 0.2
 
@@ -37,7 +38,10 @@ def are_single(counts: Collection[Mapping[str, int]]) -> bool:
 
 
 def count_flaps(cluster: Cluster, ends: Mapping[str, str]) -> tuple[int, bool]:
-    """Return how often a flapping link on a path has failed recently, and whether these were real outages.
+    """Return how often a flapping link on a path has failed, and whether these failures were real outages.
+
+    The count covers the last ``link_log.WINDOW_S``. Real outages lose several pings each, whereas even a
+    single lost ping can take a link down.
 
     If two nodes have several links and all of them flap, the count is 0. The cause is then a node, and not a
     network.
@@ -79,8 +83,9 @@ def _confirm_flaps(cluster: Cluster, node: Node, peer: str) -> dict[int, int]:
     """Return ``{link: failures}`` of the links to a peer that flap while Corosync runs at both ends.
 
     Three kinds of failures do not count. If the peer has not counted the failures too, its Corosync was
-    restarted. Each recorded pause of either node explains one failure. A pause that is too short to be
-    recorded also takes a link down, but loses no ping.
+    restarted. Each recorded pause of either node explains one failure. And a link is left out if either end
+    has lost too few pings, because a pause that is too short to be recorded also takes a link down, but loses
+    no ping.
     """
     theirs = cluster.node(peer).measured.get(node.name, {})
     explained = pauses.count_pauses([node, cluster.node(peer)])

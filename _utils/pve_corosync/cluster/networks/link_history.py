@@ -32,7 +32,11 @@ class LinkHistory:
         self.states: dict[tuple[str, int], tuple[bool, float, int | None, float]] = {}
 
     def add_look(self, look: dict[str, Any], now: float) -> None:
-        """Add a result of ``corosync_look.look``, and drop the samples that are older than ``WINDOW_S``."""
+        """Store a reading of the links as a sample, and drop the samples that are older than ``WINDOW_S``.
+
+        :param look: A result of ``corosync_look.look``, with each link's state, and its counts of pings,
+            answers and failures.
+        """
         links: dict[str, dict] = {}
         for key, source in LOOK_KEYS.items():
             for peer, values in look.get(source, {}).items():
@@ -103,9 +107,10 @@ class LinkHistory:
                 self.states[peer, number] = bool(row["connected"]), since, row["pongs"], answered
 
     def _find_start(self, times: list[float]) -> float | None:
-        """Return when the series of events began that lasts until the latest check; None if there is none.
+        """Return since when a link keeps losing pings or messages; None if it has stopped, or lost none.
 
-        :param times: The times of the events. A gap of more than :data:`GAP_S` ends a series.
+        :param times: The times of the lost pings and retransmits. A gap of more than :data:`GAP_S` ends a
+            series of them, and only a series that lasts until the beacon's latest check counts.
         """
         pairs = itertools.pairwise([self.at, *sorted(times, reverse=True)])
         unbroken = itertools.takewhile(lambda pair: pair[0] - pair[1] <= GAP_S, pairs)

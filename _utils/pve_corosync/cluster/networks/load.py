@@ -24,8 +24,9 @@ HEAVY_LOSS = 0.3
 def list_full(view: NetworkView) -> list[str]:
     """Return the unstable networks whose faults heavy traffic can explain.
 
-    If Corosync's network is congested, these are the congested networks that have no worse fault between any
-    two nodes. Otherwise they are the result of :func:`list_loaded`.
+    If Corosync's network is congested (it loses single pings, but writes work), these are the networks on
+    which Corosync sends whose only fault is a loss below ``SLIGHT_LOSS``. Otherwise they are the networks
+    with moderate loss on which transfers run (:func:`list_loaded`).
     """
     if not is_congested(view):
         return list_loaded(view)
@@ -33,9 +34,10 @@ def list_full(view: NetworkView) -> list[str]:
 
 
 def is_only_full(view: NetworkView) -> bool:
-    """Return whether heavy traffic explains a network's faults, and no other fault calls for a failover.
+    """Return whether heavy traffic explains some network's faults, and no other fault calls for a failover.
 
-    Every failed network that carries node names, migration or replication must be in :func:`list_full`.
+    That is so if :func:`list_full` is not empty, and has every failed network that carries node names,
+    migration or replication.
     """
     full = list_full(view)
     stranded = {name for name, usage in view.usage.items() if usage.has_movable_users and name in view.failed}
@@ -47,7 +49,11 @@ def is_congested(view: NetworkView) -> bool:
 
 
 def can_failback_wait(view: NetworkView) -> bool:
-    """Return whether the change is a failback, and its only reason to hurry is that single pings are lost."""
+    """Return whether the change is a failback, and Corosync's current network only loses single pings.
+
+    Such loss counts as an outage, which would make the run urgent. But the nodes can still write, so unless
+    another network has failed too, the failback is treated as a planned change.
+    """
     layout = view.cluster.layout
     return layout.name == layout.home and _loses_single_pings(view) and {*view.failed} <= {*view.disturbing}
 

@@ -17,7 +17,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.tools import datacenter
 from pve_corosync.tools.packets import FIRST_ANSWER_S
 
-#: the code in ``force`` that overrides the check.
+#: the code in ``force`` that allows a move although peers do not answer on the new network.
 OVERRIDE = "primary-dead"
 #: seconds until the nodes have loaded new firewall entries. pve-firewall reads its files every 10 s.
 ADMISSION_TIMEOUT = 20.0
@@ -30,13 +30,18 @@ class Admission(enum.Enum):
     """How Proxmox VE's firewall treats SSH between the nodes on the network to which the names move."""
 
     UNFILTERED = enum.auto()  #: the firewall is off
-    FILTERED = enum.auto()  #: the firewall's current rules decide
-    PLANNED = enum.auto()  #: the failover will admit the nodes, so a silent peer counts as reachable
+    FILTERED = enum.auto()  #: the firewall is on, and SSH passes only if its existing rules allow that
+    #: the firewall may drop SSH until the failover opens it, so a silent peer behind a router counts as
+    #: reachable
+    PLANNED = enum.auto()
 
 
 @dataclass(frozen=True)
 class MoveGuard:
-    """The checks on one node. Each ``check_`` method returns the refusal, or "" if the move may go ahead."""
+    """One node's checks that its peers answer where node names, migration or replication are to move.
+
+    Each ``check_`` method returns the refusal, or "" if the move may go ahead.
+    """
 
     node: str
     names: Addresses  #: the addresses of the node names in this node's hosts file
@@ -49,9 +54,10 @@ class MoveGuard:
     admission: Admission = Admission.UNFILTERED
 
     def check_names(self, wanted: Addresses) -> str:
-        """Check a change of the hosts file to the wanted addresses.
+        """Return a refusal if a peer answers at its address in the hosts file, but not at the wanted one.
 
-        If the file has these addresses already, check the restart of pve-cluster instead.
+        The result is "" if the file may be changed. If the file has the wanted addresses already, the result
+        is that of :meth:`check_restart`.
         """
         if self.names == wanted:
             return self.check_restart()
@@ -74,10 +80,12 @@ class MoveGuard:
         return not all(self._ping(addresses, silent, FIRST_ANSWER_S).values())
 
     def check_restart(self) -> str:
-        """Check a restart of pve-cluster, which publishes the address in the hosts file.
+        """Return a refusal if a restart of pve-cluster would move the names to a dead network; otherwise "".
 
-        A peer that has restarted already no longer publishes its old address, so the old network cannot be
-        tested. The restart is therefore also refused if no peer answers on the new network.
+        The restart publishes the address in the hosts file. It is refused if a peer answers at its published
+        address, but not at its new one. A peer that has restarted already no longer publishes its old
+        address, so the old network cannot be tested. The restart is therefore also refused if no peer answers
+        on the new network.
         """
         address = self.names.get(self.node)
         if OVERRIDE in self.force or not address or self.published.get(self.node, address) == address:
@@ -96,12 +104,14 @@ class MoveGuard:
     def check_data(
         self, old: str, new: str, replaced: dict[str, dict], networks: Iterable[Addresses], names: Addresses
     ) -> str:
-        """Check a change of ``datacenter.cfg`` that moves migration or replication.
+        """Return a refusal if a change of ``datacenter.cfg`` would cut migration or replication off; else "".
+
+        That is so if a peer answers on their old network, and the new one is unknown or does not reach it.
 
         :param old: The file's current text.
         :param new: The file's text after the change.
-        :param replaced: The record of ``datacenter.follow``. The record still has the addresses of a network
-            that was deleted from the pillar.
+        :param replaced: The lines that earlier failovers have replaced, as ``datacenter.follow`` records
+            them. They still have the addresses of a network that was deleted from the pillar.
         :param networks: The addresses of each network in the pillar.
         :param names: The addresses that the node names have once the file has changed.
         """
@@ -138,8 +148,9 @@ class MoveGuard:
             for peer in peers
             if peer in target and any(source.get(end) != target[end] for end in (self.node, peer))
         ]
-        # A failover opens the firewall only on the network of the node names. So on a subnet of
-        # datacenter.cfg, a silent peer always counts as unreachable.
+        # A failover opens the firewall only on the network of the node names, so only there can a firewall
+        # excuse an unanswered ping. On a subnet that datacenter.cfg sets for migration or replication, a peer
+        # that does not answer always counts as unreachable.
         answers = self._ping(target, moving) if subnet else self._ping_target(target, moving)
         lost = self._list_reachable(source, [peer for peer in moving if not answers.get(peer)])
         # Before refusing the move, ping the missing peers again, and wait longer for their answers.
@@ -153,9 +164,13 @@ class MoveGuard:
         return format_message(key, users=users, node=self.node, peers=lost, old=old, new=new, subnet=subnet)
 
     def _choose_message(self, key: str, answers: Iterable[bool | None]) -> str:
-        """Return the refusal's message key. Silence behind a router does not show that a network is down.
+        """Return ``key`` if the new network is known to be down, else a message key that also suspects SSH.
 
-        :param key: The key for a network that is known to be down.
+        Behind a router only the SSH port is tested, and a firewall may explain its silence. The key
+        ``move-refused/subnet`` is replaced only if Proxmox VE's firewall is on.
+
+        :param key: The refusal's message key for a network that is known to be down.
+        :param answers: The ping results of the missing peers. None is silence behind a router.
         """
         if False in answers:
             return key
@@ -178,7 +193,8 @@ class MoveGuard:
     def _ping(self, addresses: Addresses, peers: list[str], extra_s: float = 0) -> dict[str, bool | None]:
         """Return ``{peer: whether it answers}`` on a network.
 
-        None means silence behind a router. A peer is left out if its ping could not be sent.
+        None means that a peer behind a router is silent. Only its SSH port is tested there, which a firewall
+        may block although the network is up. A peer is left out if its ping could not be sent.
         """
         if not peers or self.node not in addresses:
             return {}

@@ -67,7 +67,7 @@ class Usage:
 
 
 def find_usage(cluster: Cluster) -> dict[str, Usage]:
-    """Return ``{network: its users}``, as the nodes report them now.
+    """Return ``{network: what uses it}``, such as links, node names, migration or storages, as of now.
 
     :param cluster: The cluster, with any layout of the pillar as its ``layout``. Only the layout's nodes and
         networks are used.
@@ -84,7 +84,7 @@ def find_usage(cluster: Cluster) -> dict[str, Usage]:
 
 
 def find_unlocated_storages(cluster: Cluster) -> list[str]:
-    """Return the storages whose network is not known: no node has the address of their server."""
+    """Return the storages whose network is not known, because no node knows their server's IP address."""
     located: dict[str, bool] = {}
     for node in cluster.members.values():
         for name in node.servers.get("unlocated") or ():
@@ -152,8 +152,9 @@ def _add_servers(networks: _Networks, node: Node) -> None:
         for usage in networks.find_in(node, subnet):
             usage.ceph = True
             usage.ceph_storages.update(name for name, row in storages.items() if not row["servers"])
-    # Mark the storages on iSCSI and NVMe-oF targets, because they may have a second path. storage.cfg names
-    # only one portal of a target, even if the target has several.
+    # Add the storages on iSCSI and NVMe-oF targets to ``iscsi_storages``, because a second path may keep them
+    # working if the network fails. storage.cfg names only one portal of a target, even if the target has
+    # several.
     portals = [row["servers"] for row in storages.values() if row["type"] in ("iscsi", "nvmeof")]
     for name, row in storages.items():
         for usage in networks.find_toward(node, row["servers"]):

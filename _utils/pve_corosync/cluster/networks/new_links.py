@@ -13,14 +13,14 @@ from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.networks.quality import rate_bursts
 from pve_corosync.cluster.node import Burst
 
-#: the fewest unanswered pings that count as a loss. One ping may still be on its way, and a firewall opens
-#: only for the second ping.
+#: the fewest unanswered pings that count as a loss. One ping may still be on its way. And a stateful firewall
+#: may drop the first ping, because it admits a peer's packets only after its own node has sent one.
 MIN_UNANSWERED = 4
 #: seconds between the two readings of the counters that confirm a loss. A link with the fast ping settings
 #: sends five pings meanwhile.
 CONFIRM_S = 1.0
-#: the two nodes together must lose so many pings between the two readings. Each node may have one ping still
-#: on its way.
+#: to confirm that a new link keeps losing pings, its two nodes together must lose so many between two
+#: readings of knet's counters, CONFIRM_S apart. Each node may have one ping still on its way.
 MIN_NEWLY_LOST = 3
 
 
@@ -75,7 +75,9 @@ def _count_pings(cluster: Cluster, name: str, peer: str, number: int) -> Burst:
 
 
 def record_lost_pings(cluster: Cluster, addresses: Mapping[str, str], lost: Mapping[Pair, Burst]) -> Cluster:
-    """Return the cluster with knet's ping counts stored as the bursts of these pairs, to show their loss.
+    """Return the cluster with knet's ping counts stored in place of the results of test packets (bursts).
+
+    The pairs of nodes in ``lost`` are then rated by the pings that their new link has lost.
 
     A pair that got no answer at all is left out, because its link is down and not lossy.
     """

@@ -73,7 +73,11 @@ class Quality:
 
     @property
     def may_be_congested(self) -> bool:
-        """Whether congestion could explain the path's faults: single lost pings that take a link down."""
+        """Whether the path's faults are small enough for congestion to explain them.
+
+        That is so if it loses less than :data:`UNSTABLE_LOSS`, and has no size limit, real outage or hanging
+        write. Its link may flap, because single lost pings take a link down.
+        """
         return self.is_slight and self.loss < UNSTABLE_LOSS
 
     @property
@@ -88,8 +92,9 @@ class Quality:
     def is_worth_leaving_for(self, other: Quality) -> bool:
         """Return whether another path is clearly better than this path.
 
-        The other path must be less than half as bad. That margin is well beyond the scatter of a measurement,
-        so the cluster never switches between two equal paths.
+        The other path's :attr:`severity`, which is usually its packet loss, must be less than half of this
+        path's. That margin is well beyond the scatter of a measurement, so the cluster never switches between
+        two equal paths.
 
         A path whose only fault is a flapping link is left only for a path that is not failing at all. A
         flapping link passes every write while it is up, whereas a lossy link stalls writes all the time.
@@ -151,7 +156,7 @@ def _measure_packets(cluster: Cluster, ends: Mapping[str, str]) -> Quality | Non
 
 
 def _are_few_pings_lost(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether the beacons show that a link fails only for single lost pings, and its loss is low."""
+    """Return whether the beacons show that a link's loss is low, and single lost pings cause its failures."""
     links = _list_link_ends(cluster, ends)
     rows = [node.flap_pings.get(peer.name, {}).get(str(number)) for node, peer, number in links]
     counts = [row for row in rows if row and row["sent"]]
@@ -187,7 +192,7 @@ def blame_down_link(cluster: Cluster, ends: Mapping[str, str]) -> Culprit:
     :param ends: ``{node: address}`` of the two nodes.
     """
     measured = rate_bursts(list_bursts(cluster, ends))
-    loses_packets = None  # None means that it is not known whether the path loses packets
+    loses_packets = None  # not known; the network is then blamed unless Corosync has paused
     if measured:
         loses_packets = measured.is_unstable
     elif _is_cut(cluster, ends):
@@ -197,7 +202,7 @@ def blame_down_link(cluster: Cluster, ends: Mapping[str, str]) -> Culprit:
 
 
 def _is_cut(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether a path is known to be down, whatever a pause of Corosync may explain.
+    """Return whether a path is known to be down, by evidence that a paused Corosync daemon cannot cause.
 
     An unanswered SSH port is proof only between the addresses of the node names, because no firewall closes
     SSH there. A link that has stayed down after the peer's pause has ended is proof too.
@@ -266,11 +271,13 @@ def is_only_suspected(cluster: Cluster, ends: Mapping[str, str]) -> bool:
 def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
     """Return ``{node: address}`` of each unstable path that Corosync sends on.
 
-    A path may count although its link is down at the moment; see ``traffic.list_usable``.
+    A path may count although its link is down at the moment, because knet returns to an unstable link
+    whenever it is up for a moment (``traffic.list_usable``).
 
     If the test packets show no such path, two other kinds of paths count. The first is a slow path over which
-    no membership forms. The second is a path in use that ``blame.py`` blames while the writes of all members
-    hang.
+    no membership forms. The second is a path in use while the writes of all members hang, if knet loses pings
+    there. Unless Corosync has paused, it is also enough that Corosync keeps retransmitting, or that the path
+    has passed no test (``blame.find_culprit``).
     """
     if not has_losses(cluster):
         return []
@@ -286,8 +293,10 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
             ]
             chosen = traffic.choose_links(node, traffic.list_usable(node, peer, ends, unstable))
             measured += [ends[number] for number in chosen if number in unstable]
-            # If no link is usable but the peer is still a member, its links have only just gone down. Then
-            # check each link for a long delay, except the links with a high pong count.
+            # If no link is usable but the peer is still a member, its links have only just gone down. A
+            # sudden delay can cause that, so check each link for one. Skip the links that need many answered
+            # pings to reconnect (a high ``knet_pong_count``), because Corosync will not send on them for
+            # long.
             if not chosen and cluster.node(peer).nodeid in node.members:
                 chosen = [number for number in ends if number not in node.slow_links]
             stalled += [ends[number] for number in chosen if _is_split_by_delay(cluster, ends[number])]
@@ -371,9 +380,10 @@ def list_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:
     """Return the bursts that the two nodes of a path have sent to each other; only UDP bursts if any exist.
 
     A firewall may limit the rate of ICMP echoes, so lost echoes are normally checked with a UDP exchange. If
-    the exchange was filtered, or there was no time for it, lost echoes count in only two cases: they were
-    lost at random, or Corosync's link on the path is down. A link that is down after a pause, or while knet
-    counts its pongs, confirms no loss.
+    the exchange was filtered, or there was no time for it, bursts with lost echoes are returned in only two
+    cases: the losses are scattered in a way that no rate limit explains, or Corosync's link on the path is
+    down. Otherwise the list is empty. A link confirms no loss if it is down because a Corosync daemon has
+    just paused, or while knet counts its pongs.
     """
     rows = [cluster.node(name).bursts.get(ends[peer]) for name, peer in itertools.permutations(ends)]
     bursts = [row for row in rows if row and row["sent"]]
@@ -452,7 +462,7 @@ def combine(qualities: Iterable[Quality]) -> Quality:
     """Return one quality for several paths: their mean loss, and the worst value of each other field.
 
     A path that lost no test packet, but has hanging writes, link failures or a long round trip, is left out
-    of the mean.
+    of the mean. Its fault is of another kind, and its loss of 0 would dilute that of the lossy paths.
     """
     rows = list(qualities)
     limit = min((row.limit for row in rows if row.limit), default=None)
@@ -482,7 +492,8 @@ def _find_limit(bursts: list[Burst]) -> int | None:
     lost_sizes = 1 + sum(limit < size < tried for size in SIZES)
     lost_large_packets = MTU_ROUNDS * len(limits) * lost_sizes
     lost_share = sum(row["lost"] for row in bursts) / sum(row["sent"] for row in bursts)
-    # Report no limit if the path's random loss may have taken all the large packets by chance.
+    # Report no limit on the packet size if the path's random loss alone may have dropped all the large
+    # packets.
     if lost_share**lost_large_packets > CHANCE:
         return None
     smallest_lost_size = min(_get_lost_size(limit), tried)

@@ -136,7 +136,11 @@ class NetworkView:
         return self.usage[network].bulk_users
 
     def is_unstable_at(self, network: str, node: str) -> bool:
-        """Return whether a node loses packets on a network, and not merely to a peer with a bad cable."""
+        """Return whether an unstable network's fault may lie at this node, and not just at one of its peers.
+
+        If some nodes belong to every unstable pair, it lies at those. Otherwise it lies at each node of any
+        pair.
+        """
         pairs = self.unstable.get(network, [])
         culprits = set(pairs[0]).intersection(*pairs) if pairs else set()
         return node in culprits or (not culprits and any(node in pair for pair in pairs))
@@ -183,9 +187,10 @@ class NetworkView:
 
     @cached_property
     def bypassed(self) -> dict[str, list[Pair]]:
-        """The part of :attr:`unstable` with a link on which Corosync's traffic does not depend.
+        """The part of :attr:`unstable` that has a link, but does not disturb Corosync if another link works.
 
-        ``traffic.can_bypass`` has the conditions.
+        Either a high pong count keeps the link down, or Corosync sends each packet on all links
+        (``traffic.can_bypass``).
         """
         bypassed: dict[str, list[Pair]] = {}
         for name, pair, number in self.topology.networks():
@@ -203,7 +208,11 @@ class NetworkView:
 
     @cached_property
     def harmful(self) -> dict[str, list[Pair]]:
-        """The part of :attr:`unstable` from which Corosync, names, data traffic or storage suffer."""
+        """The part of :attr:`unstable` that disturbs Corosync, or another user of the network.
+
+        The other users are node names, migration, replication, Ceph and storages. For them, the slight loss
+        of a network in :attr:`tolerated` does not count, but a network in :attr:`slow` does.
+        """
         used = {name for name, row in self.usage.items() if row.has_movable_users or row.ceph or row.storages}
         harmful = (used - self.tolerated) | self.disturbing.keys()
         if self.slow:
@@ -254,11 +263,12 @@ class NetworkView:
 
     @cached_property
     def unheard(self) -> list[str]:
-        """The networks that need a ping to show whether their links are down from an outage or from loss.
+        """The networks with down links that need a ping to show whether they are cut, or just lose packets.
 
-        ICMP echoes normally tell the two apart, but a firewall may drop them all. A standby link is ignored
-        unless its network is in :attr:`failed`. A network is also listed if a pause of Corosync has left its
-        state unknown.
+        Bursts of ICMP echoes normally tell the two apart, but a firewall may drop them all. The ping
+        (``corosync.ping``) uses ARP, or the SSH port behind a router. A standby link is ignored unless its
+        network is in :attr:`failed`. A network is also listed if a pause of Corosync has left its state
+        unknown.
         """
 
         def is_unheard(network: str, pair: Pair) -> bool:
@@ -306,9 +316,13 @@ class NetworkView:
         return _get_ends(self.usage[network], pair)
 
     def select_cut(self, by_link: dict[str, list[Pair]]) -> dict[str, list[Pair]]:
-        """Return ``{network: pairs}`` of the down links, without the unstable and the :attr:`excused` ones.
+        """Return ``{network: pairs}`` of the down links that show a network to be cut.
 
-        :param by_link: A result of ``Topology.dead``. Its networks are renamed with :meth:`rename`.
+        A pair is left out if the network is only unstable there, or if Corosync has just paused or the link
+        is about to reconnect (:attr:`excused`).
+
+        :param by_link: ``{network: pairs whose link is down}``, from ``Topology.dead``. A network that the
+            pillar lacks gets its subnet as its name (:meth:`rename`).
         """
         cut = {
             name: [
@@ -384,7 +398,7 @@ class NetworkView:
 
     @cached_property
     def filtered(self) -> set[str]:
-        """The networks on which two nodes have tried a UDP exchange, and got neither a reply nor an echo."""
+        """The networks on which two nodes got no reply in a UDP exchange, and have no usable ICMP echoes."""
         filtered = set()
         for name, pairs in self.pairs.items():
             for ends in (self.get_ends(name, pair) for pair in pairs):
@@ -393,7 +407,11 @@ class NetworkView:
         return filtered
 
     def rename(self, by_link: dict[str, list[Pair]]) -> dict[str, list[Pair]]:
-        """Return a result of ``Topology.dead``, with each network that the pillar lacks named by subnet."""
+        """Return ``{network: pairs}`` with each network that the pillar lacks renamed to its subnet.
+
+        :param by_link: ``{network: pairs of nodes whose link is down}``, as ``Topology.dead`` finds it from
+            the running links.
+        """
         return {self._subnets.get(name, name): pairs for name, pairs in by_link.items()}
 
     def list_links(self) -> list[tuple[str, Pair, int]]:
@@ -401,7 +419,10 @@ class NetworkView:
         return [(self._subnets.get(name, name), pair, n) for name, pair, n in self.topology.networks()]
 
     def list_failed(self) -> list[str]:
-        """Return the names of the networks that are needed, but down or to be avoided (:attr:`failed`)."""
+        """Return the networks that are down, or unstable while a better one exists, and that are needed.
+
+        A required link, node names, migration, replication or storage need a network; see :attr:`failed`.
+        """
         return [*self.failed]
 
     def _list_pairs(self, usage: Usage) -> list[Pair]:
@@ -414,9 +435,9 @@ class NetworkView:
             for name, usage in self.usage.items():
                 if all(node in addresses and usage.addresses.get(node) == addresses[node] for node in pair):
                     linked[name][pair] = linked[name].get(pair) or number in self.topology.connected[pair]
-                    # A link that matches no network of the pillar takes the name of this network, unless the
-                    # link has another address for some node. A link with a node's former address says nothing
-                    # about that node's new address.
+                    # A link that matches no network of the pillar takes the name of the network that has the
+                    # pair's addresses (``name``), unless the link has another address for some node. A link
+                    # with a node's former address says nothing about that node's new address.
                     is_outdated = any(usage.addresses.get(node, at) != at for node, at in addresses.items())
                     if link_name not in self.usage and not is_outdated:
                         self._subnets[link_name] = name
@@ -427,8 +448,8 @@ class NetworkView:
         for name, usage in self.usage.items():
             for pair in self._list_pairs(usage):
                 ends = _get_ends(usage, pair)
-                # It is enough that one node of the pair reports a link on this network, because a paused
-                # daemon reports no links.
+                # A pause of Corosync can explain a down link only if the pair has a link on this network. One
+                # node's report of that link is enough, because a paused daemon reports no links.
                 links = (row for node in pair for row in self.cluster.node(node).running.values())
                 has_link = any(ends.items() <= row.items() for row in links)
                 if has_link and blame_down_link(self.cluster, ends) is Culprit.PAUSE:
@@ -450,8 +471,9 @@ class NetworkView:
         # Node names, migration and replication need SSH, so for them a blocked SSH port is as bad as a cut
         # cable.
         needs_ssh = usage.has_movable_users or usage.network in self._avoided
-        # On Ceph's network, an unanswered SSH port also counts as down if other pairs of nodes reach each
-        # other there, because then no firewall explains the silence.
+        # Ceph does not need SSH, so a silent SSH port alone proves no fault on its network. But the network
+        # counts as down for this pair if other pairs of nodes reach each other there, because then no
+        # firewall explains the silence.
         if usage.ceph and not needs_ssh:
             others = (_get_ends(usage, other) for other in self._list_pairs(usage))
             needs_ssh = any(paths.check_path(self.cluster, row) for row in others)
@@ -474,7 +496,11 @@ def view_networks(cluster: Cluster) -> NetworkView:
 
 
 def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = None) -> list[dict[str, str]]:
-    """Return ``{node: address}`` of each network to ping, because links and echoes do not show its state.
+    """Return ``{node: address}`` of each network whose state only a ping can show.
+
+    These are the networks that lack a link between some nodes, that may reach an absent member, or whose
+    links are down and whose ICMP echoes get no answer. Unlike an echo, the ping uses ARP, or the SSH port
+    behind a router.
 
     :param networks: The networks of interest. The default is all networks, because the next command may move
         onto any of them. But by default nothing is pinged if the cluster is healthy, and every network that

@@ -26,8 +26,8 @@ FAILED_AFTER_S = 5.0
 FRESH_S = 15
 #: only the pings that were lost within so many seconds count.
 PINGS_S = 30.0
-#: a down link that still gets answers counts as failed only if it has lost two pings within so many seconds.
-#: Otherwise knet is just counting pongs before it reconnects the link.
+#: a down link that still gets answers counts as failed only if it has lost two of knet's pings within the
+#: last so many seconds. Otherwise knet is just counting pongs before it reconnects the link.
 LATEST_S = 2.5
 #: Corosync counts as resending if so many samples show new retransmits. A single lost packet shows in one
 #: sample, and a new membership in two.
@@ -155,7 +155,11 @@ def list_losses(readings: Sequence[LinkReading]) -> list[int]:
 
 
 def _stays_down(readings: Sequence[LinkReading], token_s: float) -> bool:
-    """Return whether a link has been down for long and loses its pings, while another connects the peer."""
+    """Return whether a link stays down and loses its pings, while another link connects the same peer.
+
+    :param token_s: Corosync's token timeout in seconds. The link must have been down for at least that long,
+        and for at least :data:`FAILED_AFTER_S`.
+    """
     down = [*itertools.takewhile(lambda row: row.has_peer and not row.is_up, reversed(readings))][::-1]
     if not down:
         return False

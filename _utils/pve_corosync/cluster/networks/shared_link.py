@@ -20,7 +20,8 @@ class SharedLink:
 
     network: str
     users: list[str]  #: ``migration``, ``replication`` or both
-    #: a failover starts no replication job, because replication uses this network and HA is armed.
+    #: a failover starts no replication job, because replication uses ``network`` and HA is armed. Its traffic
+    #: could cost quorum on Corosync's last working link, and the nodes would then reset themselves.
     holds_replication: bool
 
 
@@ -28,7 +29,8 @@ def find_shared_link(cluster: Cluster) -> SharedLink | None:
     """Return the layout's last working link, if migration or replication use its network; otherwise None.
 
     Traffic that the layout will move onto that network counts too. A layout that has links on only one
-    network, and leaves no network, is ignored: it was designed that way, and is not the result of an outage.
+    network, and does not move away from any network, is ignored: it was designed that way, and is not the
+    result of an outage.
 
     :param cluster: The cluster, with the layout to examine as its ``layout``.
     """
@@ -55,6 +57,10 @@ def find_shared_link(cluster: Cluster) -> SharedLink | None:
 
 
 def is_replication_held(cluster: Cluster) -> bool:
-    """Return whether a failover must not start the replication jobs, and leaves them to their schedule."""
+    """Return whether a failover must not start the replication jobs, and leaves them to their schedule.
+
+    That is so if HA is armed, and replication shares the network of Corosync's last working link. Its traffic
+    could cost quorum, and the nodes would then reset themselves.
+    """
     shared = find_shared_link(cluster)
     return bool(shared and shared.holds_replication)

@@ -51,7 +51,8 @@ def extend_period(kept: StablePeriod | None, fresh: StablePeriod) -> StablePerio
     """
     if not kept or kept["marks"] != fresh["marks"] or kept["since"] > fresh["since"]:
         return fresh
-    # Take missing keys from ``fresh``, because a period that an earlier release stored has no ``pings``.
+    # Take missing keys from ``fresh``, because an earlier release stored the start of the stable time without
+    # the links' ping counters (``pings``).
     period = fresh | kept
     if any(map(_is_interrupted, period["pings"], fresh["pings"])):
         return fresh

@@ -49,10 +49,13 @@ def choose_links(node: Node, numbers: list[int]) -> list[int]:
 
 
 def find_detours(before: Node, after: Node) -> dict[str, list[int]]:
-    """Return ``{peer: links}`` on which a node has sent between two samples, instead of its best network.
+    """Return ``{peer: links}`` on which a node has sent, instead of on its connected link of highest rank.
 
     knet does not use a connected link whose MTU discovery has failed. Only the links' counts of data packets
     show that (kronosnet 1.31, ``libknet/host.c``, _host_dstcache_update_sync).
+
+    :param before: An earlier reading of the node's link counters than ``after``. Only the packets between the
+        two readings count.
     """
     detours = {}
     for peer, links in after.measured.items():
@@ -89,7 +92,8 @@ def list_usable(node: Node, peer: str, links: Collection[int], unstable: Collect
     """Return the links to a peer on which Corosync may send: the connected links and the unstable links.
 
     An unstable link counts even while it is down, because knet returns to it whenever it is up for a moment.
-    It does not count if a stable link is connected and :func:`can_bypass` is true.
+    It does not count if a stable link is connected, and either a high pong count keeps the unstable link
+    down, or each packet is sent on all links (:func:`can_bypass`).
     """
     has_sound = any(node.seen(peer, number) and number not in unstable for number in links)
     bypassed = [number for number in unstable if has_sound and can_bypass(node, peer, number)]

@@ -30,11 +30,13 @@ RUN_FIRST_S = 60.0
 #: seconds for which a node waits for the run to roll back, before it rolls back by itself. This applies if no
 #: other link can take over from the failed network.
 STRANDED_S = 30.0
-#: seconds that a node's rollback may take to start Salt.
+#: seconds that Salt may need to start up for a node's own rollback. They only lengthen the countdown of
+#: :func:`count_down_to_rollback`, and are no timeout.
 START_S = 15.0
 #: seconds after which a guard ends although no run has released it, unless it has blocked its network.
 LIFETIME_S = 900.0
-#: the number of samples that a guard keeps: enough for two token timeouts of the largest cluster.
+#: the number of readings of the links that a guard keeps. They cover two token timeouts of the largest
+#: cluster, because a link may have to stay down that long before it counts as failed.
 KEPT_SAMPLES = 60
 
 #: the state of a write guard.
@@ -107,10 +109,11 @@ class GuardRule:
         return bool(self.peers) and blame.find_culprit(evidence) is blame.Culprit.NETWORK
 
     def _can_take_over(self, spare: set[str]) -> bool:
-        """Return whether the other links reach every connected peer, and a majority of the known nodes.
+        """Return whether the links off the guarded network reach all connected peers, and a majority.
 
-        Once the guarded network is blocked, a peer that the other links lose is no longer connected at all,
-        and looks like a node that is off. Only the count against ``known_peers`` then shows such a loss.
+        The majority is of this node and ``known_peers``, which have been connected at any time since the
+        guard began. Once the guarded network is blocked, a peer that the other links lose is no longer
+        connected at all, and looks like a node that is off. Only that majority then shows such a loss.
 
         :param spare: The peers that are connected over the links on other networks.
         """
@@ -157,7 +160,10 @@ def make_failure_finding(guard: dict[str, Any]) -> Finding:
 
 
 def is_interrupted(guard: dict[str, Any], lock: dict[str, Any]) -> bool:
-    """Return whether the run that has locked a node is moving Corosync to the guard's failed network.
+    """Return whether a guard interrupts the run that has locked its node.
+
+    That is so if the guarded network has failed, and the run is moving Corosync to that network. The run's
+    work on the node then fails with ``NetworkFailed``.
 
     :param guard: The guard's record.
     :param lock: The node's lock, as ``node.runs.holder`` returns it.
@@ -166,11 +172,12 @@ def is_interrupted(guard: dict[str, Any], lock: dict[str, Any]) -> bool:
 
 
 def is_rollback_due(guard: dict[str, Any], state: State, lock: dict[str, Any] | None, now: float) -> bool:
-    """Return whether a node whose guarded network has failed must roll back by itself, as no run has.
+    """Return whether a node must roll back by itself, because no run has since its guarded network failed.
 
-    The node first waits for :data:`RUN_FIRST_S` or :data:`STRANDED_S`. It does not roll back if the guard's
-    record has no rollback (``back``), or while the node is locked by a run that does not move to the failed
-    network.
+    The node first waits for :data:`RUN_FIRST_S` if its guard blocks the network, and otherwise for
+    :data:`STRANDED_S`. It does not roll back if the guard's record has no rollback (``back``), or while a run
+    has locked the node. The lock of a run that moves to the failed network does not count, because the guard
+    interrupts that run.
     """
     if not guard.get("back") or (lock and not is_interrupted(guard, lock)):
         return False
