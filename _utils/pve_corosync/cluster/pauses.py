@@ -29,9 +29,10 @@ def has_just_paused(node: Node) -> bool:
 
 
 def has_run_within(node: Node, seconds: float) -> bool:
-    """Return whether a node's Corosync has resumed from a pause within the last ``seconds``.
+    """Return whether a node's Corosync process had stopped running, and resumed in the last ``seconds``.
 
     The pause must have ended at least :data:`ANSWER_S` ago, so that the daemon has had time to answer pings.
+    The result is False for a daemon that has not paused.
     """
     return any(ANSWER_S <= pause["ago"] < seconds for pause in node.pauses)
 

@@ -225,6 +225,10 @@ class _AddressCheck:
         return links, node.published.get(name) == layout.primary_addresses.get(name)
 
     def _choose(self, node: Node, value: str, candidates: list[str]) -> str:
-        """Return the candidate that is in use, or else the one that most resembles the pillar's value."""
+        """Return which of a node's candidate addresses should replace the wrong pillar address ``value``.
+
+        An address that a link or the node's name uses already is preferred, and then the one that most
+        resembles ``value``.
+        """
         used = {row.get(node.name) for row in self.in_use}
         return max(candidates, key=lambda at: (at in used, _rate_likeness(value, at)))

@@ -22,8 +22,10 @@ DEVICE_ID = 0
 class Loss:
     """The remainder of a membership after a node leaves."""
 
-    others: tuple[str, ...] = ()  #: the other members, which have quorum now
-    votes: int = 0  #: the votes that remain, according to the node that reports the smallest margin
+    #: the members besides the leaving nodes; they have quorum before these leave
+    others: tuple[str, ...] = ()
+    #: the votes left after the nodes leave, according to the member that would have the fewest above quorum
+    votes: int = 0
     needed: int = 0  #: the votes needed for quorum
 
     @property

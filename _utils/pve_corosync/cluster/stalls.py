@@ -15,8 +15,8 @@ from pve_corosync.tools.process_list import ListedProcess
 from pve_corosync.tools.tasks import COPY_VOLUME, identify_worker
 from pve_corosync.tools.transfers import Transfer, identify_transfer
 
-#: a transfer counts as stalled after so many seconds without a packet from the peer, and so many unanswered
-#: retransmissions.
+#: a transfer counts as stalled after STALL_S seconds without a packet from the peer, and MIN_RETRIES
+#: unanswered retransmissions.
 STALL_S = 10.0
 MIN_RETRIES = 3
 #: seconds by which two nodes may disagree on the age of a process: ``ps`` rounds down, and clocks drift.

@@ -62,8 +62,9 @@ def list_node_states(cluster: Cluster, has_stalled: bool = False) -> list[dict]:
             if node.write_hangs is None:  # this node has made no test write
                 is_in_doubt = has_stalled or has_paused or is_cut or any_write_hangs or has_unstable_path
             else:
-                # This node's test write has succeeded. Doubt it only if another member's write hangs on an
-                # unstable path, where the write that stalls the others can still succeed on its own node.
+                # This node's test write has succeeded. Doubt it only if another member's write hangs, and
+                # Corosync sends on an unstable path. On such a path, a write can succeed on the node that
+                # made it, and still stall the writes of the other members.
                 is_in_doubt = any_write_hangs and has_unstable_path
             row["writable"] = None if is_in_doubt else True
         rows.append(row | ({"error": refusals[name].text} if name in refusals else {}))

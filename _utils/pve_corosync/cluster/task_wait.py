@@ -28,8 +28,9 @@ from pve_corosync.findings import TASK_AT_RISK, Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.tools.tasks import MOVE_DISK, START_ALL, read_guest, read_node_and_type
 
-#: the kinds of work for which a move of the node names can wait, besides ``START_ALL``. A master with release
-#: 0.11.0 accepts only ``START_ALL`` and ``MIGRATION``.
+#: the kinds of work for which a move of the node names can wait, besides the start of the guests after a boot
+#: (``START_ALL``). In a node's answer, a master with release 0.11.0 accepts only ``START_ALL`` and
+#: ``MIGRATION``.
 MIGRATION, OTHER_TASK, PACKAGES = "migration", "task", "packages"
 #: the code of the finding on tasks that still run when the wait ends. Passing it in ``force`` skips the wait.
 TASKS_RUNNING = "tasks-running"
@@ -41,7 +42,9 @@ FAULT_S = 600
 
 
 class AwaitedTask(TypedDict):
-    kind: str  #: one of the kinds that :func:`choose_kinds` returns
+    #: ``START_ALL`` (the guests' start after a boot), ``MIGRATION``, ``OTHER_TASK`` (such as a backup) or
+    #: ``PACKAGES``
+    kind: str
     guest: str  #: the VMID, if the task names one
     task: str  #: the UPID; for :data:`PACKAGES` the program
 
@@ -63,10 +66,10 @@ def choose_kinds(is_planned: bool, force: Collection[str]) -> list[str]:
 def leaves_failed_network(cluster: Cluster) -> bool:
     """Return whether a move of the node names leaves a network that is down or unstable.
 
-    The result is also True if a fault has caused a failover to this layout within :data:`FAULT_S`. Only the
-    layout record of a derived layout stores the cause of its failover.
+    The result is also True if the layout record shows that a fault has caused a failover to this layout
+    within :data:`FAULT_S`. That applies only to a derived layout, because no other record stores the cause.
 
-    Otherwise, a failback does not count if the network that it leaves only loses single pings.
+    Without such a record, the result is False for a failback from a network that only loses single pings.
 
     :param cluster: The cluster, with the target of the move as its ``layout``.
     """
