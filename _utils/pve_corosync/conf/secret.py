@@ -17,19 +17,19 @@ from collections.abc import Callable, Iterable
 
 from pve_corosync.conf.grammar import MAX_LINE
 
-#: matches a line up to the start of the key's value, even if the key is commented out, follows other words or
-#: lacks its colon.
+#: matches a line with Corosync's secret (``key: …``) up to the start of the value, even if the option is
+#: commented out, follows other words or lacks its colon.
 _KEY = re.compile(
     r"(?:[ \t]*#+[ \t]*|[^#]*?(?<![\w-]))key(?:[ \t]*[:=]|[ \t](?![ \t]*\{))", re.ASCII | re.IGNORECASE
 )
-#: characters that affect how a line is parsed: space, comment sign, brace. If a key contains one, its
-#: placeholder contains it too.
+#: characters that affect how a line is parsed: space, comment sign, brace. If the secret key contains one, so
+#: does the placeholder that hides it, so that the line is parsed in the same way.
 _SYNTAX_MARKS = " #{"
 _PLACEHOLDER = re.compile(rf"secret[{_SYNTAX_MARKS}]*-[0-9a-f]{{16}}\.*")
 
 
 def hide(text: str) -> str:
-    """Return a corosync.conf, damaged or not, with each key replaced by a placeholder.
+    """Return a corosync.conf, damaged or not, with each secret (``key: …``) replaced by a placeholder.
 
     :param text: The file's content, decoded as Latin-1 (one character per byte).
     """
@@ -57,15 +57,15 @@ def restore(text: str, files: Iterable[str]) -> str:
 
 
 def is_hidden(text: str) -> bool:
-    """Return whether a text contains a placeholder."""
+    """Return whether a text contains a placeholder that :func:`hide` has put in place of a secret key."""
     return _PLACEHOLDER.search(text) is not None
 
 
 def _make_placeholder(value: str) -> str:
     marks = "".join(mark for mark in _SYNTAX_MARKS if mark in value)
     text = f"secret{marks}-{hashlib.sha256(value.encode('latin-1')).hexdigest()[:16]}"
-    # If the key's line is too long for Corosync, pad the placeholder to the key's length, so that the file is
-    # still rejected.
+    # If the line with the secret key is too long for Corosync, pad the placeholder to the key's length. The
+    # file with the placeholder is then rejected, just as the real file is.
     return text.ljust(len(value), ".") if len(value) > MAX_LINE - len("key: ") else text
 
 
