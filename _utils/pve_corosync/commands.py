@@ -23,7 +23,8 @@ SYNC = "saltutil.sync_all"
 #: whether this code runs from the installed Python package. The master can then run it even if its file
 #: server does not serve the code to the minions.
 IS_PACKAGE = __file__.endswith("/saltext/pve_corosync/sls/_utils/pve_corosync/commands.py")
-#: the arguments of a planned failover.
+#: the names of the arguments that make a failover a planned one. They are dropped from the failback, restart
+#: and rollback commands that a report suggests.
 PLANNED = ("until", "why")
 #: the runner functions that act on one cluster and accept its name.
 CLUSTER_FUNCTIONS = (
@@ -176,8 +177,8 @@ def to_layout(layout: str, wanted: str, start: bool = False, **options: Any) -> 
         return command("restart", layout, **_without(options, "strategy", *PLANNED))
     if layout == wanted != FAILOVER:
         return command("failback", **_without(options, *PLANNED))
-    # Omit ``degraded``, the default, unless it is the pillar's layout. In that case it must be named, because
-    # a failover without a layout would stay on the active layout while that works.
+    # Omit the layout ``degraded`` from the command, because it is the default. But name it if it is the
+    # pillar's layout: a failover without a layout would not move there as long as the active layout works.
     return command("failover", "" if layout == FAILOVER != wanted else layout, **options)
 
 
