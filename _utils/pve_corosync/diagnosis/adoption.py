@@ -1,4 +1,8 @@
-"""Checks for generating a pillar from a cluster whose corosync.conf is outdated or was edited. Pure."""
+"""Adapts a generated pillar to renumbered links, and warns of edits that it would undo. Pure.
+
+The pillar is generated from a cluster's corosync.conf. That file may list addresses that no node has any
+more, and a copy of it may have been edited by hand.
+"""
 
 from __future__ import annotations
 
@@ -32,8 +36,8 @@ def follow_renumbering(pillar: dict, cluster: Cluster, call: Callable[..., dict[
         answers = call([*minions.values()], "pve_node.configured_addresses", {})
         configured = {name: checked(answers.get(minion), TEXTS)[0] for name, minion in minions.items()}
         if any(link.addresses[name] in (own or ()) for name, own in configured.items()):
-            # Keep the link: a node's network configuration still has its address, so only the network cards
-            # have failed.
+            # Leave the link on its network in the generated pillar. A node's network configuration still has
+            # the link's address, so the cluster was not renumbered: only the network cards have failed.
             continue
         new = _find_network_of_names(cluster)
         is_taken = any(row["network"] == new for row in layout["links"].values())
@@ -68,7 +72,8 @@ def _find_network_of_names(cluster: Cluster) -> str | None:
 def _would_go_public(cluster: Cluster, old: list[str], network: str) -> bool:
     """Return whether a link would move from private addresses to a public network.
 
-    The old addresses are then likely to come from a tunnel, DHCP or a routing daemon that is down.
+    The link's addresses (``old``) are missing on all nodes. If only a public network could replace them, they
+    more likely come from a tunnel, DHCP or a routing daemon that is down than from before a renumbering.
     """
     return all(map(ip.private, old)) and not all(map(ip.private, cluster.layout.networks[network].values()))
 

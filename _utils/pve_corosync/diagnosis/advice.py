@@ -55,14 +55,16 @@ def advise_failover(diagnosis: Diagnosis) -> Advice:
     advice = _advise_all(diagnosis)
     joined = _count_joined(diagnosis, advice.failover)
     if advice.need != "quorum" or advice.irreplaceable or joined == len(diagnosis.nodes):
-        # Do not try to skip a minority if quorum is not the problem, if only a repair helps, or if the
-        # failover already connects all nodes.
+        # Below, a failover is sought that skips a minority of the nodes to give quorum to the rest. That is
+        # useless if quorum is not the problem, if only repairing the network helps, or if the failover for
+        # the whole cluster already connects all nodes.
         return advice
     for lost in _list_minorities(diagnosis):
         rest = _advise_all(diagnosis.without(lost))
         failover = rest.failover
-        # If the failover without the minority skips the same nodes as the failover for the whole cluster,
-        # prefer the former. It may use a network that is down only toward the skipped nodes.
+        # ``failover`` was searched with the nodes ``lost`` left out from the start, ``advice.failover`` with
+        # them. If both end up skipping the same nodes, prefer ``failover``: it may use a network that is down
+        # only toward the skipped nodes.
         is_as_good = set(failover.skip) == set(advice.failover.skip) and joined
         is_better = _count_joined(diagnosis, failover) > joined
         if failover.layout and failover.strategy == "live" and (is_better or is_as_good):
@@ -73,7 +75,11 @@ def advise_failover(diagnosis: Diagnosis) -> Advice:
 
 
 def _advise_all(diagnosis: Diagnosis) -> Advice:
-    """Return the advice for the whole cluster, without trying to leave out a minority first."""
+    """Return the advice for all nodes of a diagnosis.
+
+    If that advice leaves nodes without quorum, :func:`advise_failover` may call this again for diagnoses that
+    each leave out a minority of the nodes.
+    """
     down = tuple(diagnosis.failed_networks)
     if diagnosis.is_split():
         position = locate(diagnosis.observed.as_seen_by(*diagnosis.with_quorum), diagnosis.layouts)

@@ -37,7 +37,10 @@ def advise_cable_check(diagnosis: Diagnosis) -> tuple[str, Command] | None:
 
 
 def list_readdressed(diagnosis: Diagnosis) -> list[str]:
-    """Return the detached nodes that lack an address of their own corosync.conf."""
+    """Return the detached nodes whose interfaces lack an address that their corosync.conf gives them.
+
+    A node is detached if it has no quorum, and each of its link addresses is missing or unplugged.
+    """
     detached = _find_detached(diagnosis)
     return [name for name, node in detached.items() if any(map(node.lacks, _list_link_addresses(node)))]
 

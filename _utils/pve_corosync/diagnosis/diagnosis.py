@@ -87,7 +87,8 @@ class Diagnosis:
     :param skip: The skipped nodes.
     :param findings: The findings that the checks have produced for this cluster.
     :param past: The past runs from the journal, the newest first.
-    :param fast: The fast ping settings, as for ``plan.planner.plan``.
+    :param fast: The ping interval and timeout of a temporary link that is added while nodes do not see each
+        other; see ``plan.planner.plan``.
     :param on_node: The console on which the suggested commands must work, or None if there is a master.
     :param planned: The planned failover, from ``pinned_layout.get_planned_failover``.
     :param away: The nodes of the pillar that have not joined the cluster yet.
@@ -158,7 +159,7 @@ class Diagnosis:
         self.hung = [node for node in stopped if node not in self.stopped_on]
         self.with_quorum = sorted(observed.with_quorum)
         self.quorate = bool(self.with_quorum)
-        #: ``{network: pairs}`` of the links that are down.
+        #: ``{network: pairs of nodes}`` between which the network's link is down.
         self.down_networks = self.topology.dead(filter(self.topology.cluster.may_run, self.unreachable))
         #: the nodes without quorum that only need to start Corosync with the quorate nodes' corosync.conf.
         self.rejoining = rejoin.list_rejoinable(self.topology.cluster, self.topology)
@@ -246,7 +247,11 @@ class Diagnosis:
         return apart
 
     def describe_unreachable(self) -> str:
-        """Describe why nodes reported no facts: no response, offline, no key, no code, or an error."""
+        """Describe why nodes reported no facts.
+
+        A node did not respond, is offline, has no accepted minion key, lacks this extension's code, or
+        returned an error.
+        """
         unresponsive = [node for node in self.unanswered if node not in (*self.offline, *self.keyless)]
         nodes_by_reason = {
             "unheard/ssh" if self.on_node else "unheard": unresponsive,
@@ -378,8 +383,10 @@ class Diagnosis:
     def masterless_command(self, layout: str, skip: Sequence[str] = ()) -> Command:
         """Return the ``corosync.apply`` command for a failover or failback without a master.
 
-        The command is a failback if the layout is the pillar's, all answering nodes have quorum, and no
-        unstable network stalls writes. Without quorum, each node must run the command for itself.
+        The command has ``names=True``, for a failback, if the layout is the pillar's, all answering nodes
+        have quorum, and no unstable network stalls writes. Otherwise it has ``degraded=True``, which lets a
+        node without quorum change its local corosync.conf. Without quorum, each node must run the command for
+        itself.
         """
         is_failback = layout == self.wanted and not self.list_inquorate() and not self.networks.disturbing
         call = f"{commands.call('apply', layout, skip)} {'names=True' if is_failback else 'degraded=True'}"

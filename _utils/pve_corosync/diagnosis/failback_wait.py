@@ -18,11 +18,12 @@ FINISH_S = 600
 
 @dataclass(frozen=True)
 class FailbackWait:
-    """The wait before the failback."""
+    """Whether an automatic failback is due, and otherwise why and for how long it must still wait."""
 
     #: why the failback must wait; "" if it is due. ``until`` and ``announced`` stand for maintenance with and
     #: without an end time, and ``run`` for a run in progress. ``down``, ``unstable`` and ``unknown`` are the
-    #: state of a network. The value of :attr:`rule` means that the waiting time has not passed yet.
+    #: state of a network. If the networks have not yet been stable for ``required_s`` seconds, the reason is
+    #: the same string as :attr:`rule`, such as ``healthy_for``.
     reason: str
     networks: list[str]  #: the networks that the failback waits for
     #: the source of the waiting time: the pillar's ``failback_after`` or ``healthy_for``, or ``relapse`` if

@@ -161,10 +161,10 @@ class _Choice:
 
     @cached_property
     def too_slow(self) -> set[str]:
-        """The slow networks with a link that a failover should avoid.
+        """The networks that a failover should avoid because they are slow and have a Corosync link.
 
-        The set is empty unless there is an outage, and another network may work. A new link is up within
-        seconds, while forming a membership over a slow network can take longer than HA waits.
+        The set has members only during an outage in which another network may work instead. A new link is up
+        within seconds, while forming a membership over a slow network can take longer than HA waits.
         """
         view = self.networks
         slow = {name for name in view.slow if self.usage[name].links}
@@ -182,6 +182,10 @@ class _Choice:
 
         Such a failover needs no restart, skips no further node, connects all nodes and reaches its layout. If
         there is none, return the failover with the mildest drawbacks, or else the obstacles.
+
+        :param groups: Sets of candidates as ``{name: layout}``, the preferred set first.
+        :param first: The name of the layout that wins a tie.
+        :param needs_steps: Whether to reject a layout that changes no link.
         """
         defined = self.diagnosis.layouts
         has_fitting = any(map(self.is_suitable, defined.values()))
@@ -196,8 +200,9 @@ class _Choice:
             if failover.layout:
                 candidates.append(failover)
             elif layouts.keys() <= {*defined, first} or not (has_fitting or reasons):
-                # Always keep the obstacles of the pillar's layouts. Keep those of a derived layout only if no
-                # layout of the pillar fits, and no obstacle is known yet.
+                # Collect why each layout cannot be used, for the case that no failover is found. Always do so
+                # for the pillar's layouts. Do so for a derived layout only if no layout of the pillar passes
+                # ``is_suitable``, and no obstacle is known yet.
                 reasons |= failover.reasons
         return min(candidates, key=_rank_failover, default=Failover(reasons=reasons))
 
@@ -216,7 +221,9 @@ class _Choice:
     def is_suitable(self, layout: Layout) -> bool:
         """Return whether a layout avoids the failed networks, moves nothing else, and has no side effect.
 
-        The layout must also have a usable link between any two nodes; see :meth:`has_sound_link`.
+        A side effect is, for example, applying a pillar edit or returning to a network under maintenance; see
+        :meth:`has_side_effects`. The layout must also have a usable link between any two nodes; see
+        :meth:`has_sound_link`.
         """
         if not self.is_sufficient(layout) or not self.has_sound_link(layout):
             return False
@@ -283,7 +290,11 @@ class _Choice:
         return layout.primary not in self.suspect and all(_is_abandoned(layout, row) for row in self.pinned)
 
     def _list_restored(self, layout: Layout) -> set[str]:
-        """Return the networks that are down, and that a layout puts back into datacenter.cfg."""
+        """Return the networks that are down, and to which a layout would return migration or replication.
+
+        A failover has taken their subnets out of datacenter.cfg. A return to the layout that was the pillar's
+        at that time puts them back.
+        """
         records = [row for node in self.cluster.members.values() for row in node.replaced_for.items()]
         subnets = [subnet for subnet, owner in records if owner == layout.name]
         return {
@@ -302,9 +313,10 @@ class _Choice:
     def _is_in_vain(self, layout: Layout) -> bool:
         """Return whether a layout relies on a new link over a routed network on which SSH did not answer.
 
-        A firewall that drops SSH and pings may still pass Corosync's packets. So while a node lacks quorum,
-        such a network is ruled out only if it is known to be down or to drop UDP. The run tests the link's
-        port before it risks quorum.
+        While the cluster is whole and has quorum, that silence is taken to mean that the link would not
+        connect. But a firewall that drops SSH and pings may still pass Corosync's UDP packets. So while a
+        node lacks quorum, such a network is ruled out only if it is known to be down or to drop UDP. The run
+        tests the link's port before it risks quorum.
         """
         silent = self.networks.unanswered
         if self.diagnosis.is_split() or not self.diagnosis.quorate:
@@ -354,7 +366,8 @@ class _Choice:
         has layouts that return to such a network, in case the cluster needs that network now.
 
         If only the spare network of the active failover has failed, no layout is derived, because the remedy
-        is a failback. The exception is a pending edit of the pillar, which the failback would apply.
+        is a failback. But if the pillar has a pending edit, a failback would also apply that edit, which the
+        failure does not require. Layouts that avoid the spare network are then derived after all.
         """
         if not self.diagnosis.may_derive:
             return []
@@ -364,8 +377,9 @@ class _Choice:
         avoided = self.down & (used | left)
         avoided |= {usage.network for usage in self.pinned}
         avoided |= self._list_restored(base)
-        # No network of the normal layout has failed, but a failback would apply a pending pillar edit. So
-        # derive layouts that avoid the active failover's spare network, if that is down.
+        # No network of the normal layout has failed, so a failback would help. But it would also apply a
+        # pending pillar edit. As an alternative, derive layouts that avoid the active failover's spare
+        # network, if that is down.
         if not avoided and self.diagnosis.layouts.is_edited:
             avoided = self.down & {self.diagnosis.layout.via}
         if not avoided & base.networks.keys():
@@ -373,7 +387,9 @@ class _Choice:
         doubtful = {name for name in left if not self._is_up(name)}
         earlier = set(self.record.list_avoided(base.networks) if self.record else ())
         layouts: dict[str, Layout] = {}
-        # Derive layouts that keep avoiding all networks which were left earlier, and then fewer and fewer.
+        # First derive layouts that also avoid every network which was left earlier. Then allow a return to
+        # more and more of those networks: the ones that the layout record avoids, the ones under announced
+        # maintenance, and last the ones that are not seen to be up.
         for kept in (doubtful | self.announced | earlier, doubtful | self.announced, doubtful, set()):
             candidates = derived_layouts.derive_layouts(base, avoided | kept)
             if any(_find_preferred_network(layout) in self.too_slow for layout in candidates):

@@ -31,7 +31,8 @@ from pve_corosync.texts import parse_integer
 CLUSTER_WIDE_ERRORS = (
     "absent-cut goal-cannot-carry primary-dead quorate-halves run-busy skip-no-quorum skip-runs skip-unknown"
 ).split()
-#: switches of votequorum with which a minority can have quorum (votequorum(5)).
+#: options in corosync.conf's section ``quorum`` with which a minority can have quorum (votequorum(5)). If one
+#: is on, a skipped node could become one side of a split brain.
 MINORITY_QUORUM_SWITCHES = {"two_node", "last_man_standing", "allow_downscale"}
 # The following codes are reasons that the search gives itself, without a finding from the planner.
 ACTIVE = "layout-active"  #: the layout is active already
@@ -59,7 +60,9 @@ class Failover:
     #: ``{node: reason}`` of the nodes that the search has added to ``skip``.
     skip_reasons: dict[str, Reason] = field(default_factory=dict)
     gaps: int = 0  #: the number of node pairs that will have no working link between them
-    complete: bool = False  #: whether the plan goes all the way to the layout
+    #: whether the layout is reached at the end of the plan. A plan can stop short of it, for example while
+    #: Corosync is stopped on a node.
+    complete: bool = False
     #: ``{layout: obstacles}``, if no layout helps
     reasons: dict[str, tuple[Reason, ...]] = field(default_factory=dict)
 
@@ -133,7 +136,8 @@ def find_skippable(cluster: Cluster) -> set[str]:
     expected.append(parse_integer(quorum.get("expected_votes")))
     expects_fewer = any(votes is not None and votes < total for votes in expected)
     if expects_fewer or MINORITY_QUORUM_SWITCHES & list_enabled_options(quorum):
-        # A minority can have quorum. Only a freshly installed node cannot become one side of a split brain.
+        # With these settings a minority can have quorum, so a skipped node could gain quorum apart from the
+        # rest. Allow skipping only freshly installed nodes, which cannot become one side of a split brain.
         return {name for name, node in cluster.nodes.items() if node.fresh}
     return {*cluster.silent, *(name for name, node in cluster.nodes.items() if not node.quorate)}
 
@@ -185,7 +189,8 @@ def _list_nodes_to_skip(reason: Reason) -> list[str]:
     pairs, the node in the most pairs is skipped. Otherwise the nodes that it names are skipped, such as those
     with a faulty corosync.conf. The list is empty for the codes of :data:`CLUSTER_WIDE_ERRORS`.
 
-    If a skipped node is connected to only some nodes (``skip-between``), those nodes are skipped too.
+    If a skipped node is connected to only some nodes (``skip-between``), the nodes that it is connected to
+    are skipped too, because they cannot form one cluster with the rest.
     """
     data = reason.data
     if reason.code in CLUSTER_WIDE_ERRORS:

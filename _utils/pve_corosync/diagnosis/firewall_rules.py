@@ -109,7 +109,9 @@ def find_highstate(cluster: Cluster, edit: PillarEdit, pillar_skip: Collection[s
 
 
 def find_highstate_for(request: Request, observed: Cluster) -> Command | None:
-    """Return the result of :func:`find_highstate` for the pending pillar edit of a request's layout.
+    """Return the highstate command if a pending pillar edit needs firewall rules that a node lacks.
+
+    That concerns an edit of the request's layout that adds or moves a link; see :func:`find_highstate`.
 
     Return None if that layout has no pending edit, or if the request runs without a master.
     """

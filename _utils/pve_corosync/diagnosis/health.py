@@ -44,9 +44,10 @@ def _check_layout(diagnosis: Diagnosis) -> Objections:
 def _check_networks(diagnosis: Diagnosis) -> Objections:
     """Yield an objection for each network in use that was not seen to be up between all nodes.
 
-    A network is in use if it has a required link, the node names, migration or replication. Ceph's network
-    counts too, unless an active Ceph storage shows that it works. An unstable network gets an objection only
-    if some service suffers from it.
+    An objection is a reason not to call the cluster healthy: ``(text, whether it is a known fault)``. A
+    network is in use if it has a link that the layout does not mark as optional, the node names, migration or
+    replication. Ceph's network counts too, unless an active Ceph storage shows that it works. An unstable
+    network gets an objection only if some service suffers from it.
     """
     view = diagnosis.networks
     linked = {link.network for link in diagnosis.layout.links.values() if not link.optional}

@@ -15,7 +15,12 @@ from pve_corosync.messages import format_message
 
 
 def describe_pillar_edits(diagnosis: Diagnosis) -> list[str]:
-    """Return notes with the pillar key of each lost address, and each network that all nodes have lost."""
+    """Return notes that tell the operator which addresses to correct in the pillar.
+
+    A pillar address is lost if its node has it neither on an interface nor in its network configuration.
+    There is a note with the pillar key of each lost address, and a note for each network that all nodes have
+    lost.
+    """
     networks = diagnosis.layouts[diagnosis.wanted].networks
     keys = []
     removals = []

@@ -72,8 +72,8 @@ def diagnose_local_mode(diagnosis: Diagnosis) -> Conclusion | None:
     advice = advise_failover(diagnosis)
     if advice.need == "quorum" and set(local) <= set(advice.failover.skip):
         return None
-    # Advise starting pve-cluster only if Corosync runs on all nodes in local mode. That start would also
-    # start a stopped Corosync, even with an outdated corosync.conf.
+    # Advise starting pve-cluster only if every node whose pmxcfs is in local mode (``pmxcfs -l``) has a
+    # running Corosync. That start would also start a stopped Corosync, even with an outdated corosync.conf.
     runs = all(diagnosis.nodes[name].runs for name in local)
     remedy = format_message("local-mode/end" if runs else "local-mode/end-stopped", nodes=local)
     notes = [format_message("local-mode/one-side", nodes=local), remedy, *diagnosis.list_side_notes()]

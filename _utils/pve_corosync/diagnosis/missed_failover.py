@@ -24,8 +24,8 @@ def diagnose_missed_failover(diagnosis: Diagnosis) -> Conclusion | None:
         has_unmoved_name = node.published.get(name) == usual_address and usual_address != primary.get(name)
         if not has_record or has_unmoved_name:
             missed.append(name)
-    # The rule needs some nodes that missed the failover, but not all: the failover would then just be
-    # unfinished.
+    # This diagnosis applies only if some nodes missed the failover and others did not. If all nodes missed
+    # it, the failover is just unfinished.
     if not 0 < len(missed) < len(diagnosis.nodes):
         return None
     linked = [link.network for link in home.links.values() if not link.optional]

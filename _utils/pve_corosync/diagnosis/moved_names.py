@@ -1,7 +1,8 @@
 """Diagnosis of problems with the node names during a failover. Pure.
 
-Another program may rewrite ``/etc/hosts``, and Proxmox VE's firewall may accept the whole subnet of the
-names' new addresses.
+There are two. Another program can rewrite ``/etc/hosts``, and so undo the move of the names. And Proxmox VE's
+firewall can open SSH and the web interface to the whole subnet of the names' new addresses, which on a public
+network includes strangers.
 """
 
 from __future__ import annotations
@@ -51,8 +52,9 @@ def _is_rewritten(node: Node, layout: Layout, since: float) -> bool:
 def check_open_subnets(cluster: Cluster, layouts: dict[str, Layout], wanted: str) -> list[Finding]:
     """Return a finding if a subnet has access through Proxmox VE's firewall because of a failover.
 
-    The firewall accepts SSH and the web interface from the subnet of the node names. A failover opens that
-    subnet if an earlier release made the failover, or if the firewall was turned on afterwards.
+    The firewall accepts SSH and the web interface from the subnet of the node names. So moving the names can
+    open their new subnet. A failover normally prevents that, but has not done so if an earlier release made
+    the failover, or if the firewall was turned on afterwards.
     """
     usual = layouts[wanted].primary_addresses
     subnets = set()

@@ -75,7 +75,9 @@ def diagnose_absent_member(diagnosis: Diagnosis) -> Conclusion | None:
     silent = [node for node in diagnosis.unanswered if node in absent]
     if not silent or not failover_choice.has_traffic_on(diagnosis, down):
         return _advise_repair(diagnosis, down) if faults and not is_stranded else None
-    # Ignore the error skip-no-quorum: in a run from its own console, the unreachable node's vote counts.
+    # Choose the failover that is to be typed on the console of a silent node. The search must skip the silent
+    # nodes, and may find no quorum without their votes (``skip-no-quorum``). Ignore that error: in a run from
+    # its own console, the node takes part and its vote counts.
     avoided = [*down, *absent_members.find_unstable(diagnosis.networks)]
     failover = failover_choice.choose_move(diagnosis.without(silent), avoided, ["skip-no-quorum"])
     if is_stranded and not failover.layout:
@@ -135,8 +137,9 @@ def find_faulty_networks(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
     A fault is included even if the verdict shows a worse problem instead.
     """
     view = diagnosis.networks
-    # Give an empty list of pairs for a network that is unstable toward a skipped or unreachable member.
-    # ``view.unstable`` lacks the pairs with such a member, so those pairs would be described as down.
+    # List a network that is unstable toward a skipped or unreachable member without its pairs of nodes. A
+    # listed pair is described as down unless ``view.unstable`` has it, and ``view.unstable`` lacks the pairs
+    # with such a member.
     stalling: dict[str, list[Pair]] = {name: [] for name in absent_members.find_stalling(view)}
     toward_absent = stalling | absent_members.find_faults(view)
     full = {name: view.unstable[name] for name in load.list_full(view)}
@@ -233,7 +236,8 @@ def _are_given_up(diagnosis: Diagnosis, down: Collection[str]) -> bool:
 def _describe_failback(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> str:
     """Return the text that tells the operator to repair the networks in ``down``, and then to fail back.
 
-    If the active failover has moved everything off these networks, the text begins with that failover.
+    If the active failover has moved everything off these networks, the text first says when the cluster
+    failed over, and to which layout.
     """
     view = diagnosis.networks
     pin = diagnosis.position.pin
@@ -283,7 +287,11 @@ def _describe_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> str:
 
 
 def _describe_failure(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> dict[str, Any]:
-    """Return the fields of the messages about networks that are down."""
+    """Return the values for the placeholders in the messages about networks that are down.
+
+    ``place`` describes the active layout, ``cause`` says what is down, and ``networks`` has the names.
+    ``risk`` is a warning if some nodes are connected by only one link, and otherwise "".
+    """
     has_single_link = any(len(links) == 1 for links in diagnosis.topology.connected.values())
     return {
         "place": diagnosis.describe_active_layout(),

@@ -34,7 +34,9 @@ class NextOutage:
     inquorate: tuple[str, ...] = ()  #: the nodes that would lose quorum
     failover: Failover | None = None  #: the failover that status would name; None if none is needed
     obstacles: tuple[Finding, ...] = ()  #: errors that block the failover or make it skip nodes
-    test: dict[str, Any] | None = None  #: the failover's last test, from ``journal.find_last_test``
+    #: ``{"at", "ok", "summary", "codes"}`` of the last probe of the failover's layout, or of the last
+    #: successful change to it; see ``journal.find_last_test``.
+    test: dict[str, Any] | None = None
     up: bool = False  #: whether links are already up on the failover's networks
 
     @property
@@ -123,8 +125,8 @@ def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextO
     up = set(diagnosis.list_networks(failover.layout)) <= set(diagnosis.list_up_networks())
     test = find_last_test(diagnosis.past_runs, diagnosis.layouts[failover.layout])
     if up and test and "port-filtered" in test["codes"]:
-        # Ignore a test that found Corosync's port filtered, because links on the failover's networks are up
-        # now.
+        # The journal's last probe of the predicted layout found Corosync's port filtered. Ignore that result
+        # as outdated, because links on all of that layout's networks are up now.
         test = None
     return NextOutage(network, tuple(lost), failover, tuple(blockers), test, up)
 
@@ -132,8 +134,8 @@ def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextO
 def _select_layouts(diagnosis: Diagnosis, failed: str) -> dict[str, Layout]:
     """Return the pillar's layouts, without those whose networks cannot replace the failed network.
 
-    Examples are a bridge without a port, and a network on the failed interface. The layout for normal
-    operation and the active layouts are always kept.
+    A network is no replacement if, for example, it is on a bridge without a port, or on the failed interface.
+    The layout for normal operation is always kept, and so is every layout that matches the running links.
     """
     others = diagnosis.layout.networks.keys() - {failed}
     useless = {
@@ -235,9 +237,10 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
 def build_report(diagnosis: Diagnosis) -> dict[str, Any]:
     """Return the prediction of the worst next outage, for the verdict's key ``next``; {} if there is none.
 
-    The keys are ``ok``, the failing ``network``, the nodes that would lose quorum (``lost``), the failover's
-    ``layout`` and ``skip``, whether its links are ``up`` already, when it was last ``tested``, and a
-    ``text``.
+    ``ok`` says whether the cluster would cope (:attr:`NextOutage.ok`), and ``text`` describes the prediction.
+    The other keys are the failing ``network``, the nodes that would lose quorum (``lost``), the failover's
+    ``layout`` and ``skip``, whether its links are ``up`` already, and when that layout was last ``tested`` by
+    a probe or a successful change to it.
     """
     outage = predict_outage(diagnosis)
     if not outage:

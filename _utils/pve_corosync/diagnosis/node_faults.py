@@ -93,7 +93,8 @@ def diagnose_pauses(diagnosis: Diagnosis) -> Conclusion | None:
     if not fault:
         return None
     if diagnosis.is_split() or failover_choice.has_traffic_on(diagnosis, diagnosis.failed_networks):
-        # Quorum, names, migration or replication need a failover, so let a later rule advise it.
+        # The cluster is split, or a failed network has the node names, migration or replication. Do not
+        # report the pauses, so that a later rule can advise the failover that is needed.
         return None
     command = diagnosis.node_command(fault.nodes, fault.call)
     kind = "paused" if diagnosis.quorate else "no-quorum"

@@ -132,8 +132,9 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
         if broken := [node for node in skipped if not diagnosis.nodes[node].fresh]:
             notes.append(format_message("failover/price", nodes=broken))
     elif not is_live and not _can_start_stopped(diagnosis):
-        # The stopped daemons cannot start safely, so the nodes would refuse a masterless failover. Send the
-        # operator to the master.
+        # This failover must start Corosync on the nodes where it is stopped. That is not safe without a
+        # change on the other nodes, so a masterless failover would be refused. Send the operator to the
+        # master, which changes all nodes together.
         text = format_message("failover/on-master", way=text)
     else:
         text = format_message("failover/every", way=text)

@@ -46,8 +46,11 @@ class PillarEdit:
 class FailoverEdit:
     """An edit of the layout from which the active failover was derived."""
 
-    config: ClusterConfig  #: the configuration, with the edited layout as the base of derived layouts
-    #: the derived layout that includes the edit; "" if the edit needs a network that the failover has left.
+    #: the configuration in which layouts are derived from the pillar's layout as it is now, and not as it was
+    #: when the cluster failed over.
+    config: ClusterConfig
+    #: the name of the active failover's layout, derived again from the edited pillar; "" if the pillar edit
+    #: needs a network that the failover has left.
     layout: str
     avoids: tuple[str, ...]
 
@@ -77,11 +80,15 @@ def find_failover_edit(config: ClusterConfig, observed: Cluster) -> FailoverEdit
 
 
 def find_pillar_edit(config: ClusterConfig, observed: Cluster, skip: Iterable[str] = ()) -> PillarEdit | None:
-    """Return the pillar edit that is not applied yet; None if a layout is active, or a node lacks quorum.
+    """Return how the pillar was edited, if the links that run match none of its layouts; otherwise None.
 
-    Also return None if both the links and the node names differ from the layout, and no run has recorded that
-    layout on the nodes. Someone may then have failed over by hand to another network of the pillar. That is
-    ruled out if a link runs on addresses that the pillar lacks, as after renumbering.
+    The running links are compared with the layout that highstate enforces. Return None if a node lacks
+    quorum.
+
+    Also return None if both the links and the node names differ from that layout, and no run has recorded
+    that layout on the nodes. Someone may then have failed over by hand to another network of the pillar. But
+    if a link runs on addresses that the pillar lacks, as after renumbering, it was no such failover, and the
+    edit is returned.
     """
     position = locate(observed, config.layouts)
     if position.active:

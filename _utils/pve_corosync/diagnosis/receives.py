@@ -1,8 +1,9 @@
 """Puts an endangered guest disk at the top of the verdict of status. Pure.
 
 A *receive* is the process that imports a disk on the target of a replication or migration. If it is left over
-from a broken transfer, it can roll back or destroy the disk. This check is not one of the verdict's rules,
-because runs and the watch must still get the verdict on the cluster itself.
+from a broken transfer, it can roll back or destroy the disk. The check amends a finished verdict, and is not
+one of the rules that choose it. Only one rule's conclusion becomes the verdict, so as a rule it would hide
+the state of the cluster itself from runs and the watch.
 """
 
 from __future__ import annotations

@@ -29,7 +29,8 @@ REHEARSED_S = 31 * 86400
 #: corosync package for that release.
 FAULTS = {
     "trixie": (OLD_FILE_FIX, "a node that starts with an old corosync.conf can hang /etc/pve on all nodes"),
-    # Source for bookworm: corosync-pve, branch stable-8, debian/changelog of 3.1.10-pve2.
+    # Source for bookworm's fixed version and the two CVEs: corosync-pve, branch stable-8, debian/changelog of
+    # 3.1.10-pve2.
     "bookworm": ("3.1.10-pve2~bpo12+1", "a forged packet can end corosync (CVE-2026-35091, CVE-2026-35092)"),
 }
 

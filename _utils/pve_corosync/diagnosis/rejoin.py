@@ -100,9 +100,10 @@ def must_lift_timers(cluster: Cluster, name: str, layout: Layout) -> bool:
     These settings delay the connection of the preferred link, so a node starts on the fallback link. Removing
     them helps if the node's fallback link would stall writes, and its preferred link would not.
 
-    The result is True only if two quorate nodes also lack a stable fallback link between them, because only
-    then does a run without this node remove the settings. The result is False for a node whose HA watchdog is
-    active, because that node cannot wait for such a run.
+    The settings must be removed by a run on the quorate nodes that skips this node. Such a run removes them
+    only if it finds two of its own nodes without a stable fallback link between them, so the result is True
+    only then. The result is False for a node whose HA watchdog is active, because that node cannot wait for
+    such a run.
     """
     if cluster.node(name).armed:
         return False
@@ -201,7 +202,8 @@ def find_current_file(
     if not files:
         return None, [format_message("no-start-unread", nodes=sorted(authoritative or all_nodes))]
     newest = max(files, key=lambda file: file.version)
-    # If no daemon runs, a file with an older version is no conflict.
+    # The nodes in ``authoritative`` must all have the same corosync.conf. If there are none, because no
+    # daemon runs, the highest ``config_version`` wins, and only the files with that version must agree.
     rivals = files if authoritative else [file for file in files if file.version == newest.version]
     if any(file is not newest for file in rivals):
         names = sorted(name for name, node in (authoritative or all_nodes).items() if node.conf.version)
@@ -257,9 +259,13 @@ def list_contradicting(view: Topology) -> list[str]:
 
 
 def _is_isolated(view: Topology, name: str) -> bool:
-    """Return whether a node reaches no peer on any network, and some routed network has not answered.
+    """Return whether a node reaches no peer on any network, counting a silent routed network as down.
 
-    ``Topology.carries`` misses this case, because it assumes that such a routed network may still work.
+    A routed network is silent if a test of the SSH port over it got no answer. The result is False if no
+    network is silent.
+
+    ``Topology.carries`` finds an isolated node only without such a network, because it assumes that a silent
+    routed network may still work.
     """
     networks = NetworkView(view)
     return bool(networks.unanswered) and all(networks.is_cut_off(network, name) for network in networks.pairs)

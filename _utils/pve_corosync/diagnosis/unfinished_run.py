@@ -160,7 +160,10 @@ def _is_to_layout(run: PastRun) -> bool:
 
 
 def _is_superseded(diagnosis: Diagnosis, run: PastRun) -> bool:
-    """Return whether a run is obsolete, because the pillar's layout or a later run's is active instead."""
+    """Return whether an unfinished run is obsolete, because another layout than its target is active.
+
+    The active layout must be the pillar's, or one that the nodes have recorded since the run began.
+    """
     active = diagnosis.active_layouts
     if not _is_to_layout(run) or run["layout"] in active:
         return False
@@ -171,7 +174,12 @@ def _is_superseded(diagnosis: Diagnosis, run: PastRun) -> bool:
 
 
 def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> Command | None:
-    """Return the command that resumes a run; None if the run would be refused, do harm or come too late."""
+    """Return the command that resumes a run; None if the run should not be resumed now.
+
+    That is so for a reboot while a node is unreachable or a network is down, and for a reboot or rebuild
+    while no layout is active. It is also so for a planned failover whose end time has passed, and for a
+    layout that cannot be reached now.
+    """
     # The command line that the operator typed is "" in the journals of early releases.
     typed = run.get("command") or ""
     if not _is_to_layout(run):
