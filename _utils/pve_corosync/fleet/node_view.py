@@ -13,9 +13,11 @@ from pve_corosync.pillar.layout import Layout
 def add_pings(facts: dict, layout: Layout, ping: Callable[[list], dict], with_spares: bool = False) -> dict:
     """Return a node's facts, plus pings on the networks that are in use but have no Corosync link.
 
+    Such a network has other traffic, such as migration or storage, and no link shows whether it works.
+
     :param ping: The node's function ``corosync.ping``.
     :param with_spares: Also ping the unused networks without a link, to which a failover may lead. This
-        happens only if a link is down, or if a network without a link is in use or was abandoned.
+        happens only if a link is down, or if a network without a link is in use or was left by a failover.
     """
     view = _view_networks(facts, layout)
     unlinked = [name for name, usage in view.usage.items() if not usage.links]
