@@ -52,7 +52,8 @@ def decide_failback(
         host = minion.functions["corosync.node_name"]()
         request = minion.build_request(minion.load_pillar()[0], host, skip=skip)
     except (RunError, reader.LayoutError):
-        # Without a valid request, do not fail back. The state's later ``corosync.apply`` reports the error.
+        # The pillar or the state's arguments are invalid, so do not fail back. The state's later
+        # ``corosync.apply`` reports the error.
         return NO_FAILBACK
     if request.config.failback != "auto":
         return NO_FAILBACK
@@ -77,7 +78,7 @@ def decide_failback(
         try:
             files.write_json(files.path(runs.STABLE), wait.period)
         except OSError as exc:
-            # Only log a failure to store the stable period, because the other nodes store it too.
+            # Only log a failure to store since when the networks are stable: the other nodes store it too.
             log.warning("%s", files.why(exc))
     if not wait.reason and (work := find_work(request, backend, observed)):
         text = format_message("auto-failback/tasks", what=describe_tasks(work))

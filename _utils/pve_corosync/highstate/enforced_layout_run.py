@@ -44,7 +44,10 @@ class HighstateRun(NodeRun):
         return super().make_plan([*findings, *check_record(self.request, self.observed, self.home)])
 
     def select_layout(self) -> None:
-        """Select the enforced layout from the latest facts; do nothing once the run has changed something."""
+        """Choose from the latest facts between keeping a failover's layout and the configured layout.
+
+        The choice becomes the layout of the run's request. Do nothing once the run has changed something.
+        """
         if not self.touched:
             if self.home and self.request.config.failback == "auto":
                 self.pin = find_pin(self.request.config, self.observed)
@@ -71,8 +74,8 @@ class HighstateRun(NodeRun):
             attempted = self.pin.to_dict() | {"relapses": (self.pin.relapses or 0) + 1}
             self.give_back([self.node_name], reached=attempted)
         failed = super().stage_plan(plan, nodes, rollback)
-        # If staging failed, the failback has not tried the repaired network, so restore the count
-        # ``relapses``.
+        # The layout record's count of failed failbacks (``relapses``) was raised above. If the nodes could
+        # not be prepared, the repaired network was never tried, so write the old count back.
         if self.pin and failed:
             self.give_back([self.node_name], reached=self.pin.to_dict())
         return failed
@@ -99,7 +102,7 @@ class HighstateRun(NodeRun):
 
         The verdict's command is for the master, because the operator reads the state's result there.
 
-        No verdict is added with ``degraded`` or over salt-ssh.
+        No verdict is added if the state has the argument ``degraded=True``, or runs over salt-ssh.
         """
         self._report_missing_members()
         if self.result == "reached" and not self.joined:

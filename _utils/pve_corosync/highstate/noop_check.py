@@ -1,7 +1,8 @@
 """Highstate's fast path: proving from this node's facts alone that there is nothing to do.
 
-:mod:`.noop_proof` has the proof. This module gathers its input, and stores the note from the last full check,
-which the proof relies on.
+:mod:`.noop_proof` has the proof. This module gathers its input, and stores the *note* that the proof relies
+on. The note has this node's corosync.conf digest, membership and similar facts, from the last time that a
+check of all nodes found nothing to do.
 """
 
 from __future__ import annotations
@@ -27,7 +28,14 @@ NOTE_FILE = f"{files.STATE_DIR}/proof.json"
 
 
 def check_noop(minion: LocalMinion, layout: str | None, hold: bool, home: bool) -> dict:
-    """Check whether a layout is active and nothing needs to change; see ``corosync.proved``."""
+    """Check from this node's facts whether a layout is active and nothing needs to change.
+
+    The result's ``unproved`` lists why that cannot be proved, and is empty if it is. ``note`` is the input
+    for :func:`save_note`. See ``corosync.proved`` for the other keys.
+
+    :param hold: Without ``layout``, expect the layout of the last failover, if there was one.
+    :param home: With ``hold``, expect the pillar's layout, unless a planned failover is still in effect.
+    """
     facts = minion.functions["corosync.facts"]()
     note = stored_records.read(files.path(NOTE_FILE), noop_proof.NOTE_SCHEMA)
     version = Node("", facts).runtime.get("version")
@@ -57,9 +65,14 @@ def check_noop(minion: LocalMinion, layout: str | None, hold: bool, home: bool) 
 
 
 def save_note(note: dict) -> None:
-    """Store this node's state after a check of all nodes found nothing to do, for :func:`check_noop`."""
+    """Store this node's corosync.conf digest, membership and similar facts, for :func:`check_noop`.
+
+    Call this after ``corosync.apply`` has checked all nodes and found nothing to do. While these facts stay
+    the same, later highstates can omit that check.
+    """
     try:
         files.write_json(files.path(NOTE_FILE), note)
     except OSError as exc:
-        # Only log the failure: without the new note, the next highstate checks all nodes again.
+        # Only log the failure. The note is just a shortcut: without it, the next highstate checks all nodes
+        # again.
         log.warning("%s: %s", NOTE_FILE, exc)

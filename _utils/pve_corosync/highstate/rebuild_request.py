@@ -54,8 +54,8 @@ def request_rebuild(
         return RebuildOutcome(wrap_comment(text), changes)
     sent_at = time.time()
     earlier = functions["corosync.rebuild_heard"](max(0.0, sent_at - timeout))
-    # If the master has begun a rebuild for an earlier, interrupted highstate, count the responses from then
-    # on.
+    # The master may have begun a rebuild for an earlier, interrupted highstate. Then accept its responses
+    # since that time as responses to this request, instead of ignoring them as too old.
     if earlier and earlier["result"] == "begun":
         sent_at = earlier["time"]
 

@@ -54,8 +54,9 @@ def enforce_layout(
         if failback:
             result = _build_result(failback, test)
             return result | {"comment": _join(waiting, result["comment"])}
-        # Discard the proof that the layout is active if a run is in progress: another node may have begun the
-        # failback since the proof.
+        # ``corosync.proved`` may have found that the layout is active. Do not trust that if a run is in
+        # progress, because another node may have begun the failback since. ``corosync.apply`` then checks all
+        # nodes.
         is_proved = is_proved and decision["waits_for"] != "run"
     if proof and is_proved:
         text = f"already active (config_version {proof['version']})"
@@ -70,8 +71,9 @@ def enforce_layout(
         refused: Report = {"result": "refused", "findings": pillar_errors, "summary": refusal([])}
         return _build_result(refused, test)
     if is_edit_refused:
-        # Do not fail the state: the failover's layout works without the pillar's edit, and the states that
-        # move the node names must still run.
+        # The pillar was edited during a failover, and only applying that edit was refused. Do not fail the
+        # state: the failover's layout works without the edit, and the states that move the node names must
+        # still run.
         reason = state_comments.wrap_comment(_describe_refusal("edit/refused", report))
         return {"comment": _join(*state_comments.format_pinned_layout(report["away"]), reason, waiting)}
     rebuild = request_rebuild(functions, report, rebuild_timeout, test)
@@ -105,8 +107,12 @@ def remove_backup_link(
 def _complete_options(layout: str | None, options: dict[str, Any]) -> dict[str, Any]:
     """Return the state's options plus the arguments ``hold`` and ``names`` of ``corosync.apply``.
 
-    ``hold`` is off only for a state that names a layout with ``degraded``. Such a state is a failover, so its
-    layout must be recorded as lasting, like that of any other failover.
+    ``names`` is False, because later states move the node names.
+
+    With ``hold``, the run keeps an active failover if no layout is named, and treats a named layout as
+    configuration, which lasts only while the state names it. ``hold`` is False only for a state that has both
+    a layout and the argument ``degraded=True``. Such a state is itself a failover, so its layout must be
+    recorded as lasting, like that of any other failover.
     """
     return options | {"hold": not (layout and options["degraded"]), "names": False}
 
@@ -127,9 +133,10 @@ def _is_only_edit_refused(
 def _has_later_work(functions: Mapping[str, Callable], layout: str | None, report: Report) -> bool:
     """Return whether later states must still finish a failover on this node.
 
-    Their work is the node names, the certificate and host key, and the removal of a backup link. They require
-    this state. So if the pillar is invalid and the links need no change, this state succeeds with the last
-    good pillar only if they have work left.
+    Their work is the node names, the certificate and host key, and the removal of a backup link. If the
+    pillar is invalid and the links need no change, this state normally fails, to report the pillar's errors.
+    But that would block the later states, which require this one. So while they have work left, it succeeds
+    with the last good pillar.
     """
     later = [name for name in ("pve_node.hold_primary", "pve_node.hold_trust") if name in functions]
     return bool(report.get("backup_links")) or any(
