@@ -13,16 +13,17 @@ from pve_corosync.plan import phases
 from pve_corosync.report import PastRun
 from pve_corosync.results import BROKEN_OFF, UNDER_WAY, Result
 
-#: a result in older journals: the watch staged a link change, but did not need it. Such a phase is ignored if
-#: the run has other phases.
+#: a result in older journals: the watch prepared a link change on the nodes, but did not need to execute it.
+#: Such a phase is ignored if the run has other phases.
 WITHDRAWN = "withdrawn"
 #: names of phases in a journal: the last and the first of a layout change, and that of a QDevice change.
 LAST_PHASE = phases.PHASES["verify"]
 LINKS_PHASE = phases.PHASES["apply"]
 DEVICE_PHASE = "quorum device"
-#: the only phase of a run in which the watch changes the strict ping settings of ``leave_lossy_links``.
+#: the watch changes the strict ping settings of ``leave_lossy_links`` in a separate run, which consists of
+#: this one phase.
 TIMERS_PHASE = "link timers"
-#: the only phase of a run in which the watch rejoins a node that it had skipped.
+#: the watch rejoins a node that it had skipped in a separate run, which consists of this one phase.
 REJOIN_PHASE = "rejoin"
 #: operations on members, each with a single phase. The journal's first line has the operation as a key, with
 #: the node names or the VMID as its value.
@@ -143,9 +144,10 @@ def find_unfinished_run(past: Iterable[PastRun], now: float) -> PastRun | None:
 def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | None:
     """Return ``{"at", "ok", "summary", "codes"}`` of the last test of a layout's links, or None.
 
-    A rehearsal is a test, and so is a successful change to the layout. A passed test no longer counts if the
-    layout has other addresses or ports now. A failed test counts until the layout is tested again, unless
-    a network of the pillar's layout was down during the test.
+    ``codes`` are the codes of the test's findings. A rehearsal by ``corosync.probe`` is a test, and so is a
+    successful change to the layout. A passed test no longer counts if the layout has other addresses or ports
+    now. A failed test counts until the layout is tested again. It is ignored from the start if a network of
+    the pillar's layout was down during the test.
 
     :param past: The runs as :func:`summarize_run` returns them, the newest first.
     """
@@ -213,6 +215,9 @@ def _list_phases(lines: list[dict]) -> list[dict]:
 
 def _supersede(rows: list[dict], result: Result) -> None:
     """Update the results of the phases for a layout that the run gave up in favor of another layout.
+
+    The first link change gets the combined result of both link changes (``results.combine_attempts``): it has
+    failed if the second has failed, and otherwise succeeded.
 
     :param rows: The link change to the first layout, and the phases after it. They are changed in place.
     :param result: The result of the link change to the other layout. If that succeeded, the failures of the
