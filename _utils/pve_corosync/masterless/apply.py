@@ -1,7 +1,8 @@
 """The sequence of ``corosync.apply`` on a node, masterless or from highstate.
 
-It starts a stopped Corosync (:mod:`.rejoin`), changes the layout (:mod:`.layout_change`) and records it. In a
-failover the node names follow (:mod:`.node_names`), and then a backup link is removed.
+It starts a stopped Corosync (:mod:`.rejoin`), changes the layout (:mod:`.layout_change`) and saves the new
+layout in the layout record. In a failover the node names follow (:mod:`.node_names`). Last, it removes the
+backup link, if the link change has kept one on the network that it left.
 """
 
 from __future__ import annotations
@@ -140,8 +141,9 @@ def _ends_change(run: NodeRun, result: Result) -> bool:
 def _finish(run: NodeRun, result: Result) -> Result:
     """Record the layout and, if requested, move the node names to it; return the run's result.
 
-    Once the names of all nodes have moved, the backup link is removed too, unless another node's run has
-    asked for this run. A preview changes nothing.
+    Once the names of all nodes have moved, the backup link is removed too. But if a peer has started this run
+    over SSH to move this node's names (``follows_peer``), the removal is left to that peer. A preview changes
+    nothing.
     """
     if run.test:
         return result if run.names is NameScope.NONE else node_names.preview_names(run, result)

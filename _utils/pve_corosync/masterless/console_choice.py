@@ -55,29 +55,34 @@ def join_other_console(
 def is_return(request: NodeRequest, observed: Cluster) -> bool:
     """Return whether a request is the failback of a failover in which a console moved the node names.
 
-    Another node may have begun the failback and written a newer record. So the records of this node and of
-    the nodes whose names have not moved back count too.
+    The nodes' layout records show such a failover. The newest record is not enough, because another node may
+    have begun the failback and replaced its record. So the failover is also sought in the records of this
+    node and of the nodes whose names have not moved back.
     """
     nodes = request.node_name, *phases.movers(request.view(observed))
     newest = observed.find_newest_note(request.config.cluster_name)
     records = newest, *(observed.answered[name].reached for name in nodes)
     target = request.layout.name
     failovers = {record.layout for record in records if record and _has_moved_names(record)} - {target}
-    # The request is a failback only if the pillar's key ``layout`` names either the request's layout or the
-    # failover's layout.
+    # Leaving the failover's layout is a failback if the pillar's key ``layout`` names the target. It also
+    # counts as one if that key names the failover's layout. If it names a third layout, it does not.
     return bool(failovers) and request.config.default_layout in {target, *failovers}
 
 
 def _has_moved_names(record: LayoutRecord) -> bool:
-    # Release 0.5.0 wrote no ``console`` key. Its records count if they show a failover that was run on a
-    # node.
+    # A layout record's key ``console`` says that a failover from a console has moved the node names. Release
+    # 0.5.0 wrote no such key, so assume that move if its record shows a failover run on a node.
     if record.console is None and record.derived is not None:
         return record.layout != record.wanted and compat.is_signed_on_node(record.by)
     return bool(record.console)
 
 
 def _find_peers_failover(request: NodeRequest, observed: Cluster) -> str:
-    """Return the best layout with a link that another node has added in its local step; "" if none has."""
+    """Return the layout to which another node has begun to fail over; "" if none has.
+
+    Such a node cannot write to ``/etc/pve``, and has added a link to its local corosync.conf. The result is
+    the first failover candidate that has a link on the same network and is sufficient for the outage.
+    """
     can_write = set() if quality.list_disturbing_paths(observed) else set(observed.with_quorum)
     peers = [node for name, node in observed.answered.items() if name not in {request.node_name, *can_write}]
     added = {network for node in peers for network in list_added_networks(request, node)}

@@ -44,7 +44,8 @@ from pve_corosync.run.steady_links import await_steady_links
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
 
-#: seconds to wait for the peers to block a failed link, and then again for writes to resume.
+#: seconds to wait for the peers to block a link on which writes stall, such as the new link of a change that
+#: must be rolled back. A rollback then waits as long again for writes to resume.
 ABANDON_S = 10.0
 
 
@@ -71,7 +72,10 @@ def change_layout(run: NodeRun, findings: list[Finding], started: bool = False) 
 
 
 def _make_no_quorum_finding(request: NodeRequest, observed: Cluster) -> Finding:
-    """Return the finding for a node that has no quorum and may change nothing."""
+    """Return the error for a node without quorum, in a run without ``degraded=True``.
+
+    Only that argument allows such a node to change its local corosync.conf, so the run changes no link.
+    """
     votes = request.get_local_node(observed).quorum
     command = verdict.of_request(request, observed, on_node=request.console)["command"]
     command = command or request.console.command("corosync.status")
@@ -192,7 +196,9 @@ def _attempt_rollback(way: NodeRun) -> Result:
 def _have_peers_abandon(run: NodeRun, ends: LinkEnds | None) -> None:
     """Have the other nodes block the links between the addresses ``ends``, as this node does.
 
-    Corosync's Totem protocol delivers nothing while any two nodes still use an unstable link.
+    Each node drops the links' incoming packets with nftables for a limited time, so that Corosync switches to
+    another link. All nodes must do so, because Corosync's Totem protocol stalls for the whole cluster while
+    any two nodes still use an unstable link.
     """
     peers = [name for name in run.request.nodes if name != run.node_name]
     run.ask(peers, "corosync.abandon_links", {"ends": ends}, ABANDON_S)
@@ -215,9 +221,10 @@ def _end_incomplete(run: NodeRun) -> Result:
 
 
 def _stage_and_execute(run: NodeRun, plan: Plan, nodes: Sequence[str], merge: Merge) -> list[Finding]:
-    """Stage and execute a plan, and return the findings of any failure.
+    """Prepare a plan on the nodes and execute it; return the findings of any failure.
 
-    Only this node saves its ``/etc/pve`` before a merge; the others save theirs in their own runs.
+    If the plan merges the sides of a split brain, one side's changes to ``/etc/pve`` can be lost. This node
+    then saves its ``/etc/pve`` first; the others save theirs in their own runs.
     """
     earlier_steps = run.acts
     try:
@@ -298,7 +305,7 @@ def _plan_quorate_step(run: NodeRun, plan: Plan) -> LocalStep | None:
 
 
 def _preview_local_step(run: NodeRun, local_step: LocalStep) -> Result:
-    """Report the local step that a run would execute."""
+    """Report how a run would change this node's local corosync.conf, or for which nodes it would wait."""
     run.report["diffs"] = local_step.diffs
     if local_step.step:
         run.report["steps"] = describe_steps([local_step.step])

@@ -38,7 +38,8 @@ from pve_corosync.rules.forced_quorum import find_forced_quorum
 #: codes of findings that are not reported for a local step. The operator expects them, having told the node
 #: to proceed without its peers.
 EXPECTED_CODES = ("node-skipped", "skip-no-quorum", "ends-quorum", "quorum-not-expected")
-#: codes of findings that arise only because the step is planned as if the unstable networks were down.
+#: codes of findings that are not reported for a change of this node's local corosync.conf, if they arise only
+#: because that change is planned as if the unstable networks were down.
 PRETENDED_CODES = ("no-quorum", "absent-member")
 
 
@@ -50,7 +51,9 @@ class LocalStep:
     findings: list[Finding]
     summary: str
     diffs: dict[str, str]
-    cut_off: list[str]  #: the nodes that must run their own step
+    #: the other nodes. Each must change its own local corosync.conf, because the change cannot reach them
+    #: through /etc/pve.
+    cut_off: list[str]
     has_spare_link: bool = False  #: a stable link connects this node with every peer
 
 
@@ -90,8 +93,9 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
         return _build_local_step("own-part", None, findings, list(request.peers), local_view)
     step = plan.steps[0] if plan.steps else None
     block = step.block if step else None
-    # When leaving an unstable network, drop a step that neither adds nor changes a link: this node already
-    # prefers the link on the spare network.
+    # When leaving an unstable network, drop a planned change of corosync.conf that neither adds a link nor
+    # changes a link's options. The planner would have done one of these unless this node already preferred
+    # the link on the spare network.
     if step and escape.disturbed and not (step.add or step.change):
         step = None
     files = list_local_files(nodes)
@@ -119,10 +123,11 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
 
 
 def find_local_escape(request: NodeRequest, observed: Cluster) -> Escape:
-    """Return the unstable networks that keep a change from passing through the cluster file, if any.
+    """Return the unstable networks that stall writes to ``/etc/pve/corosync.conf``, if any.
 
-    Each node must then do a local step, as without quorum. The result's ``suspects``, the nodes that block
-    the unstable links first, is only this node, because it cannot rely on another node to block them.
+    Each node must then change its local corosync.conf, as without quorum. The result's ``suspects`` are the
+    nodes that drop the packets of the unstable links before that change. This node is the only one, because
+    it cannot rely on another node to drop them.
     """
     escape = find_escape(Topology(planner.aimed(request.view(observed))))
     return replace(escape, suspects=[request.node_name]) if escape.disturbed else Escape()
@@ -131,7 +136,8 @@ def find_local_escape(request: NodeRequest, observed: Cluster) -> Escape:
 def _cut_unstable_links(node: Node, escape: Escape) -> Node:
     """Return a node's facts as if the unstable networks were down and the node were alone.
 
-    The local step must be the same as after a complete failure of these networks.
+    The change of the node's local corosync.conf is planned from these facts. It must be the same as after a
+    complete failure of these networks, because each node plans on its own, and all must get the same file.
     """
     unstable = escape.addresses
     own = node.nodelist[node.name]
@@ -170,7 +176,7 @@ def _check_substitutes(request: NodeRequest, observed: Cluster, plan: Plan) -> l
 def _build_local_step(
     summary_key: str, step: Step | None, findings: list[Finding], cut_off: list[str], observed: Cluster
 ) -> LocalStep:
-    """Return a local step with its summary and diffs.
+    """Return a planned change of this node's local corosync.conf, with its summary and diffs.
 
     :param summary_key: the message key of the summary.
     """
@@ -246,7 +252,7 @@ def _keeps_running_links(text: str, local_node: Node, request: NodeRequest) -> b
 def _build_adoption_step(
     text: str, version: int, source: str, request: NodeRequest, local_node: Node
 ) -> Step:
-    """Return the step that adopts another node's file."""
+    """Return the step that makes ``text``, the corosync.conf of node ``source``, this node's local file."""
     name = request.node_name
     links = conf.parse(text).links()
     networks = {
@@ -281,7 +287,11 @@ def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> Verdict |
 
 
 def _is_one_step_behind(diagnosis: Diagnosis, name: str) -> bool:
-    """Return whether the quorate nodes run this node's links plus new ones, from an unfinished run."""
+    """Return whether an unfinished run has added links on the quorate nodes, but not on the node ``name``.
+
+    The quorate nodes then run all links of that node plus new ones, and no layout record has their
+    ``config_version`` yet.
+    """
     leader = diagnosis.nodes[diagnosis.with_quorum[0]]
     record = diagnosis.observed.find_newest_note(diagnosis.name)
     if record and record.version >= leader.version:

@@ -94,8 +94,8 @@ def _run_own_phase(run: NodeRun, phase: str) -> tuple[bool, list[Finding]]:
     request, backend = run.request, run.backend
     if phase == NAMES:
         try:
-            # Only the phase that moves the names takes the locks here. The renewal of a certificate takes the
-            # cluster's lock itself.
+            # Moving the names needs this node's run lock and the cluster's lock, so take both. The other
+            # phases run without them: the renewal of a certificate takes the cluster's lock itself.
             with run.hold_locks():
                 report = name_phase.move_primary(request, backend, services=False)
         except LockHeld as exc:
@@ -142,15 +142,19 @@ class _Peers:
         self.asked: list[str] = []
         self.changed: set[str] = set()
         self.problems: dict[str, str] = {}
-        #: ``{node: error}`` for peers that could not be asked in a run over salt-ssh. That is no failure: a
-        #: script may call salt-ssh for one node after another, and the nodes need not have Salt installed.
+        #: ``{node: error}`` for peers that a run over salt-ssh could not ask to move their names. That is no
+        #: failure, because a peer need not have Salt installed, and a script may still call salt-ssh for it.
         self.pending: dict[str, str] = {}
 
     def select(self) -> None:
-        """Choose the nodes to ask."""
+        """Choose the peers that this node asks to move their names and run the later phases.
+
+        A peer to which salt-ssh has sent the same command is not asked, because it has a run of its own.
+        """
         run, request = self.run, self.run.request
         self.asked = [name for name, minion in request.peers.items() if minion not in request.targets]
-        # Over salt-ssh, a peer's own Salt may lack this code, so ask only the peers whose names must move.
+        # Over salt-ssh, a peer's own Salt may lack this code, so a request to run the phases may fail. Send
+        # it only where it is needed: to the peers whose names must move.
         if request.console.over_ssh:
             self.asked = [name for name in phases.movers(request.view(run.observed)) if name in self.asked]
         if self.asked:
@@ -180,7 +184,10 @@ class _Peers:
                 self.changed.add(name)
 
     def report(self) -> list[Finding]:
-        """Add a row for the peers' work to the report, and return the peers' errors."""
+        """Add a report row for the peers that changed something or failed, and return their errors.
+
+        These peers were asked to move their names, renew their certificates and reload their services.
+        """
         run = self.run
         if nodes := sorted({*self.changed, *self.problems}):
             run.add_row(format_message("alone-names/row"), nodes, self.problems, self.started)

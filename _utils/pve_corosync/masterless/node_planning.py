@@ -46,7 +46,10 @@ def plan_on_node(request: NodeRequest, observed: Cluster, findings: Iterable[Fin
 def list_pending_nodes(
     request: NodeRequest, observed: Cluster, cut_off: list[str], step: Step | None = None
 ) -> list[str]:
-    """Return the nodes of ``cut_off`` that still have to do their local step: their file differs.
+    """Return the nodes of ``cut_off`` that still have to change their local corosync.conf.
+
+    Their local file or their running version differs from this node's. ``cut_off`` are the nodes that this
+    node's change cannot reach through ``/etc/pve``.
 
     A node that has quorum with a newer version is not listed, because it has continued without this node.
 

@@ -21,14 +21,17 @@ from pve_corosync.plan.request import Request, build_request, list_participants
 class NodeRequest(Request):
     """A request that was made on one node; :func:`build_node_request` creates it."""
 
-    console: Console = field()  # required here; a bare annotation would inherit the default
+    # ``field()`` makes ``console`` a required argument. A bare annotation would inherit the default None from
+    # ``Request``.
+    console: Console = field()
     #: the layout that the caller named, if any.
     named_layout: str | None
     #: pillar problems that do not block work on this node.
     findings: list[Finding]
     #: the minion ids to which salt-ssh has sent the same command.
     targets: tuple[str, ...] = ()
-    #: the run has blocked its unstable links, so its steps can pass through the cluster file in /etc/pve.
+    #: the packets of the unstable links are being dropped, so Corosync uses other links and /etc/pve is
+    #: writable again. The run can then change /etc/pve/corosync.conf instead of each node's local file.
     has_blocked_links: bool = False
 
     @property

@@ -60,7 +60,11 @@ def mount_etc_pve(run: NodeRun) -> tuple[list[Finding], Finding | None]:
 
 
 def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
-    """Start Corosync with the current file if that is safe, then change to any requested layout."""
+    """Start this node's Corosync with the cluster's current corosync.conf, then change to any given layout.
+
+    The start is refused if it is not safe, for example if it is unclear which file is current, or if an
+    unstable path of this node would stall the others' writes; see :func:`.safe_start.plan_safe_start`.
+    """
     if run.local_node.fresh:
         return run.ends("refused", format_message("alone-no-cluster"), not_member(run.node_name))
     if not run.local_node.runs and not run.local_node.is_stopped:
@@ -164,7 +168,7 @@ def _start_daemon(run: NodeRun, step: Step) -> list[Finding]:
 
 
 def _preview_start(run: NodeRun, findings: list[Finding], step: Step) -> Result:
-    """Report the start that a run would make, and the steps after it."""
+    """Report, in a preview, how a run would start this node's Corosync, and the steps after that."""
     predicted = None if run.rejoin_only else safe_start.predict_cluster(run.request, run.observed, step)
     later_steps: list[Step] = []
     if predicted:

@@ -75,7 +75,8 @@ def _roll_back(functions: Mapping[str, Callable], record: dict, retry_on: type[E
         "progress": True,
         "takes_over": [record["txn"]],
     }
-    # The record of an earlier release has no pillar: its timer passes the pillar to Salt instead.
+    # ``record`` is what was stored when the rollback timer was set. If an earlier release stored it, it has
+    # no pillar: that release's timer passes the pillar to Salt itself.
     options["pillar"] = record.get("pillar")
     began = time.time()
     for retries_left in reversed(range(ATTEMPTS)):
@@ -98,7 +99,13 @@ def _roll_back(functions: Mapping[str, Callable], record: dict, retry_on: type[E
 
 
 def _is_superseded(record: dict, began: float) -> bool:
-    """Return whether another run has locked this node, or reached another layout since the rollback began."""
+    """Return whether another run has taken over, so that the rollback must not be tried again.
+
+    That is so if another run holds this node's lock, or if a layout other than the rollback's target was
+    reached since the rollback ``began``.
+
+    :param record: The rollback timer's record, with the run to undo (``txn``) and the target ``layout``.
+    """
     lock, reached = runs.holder(), runs.read_reached()
     if lock and lock["txn"] != record["txn"]:
         return True

@@ -1,4 +1,7 @@
-"""Planning a start of this node's Corosync: whether it is safe, and with which corosync.conf."""
+"""Planning a start of this node's Corosync: whether it is safe, and with which corosync.conf.
+
+A start with an outdated file, or over an unstable path, can stall the writes to ``/etc/pve`` on all nodes.
+"""
 
 from __future__ import annotations
 
@@ -86,8 +89,9 @@ def predict_cluster(request: NodeRequest, observed: Cluster, step: Step) -> Clus
 def explain_unsafe_start(
     request: NodeRequest, observed: Cluster, reasons: list[str], rejoin_only: bool
 ) -> tuple[Finding, list[str]]:
-    """Return the finding for an unsafe start, and the commands to try next.
+    """Return the finding that this node's Corosync was not started, and the commands to try next.
 
+    :param reasons: why the start could harm the cluster, from :func:`plan_safe_start`.
     :param rejoin_only: no layout was requested, so the commands name none.
     """
     local_name = request.node_name

@@ -89,7 +89,11 @@ def _name_console_command(item: Finding, console: Console) -> Finding:
 
 
 def _describe_local_node(facts: dict) -> Report:
-    """Return the report's keys about this node."""
+    """Return the part of the status report that describes this node.
+
+    It has Corosync's version and state, the ``config_version`` of each copy of corosync.conf, the links to
+    each peer, and whether the node has quorum and can write.
+    """
     node = Node("", facts)
     return {
         "do": "status",
