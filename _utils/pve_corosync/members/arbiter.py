@@ -100,7 +100,8 @@ class Arbiter:
     def list_clients(self, cluster: str) -> list[int]:
         """Return the nodeids of the cluster's nodes that are connected to the arbiter.
 
-        The timeout is short, because the cluster may be without quorum meanwhile.
+        The timeout is short, because the removal of a node waits for this answer, and the cluster may have no
+        quorum until that node is removed.
         """
         wait = self.run.settings["gather_timeout"]
         text = self._run_program("corosync-qnetd-tool", "-l", "-c", cluster, wait=wait)

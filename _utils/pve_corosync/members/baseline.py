@@ -50,8 +50,11 @@ class Shortfall:
 
     resource: Resource
     before: int
-    now: int | None  #: the current amount; None if the resource could not be checked
-    detail: str = ""  #: the HA state of a service, or the error if ``now`` is None
+    #: the number of an interface's network cards that have a carrier now. For a guest, HA service, storage or
+    #: network it is 1 if that works, and otherwise 0. None if the resource could not be checked.
+    now: int | None
+    #: the HA state of a service; or, if the resource could not be checked, the error of that check.
+    detail: str = ""
 
     @property
     def is_final(self) -> bool:
@@ -61,9 +64,11 @@ class Shortfall:
 
 @dataclass
 class Survey:
-    """The state of the resources at one moment.
+    """Which guests, HA services, storages, interfaces and networks work at one moment of a reboot.
 
-    Resources that were removed, disabled or stopped by the operator are not in ``amounts``.
+    ``amounts`` has 1 for each such resource that works and 0 for each that does not; for an interface, it has
+    the number of network cards with a carrier. Resources that were removed, disabled or stopped by the
+    operator are not in ``amounts``.
     """
 
     amounts: dict[Resource, int] = field(default_factory=dict)
@@ -146,7 +151,11 @@ def _is_for_guest(node: Node, name: str) -> bool:
 
 
 def extend_baseline(baseline: Baseline, survey: Survey) -> Baseline:
-    """Return a copy of the baseline, extended by the resources that work in the survey."""
+    """Return a copy of the baseline, extended by the resources that work in the survey.
+
+    The baseline has the guests, storages, interfaces and networks that must work again after a reboot. The
+    survey is their state at one moment.
+    """
     extended = dict(baseline)
     for resource, amount in survey.amounts.items():
         if amount > extended.get(resource, 0):
