@@ -24,14 +24,17 @@ from pve_corosync.messages import format_message
 from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.tools import salt_errors, storage
 
-#: NOTED: the journal event that stores a baseline.
-#: LOST: the finding code that the operator can force, to continue although a resource has not recovered.
+#: NOTED: the event in the run's journal that stores the *baseline*: the resources (HA services, guests,
+#: storages, interfaces and networks) that work before a node's reboot.
+#: LOST: the finding code that the operator can force, to continue although such a resource does not work
+#: again.
 NOTED = "baseline"
 LOST = "reboot-lost"
 #: seconds for a node's answer, and between two surveys.
 ASK_S = storage.MAX_STATUS_S + 15
 PAUSE_S = 3.0
-#: seconds that the run still waits for a missing resource if the operator has forced ``reboot-lost``.
+#: seconds that the run still waits for a storage, guest or other resource that worked before the reboot, if
+#: the operator has chosen to go on without it (``force=reboot-lost``).
 FORCED_S = 60
 EVERYTHING: Collection[Kind] = get_args(Kind)
 #: the kinds of resources that must work on a rebooted node before its guests move back.
@@ -50,7 +53,8 @@ class BaselineGuard:
         self.run = run
         self.patience = patience
         self.baseline: Baseline = {}
-        #: resources that have not recovered, and that the operator has accepted with ``force``
+        #: storages, guests and other resources that worked before a reboot and no longer do, and whose loss
+        #: the operator has accepted with ``force``
         self.accepted: set[Resource] = set()
         #: nodes that were rebooted although some of their resources could not be checked
         self.unchecked: set[str] = set()
@@ -59,7 +63,8 @@ class BaselineGuard:
                 self.baseline = load_baseline(row["working"])
                 self.unchecked = set(row.get("unchecked", ()))
             elif row["event"] == "reboot begins":
-                # Earlier releases record no baseline, only the node's active storages in this event.
+                # Earlier releases do not journal all that works before a reboot (the baseline). They only
+                # list the node's active storages, in the event "reboot begins".
                 storages = {Resource("storage", name, row["node"]): 1 for name in row.get("storages", ())}
                 self.baseline = {**storages, **self.baseline}
 
@@ -90,8 +95,11 @@ class BaselineGuard:
         return sorted(row.name for row in self.baseline if (row.kind, row.node) == ("storage", node))
 
     def demand(self, node: str, kinds: Collection[Kind] = EVERYTHING) -> None:
-        """Wait until the baseline's resources of the given kinds work again.
+        """Wait until the resources of the given kinds that worked before the reboot work again.
 
+        Resources are HA services, guests, storages, interfaces and networks.
+
+        :param node: The node whose reboot is under way. Guests outside HA are checked only there.
         :raises Stopped: A resource does not recover in time, and ``reboot-lost`` is not forced.
         """
         is_forced = LOST in self.run.request.force

@@ -47,9 +47,11 @@ class Join:
     member: str  #: the member through which the node joins
     key: str | None  #: digest of the cluster's authkey
     links: dict[int, str]  #: ``{link: address}`` of the node
-    old_entry: str  #: what to do with the node's old nodelist entry; see :func:`choose_entry_action`
-    #: the steps that remove the old entry if ``pvecm delnode`` cannot, or that remove a fixed
-    #: ``expected_votes``
+    #: what to do with the node's old nodelist entry: "" (there is none), ``keep``, or remove it by
+    #: ``delnode``, ``local`` or ``publish``; see :func:`choose_entry_action`
+    old_entry: str
+    #: the steps that remove the node's old nodelist entry if ``pvecm delnode`` cannot, or that remove a fixed
+    #: ``expected_votes`` from corosync.conf, because ``pvecm`` would not update that value for the new node
     removal: list[Step]
     #: ``nodeid`` and ``votes`` for ``pvecm add``; empty if the node's old nodelist entry is kept
     identity: dict[str, int]
@@ -207,8 +209,9 @@ def choose_entry_action(layout: Layout, node: str, cluster: Cluster, links: dict
     """Return how to handle the node's old entry in the nodelist of corosync.conf.
 
     * ``""``: There is no old entry.
-    * ``keep``: ``pvecm add`` overwrites the entry and keeps its id and votes, because it always passes
-      ``--force 1`` to addnode (pve-cluster ClusterConfig.pm; captures add-linkmismatch).
+    * ``keep``: The entry already has the wanted id and addresses. ``pvecm add`` overwrites it and keeps its
+      id and votes, because it always passes ``--force 1`` to addnode (pve-cluster ClusterConfig.pm; see also
+      the captured pvecm output ``add-linkmismatch``).
     * ``delnode``: Remove the entry with ``pvecm delnode``. The id or an address differs, and addnode refuses
       such a change, or Corosync does not reload it.
     * ``local``: Remove the entry from the other nodes' local files first. These nodes have no quorum with the

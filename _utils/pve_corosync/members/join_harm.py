@@ -52,7 +52,11 @@ def check_marked_jobs(survey: GuestSurvey, node: str) -> Iterator[Finding]:
 
 
 def check_ha_starts(survey: GuestSurvey, losses: list[DiskLoss]) -> Iterator[Finding]:
-    """Yield a warning if HA would start guests that lack disks, but could be recovered before the join."""
+    """Yield a warning if, after a node's join, HA would start guests whose disks are lost.
+
+    Only guests with a copy of their disks on some node count. The operator should recover them from that copy
+    before the join, because HA's attempts to start them delay the recovery.
+    """
     services = {loss.guest: survey.inventory["guests"][loss.guest]["ha"] for loss in losses if loss.holder}
     if guests := [
         vmid for vmid, service in services.items() if service and service["requested"] == "started"
@@ -110,6 +114,8 @@ def _classify_restart(move: HaMove) -> str:
     """Return the variant of the finding ``rebuild-failback`` for a container that HA would move.
 
     The variant is "" (an error) if the container cannot run on the target, or a disk must be sent in full.
+    Otherwise it is a warning: ``unchecked`` if a path or storage that the container needs could not be
+    checked on the target, and ``quick`` if the move costs only a restart.
     """
     if move.is_blocked or move.unreplicated:
         return ""

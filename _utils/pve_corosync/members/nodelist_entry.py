@@ -85,7 +85,9 @@ def check_same_config(
     difference is ignored, because a repeated rebuild can resume from there.
 
     :param code: The code of the finding.
-    :param cluster: The cluster, viewed against a layout and with ``node`` skipped.
+    :param cluster: The observed cluster, with a layout to compare it to and with ``node`` skipped.
+    :param others: The running nodes other than ``node``, whose configurations are compared.
+    :param fresh: Other freshly installed nodes, which join later. Their nodelist entries are ignored too.
     :param kinds: The copies of corosync.conf to compare.
     """
     excluded = (node, *fresh)
@@ -191,8 +193,9 @@ def plan_local_change(doc: conf.Document, text: str, nodes: list[str], cluster: 
 
     The first step, ``local``, writes each node's local file. The second, ``publish``, copies it to
     ``/etc/pve``. pmxcfs reloads Corosync only if that changes the writing node's local file (dcdb.c). So if a
-    member misses the first step, for example because its minion is unreachable, the second step is a
-    ``cluster`` step with a higher version instead.
+    member misses the first step, for example because its minion is unreachable, the second step instead
+    writes a higher version to ``/etc/pve`` (a ``cluster`` step). That file differs from the local ones, so
+    pmxcfs reloads Corosync, also on the member that was missed.
 
     :param text: The description of the first step.
     """

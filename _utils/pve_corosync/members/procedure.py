@@ -79,15 +79,22 @@ class Procedure(Run):
         return self.ends("failed", format_message("stopped-after", count=self.acts))
 
     def observe_cluster(self) -> Cluster:
-        """Return the cluster with full facts: procedures need the configuration of the next boot."""
+        """Return the observed cluster, including the nodes' network configuration, which is slow to read.
+
+        Procedures need that configuration to know which addresses a node will have after its next boot.
+        """
         return self.backend.gather_unlocked()[0]
 
     def observe_active_layout(self) -> Cluster:
-        """Return the observed cluster, and switch the request to the active layout and the joined nodes."""
+        """Return the observed cluster, and adapt ``self.request`` to it.
+
+        The request then has the active layout, and omits the pillar's nodes that have not joined the cluster.
+        """
         cluster = self.observe_cluster()
         request = select_active_layout(self.request, cluster)
-        # If the watch has made the last failover, accept the options that the links run with, even if the
-        # layout has others. The watch sets the layout's options itself once all nodes are back.
+        # If the watch has made the last failover, do not count it as a difference that the links run with
+        # other Corosync options than the layout has. The watch sets the layout's options itself once all
+        # nodes are back.
         pin = find_pin(request.config, cluster)
         request = replace(request, keeps_links=bool(pin and pin.by == WATCH))
         self.request = request.with_effective_layout(cluster)
@@ -105,7 +112,8 @@ class Procedure(Run):
         """
         if not test:
             await_leftovers(self.backend, self.request.nodes, self.backend.read_leftovers())
-        # If nobody holds the cluster's lock, gather_unlocked() already omits the locks of dead runs.
+        # If nobody holds the cluster's lock, gather_unlocked() already omits the nodes' locks of dead runs,
+        # and reports them as ``run-dead``. Otherwise drop_dead_locks() below omits them.
         observed, findings = self.backend.gather_unlocked()
         if self.refused(check_cluster(self.request.view(observed.without([outsider])))):
             raise ProcedureRefused
@@ -229,9 +237,9 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Resu
 
 
 def list_claims(backend: MasterBackend) -> list[Finding]:
-    """Return the warning, if any, that two clusters have the requested cluster's name.
+    """Return the ``cluster-claimed`` findings: minions' pillars list different nodes for this cluster.
 
-    The operator may mean the other cluster.
+    Two clusters under this master may then have the same name, and the operator may mean the other cluster.
     """
     return [item for item in backend.findings if item["code"] == "cluster-claimed"]
 

@@ -44,7 +44,7 @@ def find_uncertified(services: dict[str, dict], authority: str, cluster: str) ->
 
 
 def find_stale_services(services: dict[str, dict], layout: Layout, wanted: QuorumDevice) -> list[str]:
-    """Return the nodes whose service is stopped or disabled, or runs with other settings than wanted."""
+    """Return the nodes whose corosync-qdevice is stopped, disabled, or has a wrong arbiter or tie breaker."""
     tie_breaker = format_tie_breaker(layout, wanted)
     return [
         name

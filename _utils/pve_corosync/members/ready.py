@@ -169,7 +169,10 @@ def assess_readiness(
     :param error: The reason why ``facts`` is None.
     :param maintenance: Whether the run has HA move its guests away first, and disarms HA if HA would reset
         another node.
-    :param disarms: Whether pve-ha-manager has a command to disarm HA. Otherwise only a run can stop HA.
+    :param disarms: Whether pve-ha-manager has a command to disarm HA. Otherwise only a run can stop HA, so no
+        commands for a reboot by hand are offered if HA would reset another node.
+    :param stage: Whether the check is for a reboot by hand, or in a run before or after HA empties the node.
+    :param master: The identifiers of the Salt master's machine, which may be this node or one of its guests.
     """
     node = cluster.answered.get(name)
     minion = cluster.layout.nodes[name].minion
@@ -343,7 +346,8 @@ class _RebootChecks(NodeChecks):
                     "reboot-start", "key", words=params | {"key": reason.key}, forceable=False, **data
                 )
             else:
-                # A missing address can be forced, because the operator may know what sets it at boot.
+                # ``force`` can override the finding that the network configuration would not bring an address
+                # back, because the operator may know what else sets the address at boot.
                 forceable = reason.reason == next_boot.ADDRESS
                 finding = found(
                     "reboot-start", remedy=reason.remedy, words=params, forceable=forceable, **data
@@ -376,7 +380,10 @@ class _RebootChecks(NodeChecks):
                 yield Check("networks", format_message("ready-network-down", network=name, users=users))
 
     def _check_other_work(self, runs: Sequence[str]) -> Check:
-        """Check that the reboot would interrupt no work in progress."""
+        """Check that the reboot interrupts no run, package installation, Proxmox VE task or guest's move.
+
+        :param runs: The ids of this project's runs that are in progress on the cluster.
+        """
         subject = "other work"
         tasks = self.facts.tasks
         if self.node.busy:

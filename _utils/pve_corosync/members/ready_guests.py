@@ -42,8 +42,10 @@ MAX_SINGLE_MIGRATIONS = 4
 class Stage(Enum):
     """When the readiness is checked. Before the evacuation, a check can only predict what HA will do."""
 
-    NO_RUN = auto()  #: for a reboot by hand, where nothing verifies that the guests have left
-    BEFORE_EVACUATION = auto()  #: in a run, which checks again once HA has emptied the node
+    #: the check precedes a reboot by hand, where nothing verifies that the guests have left the node
+    NO_RUN = auto()
+    #: a reboot run checks before HA moves the guests away, and checks the readiness again afterwards
+    BEFORE_EVACUATION = auto()
     AFTER_EVACUATION = auto()
 
 
@@ -69,14 +71,17 @@ class HaOnNode:
     policy: str  #: the shutdown policy
     maintenance: bool
     services: Mapping[str, str]  #: ``{"vm:100": state}``
-    unsettled: Mapping[str, str] | None  #: services that HA still has to move to the node
+    #: ``{service: HA state}`` of the services that HA is still starting on the node or moving to it; None if
+    #: the node did not report them
+    unsettled: Mapping[str, str] | None
     stuck: Sequence[str] | None  #: services that HA cannot move to any other node
     disarmed: str | None  #: the mode in which HA is disarmed
     obstacles: Mapping[str, Sequence[str]] | None  #: ``{service: reasons why it cannot migrate}``
     barred: Sequence[str] | None  #: services for which HA may find no node that can take them
     unchecked: Sequence[str] | None  #: services whose migration check Proxmox VE did not answer
     failed: Sequence[str] | None  #: services in the state ``error``
-    kept_free: Sequence[str] | None  #: the other nodes in maintenance mode
+    #: the nodes, apart from this one, that are in maintenance mode, so that HA keeps them free of guests
+    kept_free: Sequence[str] | None
 
 
 @dataclass(frozen=True)

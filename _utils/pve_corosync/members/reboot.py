@@ -51,11 +51,12 @@ NO_QUORUM = ("no-quorum", "cut-off")
 #: seconds that an outage must last before the run stops. A shorter one is tolerated, because links come up
 #: only some seconds after Corosync starts.
 OUTAGE_S = 15
-#: seconds until a booted node is a member with all links, and until its full checklist passes.
+#: seconds to wait for a booted node to be a member with all links (MEMBER_S), and later for its full
+#: checklist to pass (VERIFY_S).
 MEMBER_S = 180
 VERIFY_S = 120
-#: the value for a failed checklist item that does not record where it failed, as in earlier releases. It
-#: excuses a failure of that item anywhere after the reboot.
+#: the value in ``PriorState.wrong`` for a checklist item that failed before the reboot, if the journal does
+#: not say where, as in earlier releases. No failure of that item is then blamed on the reboot.
 ANYWHERE = ["*"]
 #: seconds for the scheduler to start a replication job that is due, and between two checks of that.
 DUE_S = 2 * replicas.SCHEDULER_S
@@ -71,16 +72,19 @@ class PriorState:
     """The state of a node before its reboot."""
 
     boot: str
-    wrong: dict[str, list[str]]  #: failed items of the exit checklist, and where each failed
+    #: ``{item: places, such as nodes}`` of the checklist items that already failed before the reboot. The
+    #: checklist is the one with which a run verifies the cluster at its end.
+    wrong: dict[str, list[str]]
     finished: bool = False  #: an interrupted run has completed this node, and moved on to the next
     ceph: Sequence[str] = ()  #: the node's Ceph daemons that were up
     noout: Sequence[str] = ()  #: the node's OSDs on which the run has set ``noout``
 
     @classmethod
     def read(cls, record: dict[str, Any], finished: bool) -> PriorState:
-        """Build the state from a journal line.
+        """Return a node's state before its reboot, from the line that the run wrote to its journal then.
 
-        Earlier releases record which checklist items failed (``wrong``), but not where (``where``).
+        Earlier releases record which items of the cluster's checklist already failed (``wrong``), but not in
+        which places, such as nodes (``where``).
         """
         wrong = record.get("where")
         if wrong is None:
@@ -186,14 +190,14 @@ def reboot(
 ) -> Result:
     """Reboot the nodes, stopping at the first that is not ready or does not come back.
 
-    The journal records each node's prior state, so after an interruption the same command resumes
-    at the node where it stopped.
+    The journal records each node's boot id and failing checks before its reboot, so after an interruption the
+    same command resumes at the node where it stopped.
 
     :param nodes: The result of :func:`select_nodes`.
     :param patience: The seconds that one node may take from the reboot command until it answers again.
     :param maintenance: Whether HA moves its guests off each node first, and back afterwards; see
-        ``ha_reboot``. Under the shutdown policy ``migrate``, HA moves them even without this option. But the
-        run disarms HA only with this option.
+        ``ha_reboot``. Under the shutdown policy ``migrate``, HA moves them even without this option. But only
+        with this option does the run disarm HA when the reboot would make HA reset another node.
     """
     request = run.request
     cluster = run.take_over_dead_runs(test, applies_pillar=False)
@@ -246,7 +250,8 @@ def _prepare_node(
 ) -> RebootReadiness:
     """Prepare a node for its reboot, and return its readiness afterwards.
 
-    If the first check passes, record the baseline, and have HA move its guests away if that is needed.
+    If the node is ready, record which guests, storages and networks work now (the baseline), because they
+    must work again after the reboot. If needed, then have HA move its guests away, and check readiness again.
     """
     readiness = _check_node(run, node, maintenance, Stage.BEFORE_EVACUATION)
     if readiness.find_blockers(run.request.force):

@@ -146,8 +146,9 @@ class RebootChanges:
         ha_reboot.wait_for_guests(self.run, node)
 
     def _queue_end(self, node: str) -> None:
-        # If HA reports no change, the request that begins the maintenance may still be on its way. The node
-        # then stays recorded as being in maintenance mode.
+        # If the request to end the maintenance changes nothing, HA may not have processed the request that
+        # begins it yet. The node then stays in ``self.maintenance`` and in the journal, as a change that is
+        # still to be undone.
         if ha_reboot.set_maintenance(self.run, node, enable=False):
             self._note_maintenance(node, is_own=False)
 

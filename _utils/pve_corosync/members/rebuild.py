@@ -140,7 +140,9 @@ def _ask_joinable(run: Procedure, node: str, cluster: Cluster) -> tuple[Any, lis
 
 
 def _choose_host(run: Procedure, join: Join) -> str:
-    """Return the first of the member's addresses that the node reaches by SSH, or else the primary one.
+    """Return the address of the existing member through which the new node joins.
+
+    It is the first of that member's addresses that the new node reaches by SSH, or else the primary one.
 
     The addresses must be tested: after a failover, link 0 may still be on the failed network, and Corosync
     cannot report which links of a freshly installed node work.
@@ -286,7 +288,7 @@ def _has_joined(run: Procedure, join: Join) -> bool:
     return (
         isinstance(joinable, dict)
         and is_half_joined(node, cluster, joinable)
-        # "keep" means that the nodelist entry has the node's id and addresses.
+        # choose_entry_action() returns "keep" if the node's nodelist entry has the wanted id and addresses.
         and choose_entry_action(run.request.layout, node, cluster, join.links) == "keep"
         and _resume(run, join)
     )

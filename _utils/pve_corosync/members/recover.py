@@ -76,8 +76,9 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
     service = _HaService(run, vmid, node if loss else writers[0], guest["ha"])
     if loss:
         findings = _check_recovery(loss, survey, cluster, run.request.force)
-        # The remedy of _check_failback ends by starting the guest. Offer it only if the copy has all disks,
-        # and no other error blocks the recovery.
+        # _check_failback reports that HA would move the recovered guest away again, and its remedy ends by
+        # starting the guest. So check that only if the new node has a copy of every disk, and no other error
+        # blocks the recovery.
         if service.earlier == "started" and not (loss.lacking or errors(findings, run.request.force)):
             again = format_recovery(vmid, to, [item["code"] for item in findings])
             findings += _check_failback(
@@ -197,8 +198,11 @@ def _check_failback(
 ) -> list[Finding]:
     """Return a finding if HA would move the recovered guest off its new node, and that may be slow or fail.
 
-    A move that is known to cost no more than a restart of the guest is not reported.
+    The move is slow if a disk has no replica on HA's target, and fails if the target lacks something that the
+    guest needs, such as a storage or a bridge. A move that is known to cost no more than a restart of the
+    guest is not reported.
 
+    :param writers: The nodes with quorum and a writable ``/etc/pve``, among which HA chooses its target.
     :param again: The command that repeats this recovery.
     """
     inventory = survey.inventory
@@ -208,7 +212,8 @@ def _check_failback(
         return []
     online = [name for name in writers if name not in (inventory.get("in_maintenance") or ())]
     moves = predict_moves(survey, cluster, loss.guest, holder, online)
-    # Moves for load balancing do not count, because HA makes them only after the guest has started.
+    # Do not report moves that only HA's load balancer may make. It moves a guest only after its start, so it
+    # cannot keep the recovered guest from starting.
     costly = [move for move in moves if not (move.is_quick or move.is_for_load)]
     if not costly:
         return []
@@ -221,9 +226,10 @@ def _check_failback(
     else:
         variant = "" if move.is_blocked else "slow"
         program = PROGRAMS[inventory["guests"][loss.guest]["folder"]]
-        # The remedy starts the guest by hand, after the HA requests ``disabled`` and ``ignored``. It sleeps
-        # until the HA manager's next round has dropped the ignored service. Before that, the node's HA agent
-        # (LRM) would stop the guest again (``next_state_stopped`` in Manager.pm).
+        # If an HA rule is not understood, the remedy keeps HA from moving the guest by starting it outside
+        # HA, after the HA requests ``disabled`` and ``ignored``. The command sleeps until the HA manager's
+        # next round has dropped the ignored service. Before that, the node's HA agent (LRM) would stop the
+        # guest again (``next_state_stopped`` in Manager.pm).
         start = commands.salt(
             [cluster.get_minion(holder)], f"cmd.run 'sleep 30 && {program} start {loss.guest}'"
         )
@@ -244,16 +250,20 @@ def _check_prediction(inventory: Inventory, vmid: str) -> list[Finding]:
 def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, writers: list[str]) -> None:
     """Move the guest's configuration to ``holder``, once HA and the old node's tasks have let go of it.
 
-    :param writers: The nodes with quorum, in the same order as for the first inventory. The same node must
-        answer again, because different releases describe a guest differently.
+    :param holder: The node that has the copy of the guest's disks.
+    :param writers: The nodes with quorum, in the order in which :func:`recover` asked them to describe the
+        guest. The move stops if the guest's disks have changed since then. So the same node must answer
+        again, because different releases describe a guest differently.
     """
-    # If the old node is a member, its HA agent and its tasks may still be working on the guest.
+    # If the node that has the guest's configuration now is a member, wait for its HA agent and its tasks,
+    # which may still be working on the guest.
     is_member = loss.node in writers
     if service.is_managed:
         service.pause(is_member)
     if is_member:
         _wait_for_tasks(run, loss.node, loss.guest)
-    # Check the disks again: the waits can take minutes, in which somebody may have imported a pool.
+    # Check the disks again: waiting for HA and the tasks can take minutes, in which somebody may have
+    # imported a ZFS pool that has the lost disks.
     inventory = read_inventory(run, *writers, guest=loss.guest)
     cluster = run.observe_cluster()
     survey = survey_guests(run.backend, cluster, inventory)

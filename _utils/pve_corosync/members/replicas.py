@@ -27,8 +27,9 @@ JOBS_SCHEMA = {
         "due": response_schemas.COUNT,
     }
 }
-#: the values of a job's ``due``: its next run is in the future; it is pending; it is pending, and the replica
-#: is too old or missing. A master with release 05c8d87c reads the values as the number of missed runs.
+#: the values of a job's ``due``: its next run is in the future (ON_SCHEDULE); it is pending (DUE); it is
+#: pending, and the replica is too old or missing (OVERDUE). Keep the numbers, because a master with this
+#: project's commit 05c8d87c reads them as the number of missed runs.
 ON_SCHEDULE = 0
 DUE = 1
 OVERDUE = 2
@@ -46,7 +47,8 @@ class Job:
     target: str
     failed: bool
     age_s: float | None  #: seconds since the last successful run began; None if there was none
-    #: ON_SCHEDULE, DUE or OVERDUE; None if a node with release 05c8d87c did not understand the schedule
+    #: ON_SCHEDULE; DUE if a run is pending; OVERDUE if the replica is also too old or missing. None if a node
+    #: with this project's commit 05c8d87c did not understand the schedule.
     due: int | None
 
 

@@ -93,8 +93,9 @@ def _plan_move(vmid: str, guest: GuestRecord, holder: str | None) -> list[str]:
         steps.append(f"salt-call --local pvesr.end_receives {vmid}")
     if service:
         ignore = format_request(service, "ignored")
-        # Disable a service in the state ``error`` first. Until HA has done so, it refuses every other
-        # request, so repeat the request ``ignored``.
+        # The request ``ignored`` makes HA drop the service before its file moves. In the state ``error``, HA
+        # refuses that until it has carried out a request ``disabled``. So request ``disabled`` first, and
+        # retry ``ignored`` until HA accepts it.
         if service["state"] == "error":
             steps.append(format_request(service, "disabled"))
             ignore = f"until {ignore}; do sleep 10; done"
