@@ -133,7 +133,12 @@ def _quote_argument(field: str, value: str, command: str) -> str:
 
 
 def _format_command(field: str, text: str, values: dict[str, Any]) -> str:
-    """Format a command field; see the module docstring."""
+    """Expand a message's placeholder, such as ``{salt-run:corosync.apply {layout}}``, to what to type.
+
+    :param field: The part before the colon: ``salt-run``, ``add``, ``go-on`` or ``sync``. The module
+        docstring explains each.
+    :param text: The part after the colon, whose own placeholders are filled from ``values``.
+    """
     if field == "salt-run":
         return commands.salt_run(_CommandFormatter().vformat(text, (), values))
     text = _MessageFormatter().vformat(text, (), values)
