@@ -13,8 +13,9 @@ from pve_corosync.cluster.response_schemas import FLAP_PINGS, LOST_PINGS, number
 from pve_corosync.node import files, stored_records
 
 NOTE = f"{files.RUN_DIR}/watch.json"
-#: the maximum age of the beacon's file, in seconds. Up to UPTIMES_S, it is trusted on how long each link has
-#: been up. Up to FAULTS_S, it is also trusted on the links' faults.
+#: two limits, in seconds, on the age of the link history that the beacon stores in NOTE. A history older than
+#: FAULTS_S is used only for how long each link has been up, and not for the links' faults. One older than
+#: UPTIMES_S is ignored.
 UPTIMES_S = 75
 FAULTS_S = 15
 _FORM = {
@@ -32,7 +33,8 @@ def record_look(history: LinkHistory, look: dict[str, Any], now: float) -> dict[
     """
     history.add_look(look, now)
     note = history.summarize() | {"at": now}
-    # Ignore a failed write: without the stored history, the master only waits longer.
+    # Ignore a failed write: without the stored history, the master does not learn how long a link has been up
+    # or down already, and only waits longer before it acts.
     with contextlib.suppress(OSError):
         files.write_json(files.path(NOTE), note)
     return _interpret_note(note, now)

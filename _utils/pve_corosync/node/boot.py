@@ -14,7 +14,7 @@ PID_FILE = "/run/corosync.pid"
 
 
 def read_uptime_files() -> str:
-    """Return the text for ``tools.boot.parse_uptime``; "" if it cannot be read."""
+    """Return ``/proc/uptime`` followed by ``/proc/1/stat``, for ``tools.boot.parse_uptime``; "" on error."""
     with contextlib.suppress(OSError):
         return "".join(files.read_text(files.path(name)) for name in boot.UPTIME_FILES)
     return ""

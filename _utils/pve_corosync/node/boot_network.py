@@ -30,7 +30,8 @@ IFUPDOWN2_FILES = (
     "/var/tmp/network/ifstatenew",
 )
 LINK_FILES = ("/etc/systemd/network/*.link", "/usr/local/lib/systemd/network/*.link")
-#: The size limit of a file, in bytes. A file with 4094 VLANs and their bridges has less than 1 MB.
+#: The size limit, in bytes, of a network configuration file such as ``/etc/network/interfaces``. A larger
+#: file counts as unreadable. A file with 4094 VLANs and their bridges has less than 1 MB.
 MAX_FILE = 4 * 1024 * 1024
 
 
@@ -43,7 +44,9 @@ def report_addresses(ip_text: str, may_query: bool, timeout: float) -> dict[str,
 
     :param ip_text: the output of ``ip -d -j addr``.
     :param may_query: whether there is time for ``ifquery`` if no answer is cached.
-    :returns: ``{"file", "addresses": {address: fate}, "interfaces", "unread"}``. If nothing is known,
+    :returns: ``{"file", "addresses": {address: fate}, "interfaces", "unread"}``. ``file`` is the interfaces
+        file that the next boot uses. A fate says whether the address survives a reboot, and if not, why.
+        ``interfaces`` lists the surviving addresses by interface, for earlier releases. If nothing is known,
         ``addresses`` and ``interfaces`` are None, and ``unread`` says why.
     """
     name = PENDING if os.path.isfile(files.path(PENDING)) else INTERFACES
@@ -110,8 +113,8 @@ def _query_and_cache(path: str, links: list[NetDevice], timeout: float) -> Confi
     results = subprocesses.run_all(commands, timeout, inputs)
     sources = interfaces.parse_sources(_decode_output(results["auto"].err))
     record = {"sources": sources}
-    # Cache the ``source`` patterns already. If a sourced file is unreadable, the next call then detects that
-    # without running ifquery.
+    # Cache the ``source`` patterns before reading the sourced files, which may fail. The next call reads
+    # these files for its fingerprint, and so fails on an unreadable one without running ifquery.
     _write_cache(record | {"fingerprint": ""})
     contents = [_read_regular_file(source) for source in _expand_sources(path, sources)]
     hotplug = []

@@ -54,9 +54,10 @@ _TIMEVAL = struct.Struct("ll")
 
 
 def start_bursts(name: str, networks: Iterable[dict[str, str]]) -> Callable[[], dict[str, Burst]]:
-    """Start a burst to each other node; return the function that waits for ``{address: result}``.
+    """Start a burst of pings to each other node; return the function that waits for ``{address: result}``.
 
-    An address that does not answer is left out.
+    A result has the path's packet loss and its limit on the packet size. An address that does not answer is
+    left out.
 
     :param name: This node's name.
     :param networks: One ``{node: address}`` for each network to measure.
@@ -106,8 +107,9 @@ def measure(send: Callable[[Sequence[int], float], list[bool]], mtu: int) -> Bur
         return None
     result: Burst = {"sent": len(answered), "lost": answered.count(False), "limit": limit, "mtu": mtu}
     if 0 < recoveries < RECOVERIES and 2 * result["lost"] > result["sent"]:
-        # Send another burst to tell random loss from a rate limit. With more than half of the packets lost,
-        # the quick burst has too few replies in a row to decide.
+        # With more than half of the packets lost, the first, quick burst has too few replies in a row to tell
+        # random loss from a rate limit. So decide by a further burst without pauses, which has as many
+        # packets as the long one.
         recoveries = _count_recoveries(send([SMALL] * result["sent"], 0))
     return result | {"scattered": True} if recoveries >= RECOVERIES else result
 

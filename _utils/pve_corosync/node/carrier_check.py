@@ -65,7 +65,8 @@ def watching_carrier(name: str, carrier: Mapping[str, str], txn: str = "", numbe
         check_run()
         if time.monotonic() < due:
             return
-        # During the probe, poll only check_run(). Otherwise the probe's commands would call check() again.
+        # Every wait for a subprocess polls check(). While _probe_carrier() tests the network, poll only
+        # check_run(), which tests no network. Otherwise its subprocesses would call check() recursively.
         with subprocesses.interruptible(check_run):
             last = _probe_carrier(name, carrier)
             if has_failed([*(row for row in samples if row.at < last.at), last], carrier):

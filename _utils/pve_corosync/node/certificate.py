@@ -26,8 +26,9 @@ UPDATE_TIMEOUT_S = 95.0
 #: after 120 s.
 LOCK_WAIT_S = 300.0
 RESTORE_TIMEOUT_S = 30.0
-#: seconds to wait for ``/etc/pve`` to become writable, as after a failover, if ``pvecm updatecerts`` has
-#: failed in an outage. This node's lock stays valid for that long.
+#: seconds to wait for ``/etc/pve`` to become writable again, for example through a failover, if
+#: ``pvecm updatecerts`` has failed in an outage. Restoring the old certificate needs a write. The
+#: cluster-wide lock, which this node holds meanwhile, stays valid for that long.
 OUTAGE_WAIT_S = 90.0
 
 

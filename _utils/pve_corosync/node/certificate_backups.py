@@ -40,7 +40,10 @@ def restore(current: str, address: str) -> str | None:
 
 
 def _list_candidates(current: str) -> Iterator[tuple[str, list[str]]]:
-    """Yield ``(text, IP addresses)`` of each valid backup with the current key and issuer, newest first."""
+    """Yield ``(PEM text, IP addresses)`` of each earlier certificate that could be restored, newest first.
+
+    Such a backup is valid now, names this node, and has the key and issuer of the certificate ``current``.
+    """
     reference = parse_pem(current)
     key = _encode_public_key(reference)
     for path in reversed(files.backups(certificate.BACKUP)):

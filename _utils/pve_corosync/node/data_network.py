@@ -60,26 +60,28 @@ def switch_networks(
     own = primary_network.list_own_addresses() if subnets else []
     gone = datacenter.list_gone_subnets(subnets, own, networks, OVERRIDE in force, _is_down)
     new, still_replaced = encrypted, subnets
-    # In a failover, switch the subnets only after this node's name has moved, because migration and
-    # replication use the node names once they have no subnet of their own.
+    # In a failover, change the migration and replication subnets in datacenter.cfg only after this node's
+    # name has moved. The change may remove a subnet, and that traffic then follows the node names.
     if not is_before_names:
         new, still_replaced = datacenter.follow(new, subnets, layout, home, left, networks, regained, gone)
     still_replaced = still_replaced | secured
     if new != encrypted:
         guard = primary_network.build_guard(names or (), force)
-        # In a dry run, the node names have not moved yet. Check the change as if the failover were still
-        # going to admit the nodes through the firewall.
+        # In a dry run, the node names have not moved yet. So check the new datacenter.cfg as if the firewall
+        # admitted the nodes' new addresses, as the real failover would have arranged by now.
         if test and names and names != guard.names:
             guard = primary_network.build_guard(names, force, is_planned=True)
         if refusal := guard.check_data(old, new, replaced, networks, names or guard.names):
             raise files.Failed(refusal)
-    # A damaged record of the replaced values must not block a failover, so it is copied aside and
-    # overwritten. If there is no value to record, nothing is written and the damaged record stays.
+    # RECORD keeps the original migration and replication settings of datacenter.cfg for the failback. A
+    # damaged record must not block a failover, so it is copied aside and overwritten. If there is no value to
+    # record, nothing is written and the damaged record stays.
     if not test and (damaged != RECORD or still_replaced):
         if damaged == RECORD:
             _write(DAMAGED_RECORD, texts[DAMAGED_RECORD], (texts[DAMAGED_RECORD] or "") + (record or ""))
-        # Record the old values before datacenter.cfg changes, and drop restored values from the record only
-        # afterwards. An interruption then loses no value that the failback needs.
+        # Save the old migration and replication settings in the file RECORD before datacenter.cfg changes,
+        # and drop restored settings from that file only afterwards. An interruption then loses no value that
+        # the failback needs.
         record = _write(RECORD, record, _encode_record(replaced | still_replaced))
         if new != old:
             files.back_up(CONFIG, old.encode("latin-1"))

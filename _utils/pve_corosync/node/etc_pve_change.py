@@ -27,7 +27,7 @@ UNCONFIRMED = (errno.EIO, errno.EBUSY)
 #: errors after which the change may have been applied all the same. Older versions of pve-cluster return
 #: EPERM for a change that was in flight when quorum was lost.
 MAY_BE_APPLIED = (*UNCONFIRMED, errno.EPERM)
-#: the pause between retries.
+#: seconds between two attempts at a change to ``/etc/pve`` whose result pmxcfs has not confirmed.
 PAUSE_S = 0.25
 
 

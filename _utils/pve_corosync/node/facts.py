@@ -71,8 +71,9 @@ def gather_facts(
     :param minion: This node's minion id.
     :param timeout: The seconds for the main queries together: Corosync, ``/etc/pve`` and the addresses. The
         programs that run afterwards can take additional time.
-    :param quick: Do not wait for ifupdown2's ``ifquery``, and skip ``ceph.drop_removed_flags``. A node
-        without quorum always omits both.
+    :param quick: Do not wait for ifupdown2's ``ifquery``, and skip ``ceph.drop_removed_flags``, which asks
+        Ceph and updates this node's record of the OSDs on which a run has set ``noout``. A node without
+        quorum always omits both.
     :param periodic: Whether the caller repeats this call regularly. If so, ``/etc/pve`` is not read while
         many earlier reader processes still hang on it.
     """
@@ -243,9 +244,10 @@ def _lacks_manager(node: Node) -> bool:
     log = subprocesses.run(ha_log.COMMAND, timeout=1.0)
     now = time.time()
     spans = ha_log.list_calm_spans(log.out, max(node.ha["written"], now - (node.uptime or now)), now)
-    # ``spans`` has the lengths of the stable periods since the manager's last status, the current period
-    # first. If the manager is on another node, count only the current period: that node's clock dates the
-    # status, so the status may really be newer than the earlier periods.
+    # ``spans`` has the lengths of the periods with quorum and unchanged members since the HA manager's last
+    # status, the current period first. One that exceeds MANAGER_GRACE gave the manager time to write. If the
+    # manager is on another node, count only the current period: that node's clock dates the status, so the
+    # status may really be newer than the earlier periods.
     longest = max(spans) if node.ha["late_manager"] == node.name else spans[0]
     return log.rc == 0 and longest > MANAGER_GRACE
 
@@ -259,7 +261,11 @@ def _find_open_subnet(node: Node, cluster_fw: node_facts.Row) -> str | None:
 
 
 def _find_damaged() -> list[stored_records.DamagedFile]:
-    """Return the stored files that are or were damaged. Files that hold facts are validated now."""
+    """Return this project's state files on the node that were found damaged, while their backups exist.
+
+    The files of :func:`_locate_records` are checked now. Other files are listed only if an earlier read has
+    found them damaged.
+    """
     for row, name in _locate_records().items():
         # Reading a damaged record backs it up, and the backups are listed below. Skip an unreadable file,
         # because it cannot be backed up.
@@ -269,7 +275,11 @@ def _find_damaged() -> list[stored_records.DamagedFile]:
 
 
 def _locate_records() -> dict[str, str]:
-    """Return ``{record: path of its file}`` for the stored records in ``cluster.facts.RECORDS``."""
+    """Return ``{record: path of its file}`` for this project's state files that are reported as facts.
+
+    They include a run's lock on the node, and the records of the rollback timer and the write guard.
+    ``cluster.facts.RECORDS`` has their schemas.
+    """
     return {
         "busy": runs.RUN_FILE,
         "undo": runs.UNDO,
@@ -294,7 +304,7 @@ def _describe_servers(node: Node, rows: dict[str, node_facts.Row], routes: str) 
 
 
 def _to_row(result: subprocesses.Result) -> node_facts.Row:
-    """Convert a child process's result to a row of facts."""
+    """Return a child process's exit code, output and error text, as a row for ``node_facts.build``."""
     return node_facts.Row(result.rc, result.out, "" if result.late else result.complaint)
 
 
@@ -307,7 +317,8 @@ def _build_pve_rows(result: subprocesses.Result, timeout: float) -> dict[str, no
     except etc_pve_client.NoAnswer as exc:
         error_row = Row(None, said=f"no answer within {timeout:g} s") if exc.late else Row(1, said=str(exc))
         return dict.fromkeys(("link", *names), error_row)
-    # Encode the state of /etc/pve as a file mode in hexadecimal, as ``stat -c %f`` prints it.
+    # The parser of the facts expects the mode of the symlink /etc/pve/local, as ``stat -c %f`` prints it:
+    # a1ed (0755) if /etc/pve is writable, a16d (0555) if it is read-only. 0 means that it is not mounted.
     mode = "a1ed" if answer["writable"] else "a16d" if answer["mounted"] else "0"
     rows = {"link": Row(1, said=answer["said"]) if answer["said"] else Row(0, mode)}
     for name, path in names.items():
@@ -317,7 +328,10 @@ def _build_pve_rows(result: subprocesses.Result, timeout: float) -> dict[str, no
 
 
 def _read_file_rows() -> dict[str, node_facts.Row]:
-    """Return the rows read from the local disk."""
+    """Return the inputs of ``node_facts.build`` that need neither ``/etc/pve`` nor a subprocess.
+
+    They include the local corosync.conf, ``/etc/hosts``, this project's state files and the uptime.
+    """
     names = {"local": files.LOCAL_CONF, "hosts": "/etc/hosts", "hostname": "/etc/hostname"}
     names |= _locate_records()
     return {
@@ -380,10 +394,10 @@ def _query_routes(running: dict | None, links: dict) -> list[dict]:
 
 
 def _index_database(quorum: dict | None, running: dict, problems: list[str]) -> dict | None:
-    """Return the index of ``/etc/pve`` for the split-brain rule to compare.
+    """Return a digest of each file in ``/etc/pve``, from pmxcfs's database ``config.db``.
 
-    Return None unless this node is quorate without some of its peers. If the database cannot be read, add the
-    error to ``problems`` and return None.
+    The split-brain rule compares these digests between the nodes. Return None unless this node is quorate
+    without some of its peers. If the database cannot be read, add the error to ``problems`` and return None.
     """
     if not quorum or not quorum["quorate"] or len(quorum["members"]) >= max(2, len(running["nodes"])):
         return None
@@ -401,6 +415,6 @@ def _find_refusal(node: Node) -> str | None:
     """
     if node.text("local") is None or node.runs and node.runs_its_file():
         return None
-    # read the file again, because the text in the facts has the key removed
+    # Read the local corosync.conf again, because a secret key in it is hidden in the facts' copy.
     result = daemon.check_config(read_local_conf().encode("latin-1"), timeout=1.0)
     return None if result["rc"] is None else result["text"]

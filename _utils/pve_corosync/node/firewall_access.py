@@ -20,7 +20,8 @@ from pve_corosync.tools import firewall, firewall_access, hosts, pve
 
 #: the timeout in seconds for a write to cluster.fw, while all other nodes write to that file too.
 WRITE_TIMEOUT = 15.0
-#: the timeout in seconds for a write to cluster.fw while the firewall is off or accepts all input.
+#: the timeout in seconds for a write to cluster.fw while the firewall is off or accepts all input. It is
+#: shorter, because access does not depend on the write then, and the failover goes on without it.
 OPTIONAL_WRITE_TIMEOUT = 5.0
 
 log = logging.getLogger(__name__)
@@ -28,21 +29,25 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class AccessPlan:
-    """What a move of the names means for access to this node."""
+    """The changes to cluster.fw, and to who may reach SSH and the web interface, when the names move."""
 
     #: the move of this node's name, if a failover needs entries in cluster.fw for it; otherwise None.
     move: firewall_access.NameMove | None = None
-    kept: list[str] = field(default_factory=list)  #: sources that get an entry before the move
-    released: list[str] = field(default_factory=list)  #: sources whose entries are removed after the move
-    closed: list[str] = field(default_factory=list)  #: subnets that lose access with the move
-    opened: list[str] = field(default_factory=list)  #: subnets that gain access with the move
+    #: addresses and subnets that get an entry in cluster.fw before the node names move, to keep their access
+    kept: list[str] = field(default_factory=list)
+    #: addresses and subnets whose entries, which a failover added to cluster.fw, go after the names move
+    released: list[str] = field(default_factory=list)
+    #: subnets that lose access to SSH and the web interface, because this node's name moves out of them
+    closed: list[str] = field(default_factory=list)
+    #: subnets that gain access to SSH and the web interface, because this node's name moves into them
+    opened: list[str] = field(default_factory=list)
     diff: str = ""
-    #: False if the firewall is off or accepts all input. The node names then move even if the failover
-    #: entries cannot be written to cluster.fw in time.
+    #: False if the firewall is off or accepts all input. The node names then move even if the entries that
+    #: preserve access to the nodes cannot be written to cluster.fw within OPTIONAL_WRITE_TIMEOUT.
     is_filtering: bool = True
 
     def describe(self) -> dict[str, Any]:
-        """Return the plan as ``pve_node.names`` reports it."""
+        """Return, for ``pve_node.names``, who keeps, loses or gains access, and the diff of cluster.fw."""
         return {key: getattr(self, key) for key in ("kept", "released", "closed", "opened", "diff")}
 
     def apply(self) -> None:
@@ -59,9 +64,10 @@ class AccessPlan:
 
 
 def _keep_for_all(data: bytes, move: firewall_access.NameMove) -> bytes:
-    """Return cluster.fw with this node's failover entries, and those of all nodes if they share a subnet.
+    """Return cluster.fw with the entries that preserve access while this node's name is on another network.
 
-    One write is then enough for the whole cluster.
+    If all node names are in one subnet before the move, add the other nodes' entries too. One write is then
+    enough for the whole cluster.
     """
     is_shared = all(ip.is_in(address, move.subnet or "") for address in move.current.values())
     for node in sorted(move.current.keys() & move.wanted.keys()) if is_shared else [move.node]:
@@ -100,8 +106,12 @@ def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]],
 
 
 def _plan_lasting_move(data: bytes, old_subnet: str | None, new_subnet: str | None) -> AccessPlan:
-    """Return the plan for a failback or a permanent move, after which this node needs no failover entries.
+    """Return how firewall access changes in a failback or a permanent move of this node's name.
 
+    Afterwards, this node needs none of the entries that a failover has added to cluster.fw.
+
+    :param data: The content of cluster.fw.
+    :param old_subnet: The subnet that the node's name is in now.
     :param new_subnet: The subnet that the node's name moves to. It is None in a failback, because the
         original subnet has kept its access during the failover.
     """
@@ -127,9 +137,9 @@ def _is_lasting(address: str, data: bytes, pillar: Any) -> bool:
     layout ``degraded`` always counts as a failover. So does a layout that keeps a link on the old network or
     has a public address, as long as the pillar has another layout to return to.
 
-    A failover that has become permanent keeps its entries, because the whole subnet of the spare network
-    would gain access without them. In that case the pillar has no layout to return to, and the names are
-    still on the spare network.
+    As an exception, the entries stay if the pillar has no layout to return to, and the names are still on the
+    failover's spare network. The entries pin the alias ``local_network``. Without it, Proxmox VE admits the
+    subnet of the node's name, so the whole subnet of the spare network would gain access.
 
     :param data: The content of cluster.fw.
     """
@@ -152,11 +162,11 @@ def _is_lasting(address: str, data: bytes, pillar: Any) -> bool:
 
 
 def list_expired_nodes(pillar: Any = None) -> list[str]:
-    """Return the nodes that no longer need their failover entries in cluster.fw.
+    """Return the nodes that no longer need the entries that a failover added to cluster.fw for access.
 
     These are the nodes that were removed from the cluster, and this node if its failover has ended. While the
     firewall is off, a node whose failover has ended also lists the other nodes whose names have moved back,
-    or that have no address in ``.members``.
+    or that have no address in ``.members``. That is safe, because no access depends on the entries then.
     """
     node = files.host()
     data, published = _read_state()
@@ -168,7 +178,8 @@ def list_expired_nodes(pillar: Any = None) -> list[str]:
     if node in needing and _is_lasting(current, data, pillar):
         listed = hosts.names(files.read(files.path("/etc/hosts")) or b"", [node])[node]
         expired += [node] if current in listed else []
-    # With the firewall off, the other nodes' entries can go before those nodes have reloaded pve-firewall.
+    # Normally a node's failover entries stay in cluster.fw until it has reloaded pve-firewall, so that access
+    # has no gap. With the firewall off there is no gap, so the other nodes' entries can be removed now.
     if node in expired and not firewall_access.is_filtering(data):
         others = sorted(needing - {*expired})
         expired += [
@@ -178,19 +189,23 @@ def list_expired_nodes(pillar: Any = None) -> list[str]:
 
 
 def release_expired_entries(pillar: Any = None) -> None:
-    """Remove the nodes of :func:`list_expired_nodes` from all entries."""
+    """Remove the nodes that left the cluster, or whose failover ended, from cluster.fw's failover entries."""
     if expired := list_expired_nodes(pillar):
         release_entries(expired)
 
 
 def release_entries(nodes: list[str]) -> None:
-    """Remove nodes from the failover entries in cluster.fw. An entry that no node needs is deleted."""
+    """Remove nodes from the entries that a failover has added to cluster.fw to preserve access.
+
+    Each entry's comment lists the nodes that need it. An entry that no node needs is deleted.
+    """
     firewall_files.edit_cluster_fw(lambda data: firewall_access.release(data, nodes), WRITE_TIMEOUT)
 
 
 def find_lasting_subnet(data: bytes, list_addresses: Callable[[], list[str]]) -> str | None:
-    """Return the subnet that the firewall state must put into the set ``management`` of a cluster.fw.
+    """Return the node names' normal subnet, which the firewall state must put into the set ``management``.
 
+    If an earlier release wrote that set to cluster.fw, the subnet could otherwise be locked out:
     proxmox-firewall before 1.2.0 accepts the subnet of a node's name only while there is no such set
     (firewall.rs create_management_ipset, before commit 0d7d42d).
 

@@ -30,7 +30,7 @@ def get_host_fw(node: str = "") -> str:
 
 
 def read_host_options() -> dict[str, bool]:
-    """Return :func:`.firewall.host_options` of this node."""
+    """Return ``{"enabled", "nftables"}``: whether these two options are on in this node's host.fw."""
     return firewall.host_options(_read(get_host_fw()) or b"")
 
 
@@ -39,7 +39,8 @@ def is_management_set_named(cluster_fw: bytes) -> bool:
     if firewall.names_management_set(cluster_fw):
         return True
     names = [get_host_fw()]
-    # If the cluster has no guests, the guest list is missing or lacks ``ids``. Only host.fw is read then.
+    # If the cluster has no guests, the guest list is missing or lacks ``ids``. There are then no guests' .fw
+    # files to search for the set, and only host.fw is read.
     with contextlib.suppress(KeyError, ValueError):
         for vmid, guest in json.loads(_read(VMLIST) or b"")["ids"].items():
             if guest["node"] == files.host():

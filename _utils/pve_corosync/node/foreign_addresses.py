@@ -28,8 +28,8 @@ log = logging.getLogger(__name__)
 
 RECORD = "priv/pve-corosync-addresses.json"
 LOCK = "pve-corosync-addresses"
-#: timeout in seconds for writing the record. It is short, because a failed write only means that the members
-#: are asked again.
+#: timeout in seconds for writing RECORD, the list of pillar addresses that their nodes do not have. It is
+#: short, because a failed write only means that the members are asked for their addresses again.
 WRITE_TIMEOUT = 6.0
 _SCHEMA = {"wrong!": [{"node! network! value! actual!": response_schemas.text}]}
 
@@ -37,8 +37,11 @@ _SCHEMA = {"wrong!": [{"node! network! value! actual!": response_schemas.text}]}
 def find_all(layout: Layout, node: Node, admitted: Collection[str], test: bool) -> list[WrongAddress]:
     """Return all pillar addresses that are known to be foreign, and update their record in ``/etc/pve``.
 
+    An address is foreign if the pillar assigns it to a node that has another address instead.
+
     :param node: This node.
-    :param admitted: The addresses that the current firewall rules admit.
+    :param admitted: The addresses that the current firewall rules admit. A node with a pillar address that is
+        neither among them nor on a running link is asked for its real addresses.
     :param test: If true, the record is not written.
     :raises files.Failed: ``/etc/pve`` cannot be read.
     """
@@ -47,8 +50,9 @@ def find_all(layout: Layout, node: Node, admitted: Collection[str], test: bool) 
     wrong = [row for row in stored if layout.networks.get(row.network, {}).get(row.node) == row.value]
     corrected = replace_addresses(layout.networks, wrong)
     new = _list_nodes_to_ask(corrected, node, admitted)
-    # A rebuild admits the pillar's addresses that the reinstalled node has, even if they are recorded as
-    # foreign. So if the rules admit such an address, the record may be outdated: ask that node again.
+    # A rebuild lets the reinstalled node's pillar addresses through the firewall if the node has them, even
+    # if RECORD says that it does not. So if the firewall admits an address from RECORD, that entry may be
+    # outdated: ask the entry's node for its addresses again.
     surplus = {*admitted} - map_addresses(corrected).keys()
     new.update(row.node for row in wrong if ip.canonical(row.value) in surplus)
     for member in (node, *member_addresses.ask_members(new - {node.name})):
@@ -70,7 +74,7 @@ def read_record() -> str | None:
 
 
 def write_record(old: str | None, wrong: list[WrongAddress]) -> None:
-    """Replace the record of foreign addresses, or remove it if ``wrong`` is empty.
+    """Store in ``/etc/pve`` the pillar addresses that their nodes lack; remove the file if there are none.
 
     :param old: The record as it was read. The write fails if another node has changed it since.
     """
@@ -79,7 +83,10 @@ def write_record(old: str | None, wrong: list[WrongAddress]) -> None:
 
 
 def _parse_record(text: str | None) -> list[WrongAddress]:
-    """Return the record's entries. A damaged record counts as empty, since the members can be asked again."""
+    """Return the wrong pillar addresses in the text of the file RECORD, each with the node's actual one.
+
+    A damaged file counts as empty, since the members can be asked for their addresses again.
+    """
     wrong = []
     with contextlib.suppress(stored_records.DamagedRecord):
         for row in stored_records.parse(text or "", _SCHEMA)["wrong"]:
@@ -89,7 +96,10 @@ def _parse_record(text: str | None) -> list[WrongAddress]:
 
 
 def _list_nodes_to_ask(networks: Networks, node: Node, admitted: Collection[str]) -> set[str]:
-    """Return the nodes with a pillar address that is neither admitted yet nor used by a running link."""
+    """Return the nodes that must be asked whether they really have their pillar addresses.
+
+    Each has an address that the firewall does not admit yet, and that no running link uses.
+    """
     known = {*admitted}
     for link in node.running.values():
         known.update(link.values())

@@ -12,9 +12,11 @@ from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.node import etc_pve
 from pve_corosync.node.processes import ProcessTable
 
-#: with this many hanging processes, periodic callers start no further request.
+#: if this many of our processes hang on ``/etc/pve``, the periodic test writes and reads of facts start no
+#: further one.
 MAX_HUNG = 12
-#: an argument that marks a reader in the process table. Reads often work while writes hang.
+#: the command-line argument that marks a process which only reads ``/etc/pve``. Such processes can be counted
+#: separately, because reads often work while writes hang.
 READER = "read"
 
 

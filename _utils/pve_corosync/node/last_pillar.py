@@ -25,12 +25,15 @@ _SCHEMA = {
 
 
 def load() -> dict[str, Any]:
-    """Return ``{"pillar", "since", "digest"}``; empty if the copy is missing or damaged."""
+    """Return the pillar stored on this node as ``{"pillar", "since", "digest"}``; {} if missing or damaged.
+
+    ``since`` is the time at which it was stored, and ``digest`` is the one that :func:`save` was given.
+    """
     return stored_records.read(files.path(PATH), _SCHEMA) or {}
 
 
 def save(pillar: dict, digest: str) -> None:
-    """Store a pillar, with the ``digest`` that detects a later change."""
+    """Store a pillar on this node, with its ``digest``, which shows whether a later pillar differs."""
     files.write_json(
         files.path(PATH), {"format": FORMAT, "since": time.time(), "digest": digest, "pillar": pillar}
     )

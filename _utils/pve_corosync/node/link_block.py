@@ -20,16 +20,16 @@ from pve_corosync.node.wait import wait
 
 log = logging.getLogger(__name__)
 
-#: the names of the two blocks. A step and the write guard each have their own nftables table, so that neither
-#: lifts the other's block.
+#: the names of the two blocks of Corosync's packets. A run's step and the write guard each have their own
+#: nftables table, so that neither lifts the other's block.
 OF_STEP = "block"
 OF_GUARD = "guard"
 TABLE = "inet pve_corosync_{}"
 #: a marker file that exists whenever the block's table may exist. Without the marker, :func:`lift` need not
 #: start nft.
 MARK = files.RUN_DIR + "/{}"
-#: seconds for which :func:`abandon` blocks a link on which writes stall. The end of a later step lifts the
-#: block earlier.
+#: seconds for which :func:`abandon` blocks a link on which writes stall. The block ends sooner if this node
+#: finishes a step meanwhile, because every step calls :func:`lift` at its end.
 ABANDONED_S = 30.0
 NFT = ("nft", "-f", "-")
 NFT_TIMEOUT = 5.0
@@ -42,6 +42,8 @@ def build_ruleset(sockets: Iterable[Sequence], seconds: float, name: str = OF_ST
     """Return the input for ``nft -f`` that blocks these sockets, and replaces the earlier block.
 
     :param sockets: ``(address, port)`` of this node's end of each link.
+    :param seconds: The time after which the kernel ends the block.
+    :param name: OF_STEP or OF_GUARD: the block's owner, which selects the nftables table.
     :raises ValueError: an address is no IP address, or a port is no number.
     """
     table = TABLE.format(name)
@@ -78,7 +80,8 @@ def block(sockets: Iterable[Sequence], seconds: float, name: str = OF_STEP) -> N
 def abandon(ends: dict, node: str) -> bool:
     """Block links on which writes stall, and return True. Return False if that would cut off a peer.
 
-    :param ends: The ``trial`` or ``block`` of a step: the link numbers, and each node's sockets on them.
+    :param ends: The links to block, as ``{"links": link numbers, "sockets": {node: its sockets on them}}``. A
+        step has this form in its fields ``trial`` and ``block``.
     :param node: This node's name.
     :raises files.Failed: the block could not be set up.
     """
@@ -91,7 +94,7 @@ def abandon(ends: dict, node: str) -> bool:
 
 
 def lift(name: str = OF_STEP) -> None:
-    """End the block, if there is one."""
+    """Stop dropping Corosync's packets, if the owner ``name`` (a step or the write guard) has a block."""
     if files.remove(files.path(MARK.format(name))):
         result = subprocesses.run(NFT, NFT_TIMEOUT, REMOVAL.format(TABLE.format(name)).encode())
         if result.rc != 0:

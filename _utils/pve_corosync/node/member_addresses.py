@@ -131,8 +131,9 @@ def _find_data_addresses(
 
     own = select(dict.fromkeys(node.own, used.node))
     admitted = map_addresses(present)
-    # Select the admitted addresses in the subnet that may belong to a member. The nftables table stores no
-    # node names, so its entries have the address in place of a name, and are all selected.
+    # Select the addresses in the subnet that the firewall already admits under a current member's name. They
+    # stay admitted unless the members' answers replace them. The nftables table stores no node names, so its
+    # entries have the address in place of a name, and are all selected.
     kept = select({at: name for at, name in admitted.items() if name in used.members or ip.parse(name)})
     planned = map_addresses(networks)
     listed = planned | used.shared | used.local | own

@@ -14,25 +14,28 @@ from pve_corosync.tools.firewall_table import FAMILY, NFT_FILE, PENDING_NFT_FILE
 log = logging.getLogger(__name__)
 
 UNIT_FILE = f"/etc/systemd/system/{UNIT}"
-#: the symlink that enables the unit at boot.
+#: the symlink that enables the systemd unit which loads this project's nftables table at boot.
 UNIT_LINK = f"/etc/systemd/system/multi-user.target.wants/{UNIT}"
 NFT_TIMEOUT = 15.0
 SYSTEMD_TIMEOUT = 30.0
 
 
 def read_listing(timeout: float = 10.0) -> str:
-    """Return the loaded table as nft's JSON, "" if there is none or if nft fails."""
+    """Return this project's nftables table in the kernel as JSON; "" if there is none or if nft fails."""
     result = subprocesses.run(["nft", "-j", "list", "table", FAMILY, TABLE], timeout=timeout)
     return result.out if result.rc == 0 else ""
 
 
 def has_file() -> bool:
-    """Return whether a table is stored on disk, either permanently or pending confirmation."""
+    """Return whether this project's nftables table is stored on disk, permanently or as a pending change.
+
+    A timer undoes a pending change unless it is confirmed.
+    """
     return _exists(NFT_FILE) or _exists(PENDING_NFT_FILE)
 
 
 def is_persistent() -> bool:
-    """Return whether the next boot loads a table."""
+    """Return whether the next boot loads this project's nftables table."""
     return _exists(NFT_FILE) and _exists(UNIT_LINK)
 
 
@@ -61,9 +64,10 @@ def keep(text: bytes) -> None:
 
 
 def remove() -> None:
-    """Remove the table, its files and its systemd unit.
+    """Remove this project's nftables table, its files and its systemd unit.
 
-    The timer that restores the previous table is cancelled last, so that it stays armed if the removal fails.
+    The systemd timer that undoes an unconfirmed firewall change is cancelled last, so that it stays armed if
+    the removal fails.
     """
     if _exists(UNIT_FILE):
         _run_systemctl("disable", "--now", UNIT)
