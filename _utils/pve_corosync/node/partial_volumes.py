@@ -57,9 +57,10 @@ def record_volume(requested: str, path: str) -> None:
 
 
 def list_volumes() -> list[str]:
-    """Return the recorded half-written volumes that have not been replaced since.
+    """Return the volumes that were left half written when this project killed their ``pvesm import``.
 
-    An image file is also left out once it has been written to, and a device after a reboot.
+    A volume is left out once it may hold other data, such as a guest's only disk: if its file was replaced,
+    if an image file was written to, or, for a device, after a reboot, which invalidates the recorded inode.
     """
     return [row["volume"] for row in _read_unchanged()]
 

@@ -13,15 +13,17 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.corosync_timers import is_answering
 from pve_corosync.node import sampler
 
-#: seconds between the two readings: three of knet's ticks, and a margin.
+#: seconds between the two readings of a link's ping and pong totals: three ticks of the timer that sends
+#: knet's pings (200 ms each), and a margin.
 SAMPLE_S = 0.7
 
 
 def mark_counting(node: Node, read_at: float) -> None:
     """Set ``counting`` in the facts of each disconnected link that has a high pong count.
 
-    ``counting`` is True if the link answers its pings. If no link with a high pong count is disconnected, the
-    function returns at once.
+    A high ``knet_pong_count`` keeps a repaired link disconnected until that many pings were answered, so the
+    link still looks dead. ``counting`` is True if the link answers its pings, and so is collecting these
+    pongs. If no link with a high pong count is disconnected, the function returns at once.
 
     :param read_at: When the node's links were read, on the monotonic clock.
     """

@@ -96,8 +96,9 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pilla
 def _await_admission(wanted: dict[str, str], guard: MoveGuard) -> None:
     """Wait until the other nodes have loaded the failover's firewall entries.
 
-    :raises files.Failed: ``guard`` still refuses to move the node names after the wait. If this is the first
-        failover, its firewall entries are removed again.
+    :raises files.Failed: ``guard`` still refuses to move the node names after the wait. This node's firewall
+        entries are then removed again if they are not needed: they stay if an earlier failover still has its
+        name on a spare network.
     """
     end = time.monotonic() + ADMISSION_TIMEOUT
     while guard.list_unanswered(wanted) and time.monotonic() < end:
@@ -108,16 +109,20 @@ def _await_admission(wanted: dict[str, str], guard: MoveGuard) -> None:
 
 
 def build_guard(nodes: Iterable[str], force: Collection[str], is_planned: bool = False) -> MoveGuard:
-    """Return the :class:`MoveGuard` of this node, which refuses moves onto a network that is down.
+    """Return the :class:`MoveGuard` of this node, which refuses to move traffic to a dead network.
+
+    The guard checks moves of the node names, and of migration and replication.
 
     :param nodes: The names of the cluster's nodes. If empty, they are read from ``/etc/pve/.members``.
-    :param is_planned: Whether a failover is still going to admit the nodes through Proxmox VE's firewall. If
-        that firewall is on, a silent peer then does not show that the network is down.
+    :param force: The codes of the errors to override. ``primary-dead`` turns the refusal off.
+    :param is_planned: Whether a failover has yet to add the entries that admit the nodes through Proxmox VE's
+        firewall. If that firewall is on, a silent peer then does not show that the network is down.
     """
     admission = Admission.PLANNED if is_planned else Admission.FILTERED
     try:
         members = cluster_file.read_members()
-    except (files.Failed, corosync.OutputError):  # without /etc/pve, every node counts as online
+    except (files.Failed, corosync.OutputError):
+        # Without /etc/pve, no node is known to be offline, so the guard exempts no peer from its pings.
         members = {"cluster": None, "nodelist": {}}
     rows = members["nodelist"]
     is_quorate = bool(members["cluster"] and members["cluster"]["quorate"])
@@ -148,7 +153,11 @@ def resolve(name: str) -> list[str]:
 
 
 def wait_members(addresses: dict, timeout: float) -> dict:
-    """Wait until ``.members`` shows these addresses. See ``pve_node.wait_members`` for the result."""
+    """Wait until ``/etc/pve/.members`` shows these ``{node: address}``, or until the timeout.
+
+    Return ``ok`` (all addresses match), ``seen`` (``{node: address or None}`` in the file), ``missing`` (a
+    message for each mismatch) and ``seconds`` (the time waited).
+    """
     wanted = _validate_addresses(addresses)
     start = time.monotonic()
     end = start + min(timeout, MAX_WAIT)
@@ -288,7 +297,10 @@ def ask_resolver(data: bytes, name: str) -> dict[str, str]:
 
 
 def _check_own_name(name: str, wanted: str) -> list[str]:
-    """Resolve this node's name. The first non-loopback address, which pmxcfs uses, must be ``wanted``."""
+    """Return the addresses that this node's name resolves to.
+
+    :raises files.Failed: the first non-loopback address, which pmxcfs uses, is missing or is not ``wanted``.
+    """
     addresses = resolve(name)
     usable = [ip.canonical(address) for address in addresses if ip.unusable(address) != "loopback"]
     if not usable:
@@ -311,7 +323,10 @@ def _write_hosts(path: str, data: bytes) -> None:
 
 
 def _compare_members(wanted: dict[str, str]) -> tuple[dict, list[str]]:
-    """Read ``.members`` and return ``({name: ip|None}, [mismatches])``."""
+    """Compare the addresses in ``/etc/pve/.members`` with the ``wanted`` ``{node: address}``.
+
+    Return the file's address for each wanted node (None if it has none), and a message for each difference.
+    """
     try:
         nodes = {name: row["ip"] for name, row in cluster_file.read_members()["nodelist"].items()}
     except files.Failed as exc:

@@ -96,7 +96,9 @@ class ProcessTable:
     def read_commands(self, *names: str) -> dict[Process, list[str]]:
         """Return the command lines of the trusted processes whose names begin with one of ``names``.
 
-        No other command line is read, because that read blocks if the process is waiting for its memory.
+        A process is trusted if it belongs to the minion's user (root), and runs outside any container. No
+        other command line is read: it lies in the process's own memory, so the read blocks while the process
+        itself is stuck waiting for that memory.
         """
         prefixes = tuple(name[:NAME_LENGTH] for name in names)
         return {

@@ -16,7 +16,8 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.node import burst, daemon
 from pve_corosync.tools import corosync, pause_record
 
-#: seconds before each sample. A healthy write to ``/etc/pve`` ends before the first sample is due.
+#: seconds before each sample of the link statistics that :func:`sampling` takes during a test write. A
+#: healthy write to ``/etc/pve`` ends sooner, and so costs no sample.
 PAUSE_S = 0.6
 #: seconds to wait for the daemon.
 TIMEOUT_S = 1.0

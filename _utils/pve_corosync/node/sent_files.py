@@ -14,7 +14,10 @@ NOTE = f"{files.RUN_DIR}/sent.json"
 
 
 def read() -> dict[str, int]:
-    """Return ``{sha256: version}`` of the files that may still arrive."""
+    """Return ``{sha256: config_version}`` of each corosync.conf that may still arrive in ``/etc/pve``.
+
+    A step has begun to write these files, and Corosync may deliver such a write late.
+    """
     return stored_records.read(files.path(NOTE), response_schemas.SENT_FILES) or {}
 
 

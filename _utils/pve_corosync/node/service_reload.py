@@ -18,7 +18,8 @@ from pve_corosync.node import files, subprocesses
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools import system
 
-#: seconds for each part of a reload. On a busy node, loading the modules took up to 15 s.
+#: seconds for each wait in a daemon's reload: for it to finish its work and re-execute itself, and for it to
+#: load its Perl modules. On a busy node, loading the modules took up to 15 s.
 TIMEOUT_S = 60.0
 #: timeout in seconds for starting a service. A start of pveproxy runs ``pvecm updatecerts``, which gives up
 #: after 80 s.

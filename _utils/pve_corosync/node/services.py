@@ -98,12 +98,20 @@ def mark_due() -> None:
 
 
 def is_marked_due() -> bool:
-    """Return whether no reload has succeeded since :func:`mark_due`."""
+    """Return whether Proxmox VE's services, such as pveproxy, still await a reload.
+
+    :func:`mark_due` sets a marker file when a node name has moved or a certificate is new. A successful
+    reload removes it.
+    """
     return files.read(files.path(DUE)) is not None
 
 
 def find_leftover(pillar: Any = None) -> str:
-    """Return why the services need a reload even though no address has changed, or "" if they need none."""
+    """Return why the services need a reload even though no address has changed, or "" if they need none.
+
+    An earlier run may have left work undone: pveproxy serves an outdated certificate, a reload is still
+    marked as due, or cluster.fw has failover entries that are no longer needed.
+    """
     if mismatch := pveproxy.describe_mismatch(pveproxy.read_served()):
         return mismatch
     if is_marked_due():
@@ -112,7 +120,11 @@ def find_leftover(pillar: Any = None) -> str:
 
 
 def read_reload_stamp() -> dict:
-    """Return the record of the last reload of pve-firewall; empty if there was none since the boot."""
+    """Return what this project noted when it last reloaded pve-firewall; empty if it has not since the boot.
+
+    The keys are ``boot`` (the boot id), ``pve_cluster`` and ``pve_firewall`` (the start times of these
+    services), and ``address`` (this node's address at that time).
+    """
     schema = {"boot": response_schemas.text, "pve_cluster": response_schemas.number}
     stamp = stored_records.read(files.path(STAMP), schema) or {}
     return stamp if stamp.get("boot") == files.boot_id() else {}
@@ -145,7 +157,11 @@ def _reload_services(units: dict[str, dict], unwritable_reason: str) -> dict[str
 
 
 def _reload_service(name: str) -> dict:
-    """Reload one service, and return its entry of the report."""
+    """Reload one service, and return ``{"done": the action, "why": the error or ""}``.
+
+    ``done`` is ``reloaded`` (also for a failed attempt), ``restarted``, or ``left alone`` for a busy
+    pvestatd.
+    """
     patience = PVESTATD_PATIENCE_S if name == "pvestatd" else service_reload.TIMEOUT_S
     try:
         done = (

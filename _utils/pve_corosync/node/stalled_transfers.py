@@ -26,8 +26,8 @@ from pve_corosync.tools.connections import Connection
 from pve_corosync.tools.tasks import can_stop_migration
 from pve_corosync.tools.transfers import Transfer, find_snapshot, find_target, is_migration_import
 
-#: a replication without traffic for this many seconds is observed until data moves again, or it counts as
-#: stalled.
+#: a replication without traffic for this many seconds may be stalling. It is observed until either data moves
+#: again or the silence reaches ``STALL_S``, from which it can count as stalled.
 SUSPECT_S = 1.0
 #: the remote ports of connections that QEMU or the kernel opens on behalf of a task: for an insecure
 #: migration, and for a backup to SMB, NFS or a Backup Server.
@@ -109,12 +109,15 @@ def count_orphans() -> int | None:
 def end_stranded(
     given_up: Collection[str] | None = (), test: bool = False
 ) -> tuple[list[Stall], list[Stall]]:
-    """End the replications and imports that can never finish. Return ``(ended, still hanging)``.
+    """End the replications and the receiving ``pvesm import`` processes that can never finish.
+
+    Return ``(ended, still hanging)``.
 
     A replication is not ended if it hangs on the network that replication still uses. It continues after the
     repair, and a new attempt would hang too.
 
-    :param given_up: The nodes whose stalled replications are ended on any network. None means all nodes.
+    :param given_up: Stalled replications to or from these peer nodes are ended on any network. None means all
+        nodes.
     """
     samples = _take_samples(transfers.find_transfers)
     deadline = time.monotonic() + STALL_S
@@ -172,8 +175,9 @@ def _select_connections(
 ) -> list[Connection]:
     """Return the TCP connections that show whether a transfer hangs.
 
-    If a task has unanswered connections, only those are returned: one is enough to stall the task. For a
-    backup, no others are ever returned.
+    These are normally all connections of the transfer's processes, and those that sshd, QEMU or the kernel
+    holds for it. If a migration or a vzdump backup has unanswered connections, only those are returned: one
+    is enough to stall the task. For a backup without any, the result is empty.
     """
     inodes = {inode for member in family for inode in member.list_sockets()}
     own = [row for row in table if row.inode in inodes]
@@ -183,7 +187,8 @@ def _select_connections(
         own += [row for row in table if row.peer_port in ports and (row.peer in targets or not targets)]
     elif transfer["kind"] != "send":
         if not (login := transfers.read_login(family[0])):
-            # The import was started without SSH or from a terminal, so by hand. It is not checked.
+            # This ``pvesm import`` was started without SSH or from a terminal, so by hand. Return no
+            # connections, so that it never counts as hanging.
             return []
         of_sshd = (login["from"], login["from_port"], login["to_port"])
         own += [row for row in table if (row.peer, row.peer_port, row.port) == of_sshd]
@@ -238,9 +243,10 @@ def _examine_connections(sample: _Sample, peer: TransferPeer | None) -> Cause | 
 
 
 def _examine_import(sample: _Sample, source: str) -> Cause | None:
-    """Return why an import hangs, or None.
+    """Return why a ``pvesm import``, which receives a disk from the node ``source``, hangs; or None.
 
     The cause ``orphaned`` needs proof that the sender is gone. An unreachable source node alone is no proof.
+    Other causes describe its connection, such as ``unanswered`` if the peer acknowledges no packets.
     """
     receive = sample.transfer
     # The replicated guest now belongs to this node, as after a recovery, so no other node may send its disks.
@@ -263,8 +269,9 @@ def _examine_import(sample: _Sample, source: str) -> Cause | None:
     cause = _examine_connections(sample, peer)
     if receive["job"] or not cause:
         return cause
-    # An import without Proxmox VE's snapshot may belong to somebody's slow script. It counts as an orphan
-    # only if its connection is broken too.
+    # A ``pvesm import`` without the option ``-snapshot`` may belong to somebody's slow script, and not to
+    # Proxmox VE. So a missing sender makes it ``orphaned``, which gets it killed, only if its connection is
+    # broken too.
     return "orphaned" if is_abandoned else "unanswered"
 
 

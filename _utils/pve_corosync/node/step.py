@@ -48,13 +48,15 @@ POLL_S = 0.03
 #: after the deadline (``api``: step_margin, outcome_patience); the final checks and the journal of a failed
 #: step take up to 14 s of that.
 GRACE_S = 15.0
-#: the grace period for a write while HA is active. It is short, because a failover must still fit into the
-#: 60 s of HA's watchdog.
+#: seconds after the step's deadline for which a hanging write of ``/etc/pve/corosync.conf`` is still awaited
+#: while HA is active, in place of ``GRACE_S``. It is short, because a failover must still fit into the 60 s
+#: of HA's watchdog.
 ARMED_GRACE_S = 2.0
 #: the least seconds that a step waits for its new links to connect, before it blocks the unstable links.
 CONNECT_S = 1.5
 BUSY_DAEMON_S = 0.5
-#: seconds for knet to notice a blocked link, so that the rollback finds it down.
+#: seconds that a step waits for writes to work again, after it has blocked a link that failed the test
+#: writes. knet needs time to mark that link as down, and the rollback must not take it for a working link.
 RECOVERY_S = 5.0
 #: seconds for freeing the lock on ``/etc/pve/corosync.conf`` that an aborted write has left. pmxcfs may
 #: refuse that for 7 s after an outage.
@@ -62,7 +64,10 @@ FREE_LOCK_S = 10.0
 
 
 def execute_step(txn: str, step: dict, writer: str, phase: str) -> StepOutcome:
-    """Execute a step of a staged run. See ``corosync.step`` for the arguments and the result."""
+    """Execute one step of a run on this node. See ``corosync.step`` for the arguments and the result.
+
+    The run must be *staged*: ``corosync.stage`` has validated its files here, and taken this node's run lock.
+    """
     runs.check_step(step)
     phase = phase or step.get("phase") or ""
     if step["act"] == "restart" and not phase:
@@ -78,9 +83,10 @@ def execute_step(txn: str, step: dict, writer: str, phase: str) -> StepOutcome:
 
 
 def _require_stage(txn: str, data: bytes) -> set[str]:
-    """Require that the run is staged here, validate the configuration if it is new, and renew the lock.
+    """Require that the run ``txn`` holds this node's run lock, from ``corosync.stage``, and renew that lock.
 
-    Return the digests of all files that this run writes.
+    Corosync validates ``data``, the step's corosync.conf, unless it has already done so for this run. Return
+    the digests of all files that this run writes.
     """
     digest = files.sha256(data)
     with runs.locked("run", 10.0):
@@ -107,7 +113,8 @@ class StepExecutor:
         self.data = data
         self.version = int(step["version"])
         expected = set(step.get("starts_from") or ())
-        #: digests of the files that the plan saw or this run writes; empty if the step lists none
+        #: digests of each corosync.conf that the step may overwrite: those that the plan saw or this run
+        #: writes. Empty if the step has no ``starts_from``; edits since planning are then not detected.
         self.may_replace = expected | run_digests if expected else set()
         self.path = files.path(files.LOCAL_CONF)
         self.start = time.monotonic()
@@ -159,10 +166,14 @@ class StepExecutor:
             result["notes"].append(f"the outcome could not be kept: {files.why(exc)}")
         return result
 
-    # -- the four acts
+    # -- one method for each value of a step's ``act``: local, cluster, publish and restart
 
     def run_local(self) -> None:
-        """Write the local file, reload this partition, and wait. A refused file is rolled back."""
+        """Write the local corosync.conf, reload Corosync, and wait for the step's links and quorum.
+
+        The reload reaches all nodes in this node's membership. If Corosync refuses the new file, the previous
+        file is restored.
+        """
         before = self.write_local()
         # ``block`` says when each node blocks its unstable links. A node whose Corosync is stopped is not in
         # ``block["after_s"]``, and blocks nothing.
@@ -190,7 +201,8 @@ class StepExecutor:
         if self.is_writer:
             self.write_cluster()
         self.await_reload()
-        # Wait less if test writes follow: the link under test cannot connect while a peer blocks it.
+        # If test writes follow, cut the wait for links and quorum short. A peer may have found the new link
+        # faulty and blocked it, and the link then cannot connect however long this node waits.
         self.wait(max(TRIAL_S, self.remaining() / 3) if self.step.get("trial") else MAX_DEADLINE)
         if not self.outcome["missing"] and files.read(self.path) != self.data:
             text = "does not hold the bytes of the cluster file: see journalctl -u pve-cluster"
@@ -221,9 +233,12 @@ class StepExecutor:
         self.outcome["missing"] = unmet + self.outcome["missing"]
 
     def run_restart(self) -> None:
-        """In phase ``files``, write the local file; in the second phase, restart corosync and wait.
+        """Execute one of the two calls of a restart step, as its phase says.
 
-        The phases are separate because no daemon may start before every node has the file.
+        Phase ``files`` writes the local corosync.conf. Phase ``restart`` restarts Corosync, and waits for the
+        step's version, links and quorum.
+
+        The two calls are separate because no daemon may start before every node has the file.
         """
         if self.outcome["phase"] == "files":
             self.write_local()
@@ -293,10 +308,14 @@ class StepExecutor:
     def try_links(self, trial: dict) -> None:
         """Make test writes over the links that have taken over the traffic.
 
-        If the writes fail because of the network, fail the step. Block these links too, unless that would cut
-        off a peer.
+        If the writes fail because of the network, fail the step and also block the tested links, unless that
+        would cut off a peer.
+
+        :param trial: ``links`` has the numbers of the links to test, and ``sockets`` each node's addresses
+            and ports on them.
         """
-        # Require the test writes to use the new links only if the step has no error and no unmet condition.
+        # ``paths`` makes the trial verify that the writes went over the new links. Leave it empty if the step
+        # has an error or an unmet condition, because these links may then not be connected at all.
         is_ready = not (self.outcome["missing"] or self.outcome["error"])
         awaited = self.list_awaited_peers().items() if is_ready else ()
         paths = {int(link): peers for link, peers in awaited if int(link) in trial["links"]}
@@ -344,8 +363,9 @@ class StepExecutor:
         if before != self.data:
             runs.refuse_edited(self.path, before, self.may_replace)
             current_version = None if before is None else runs.version_of(before.decode("latin-1"))
-            # A restart step may keep the version, and the node still joins its peers. A reload needs a higher
-            # version, or its effect could not be verified.
+            # A restart step may change the file without raising ``config_version``: a restarted Corosync
+            # joins peers that have the same version. A reload needs a higher version, because the running
+            # version is what shows that the reload has worked.
             may_reuse_version = self.step["act"] == "restart" and self.may_replace
             if current_version is not None and (
                 current_version > self.version or (current_version == self.version and not may_reuse_version)
@@ -362,7 +382,10 @@ class StepExecutor:
         return before
 
     def prepare_write(self) -> None:
-        """Record the file that is about to be sent, and free the lock that an earlier step may have left.
+        """Prepare the write of this step's corosync.conf to ``/etc/pve``.
+
+        Note the file in :mod:`.sent_files`, so that the next plan recognizes it if an aborted write arrives
+        late. Before that, free the lock that an earlier step may have left.
 
         An aborted write keeps the lock on ``/etc/pve/corosync.conf`` for 120 s. Only the node that made the
         write can free the lock earlier.
@@ -506,7 +529,7 @@ class StepExecutor:
         }
 
     def record_state(self) -> None:
-        """Record the current state, without waiting."""
+        """Put Corosync's running version, links and quorum into ``seen`` of the outcome, without waiting."""
         self.outcome["seen"] = wait(deadline=0)["seen"]
 
     def has_version(self) -> bool:
@@ -525,7 +548,10 @@ class StepExecutor:
         return self.end - time.monotonic()
 
     def grace(self) -> float:
-        """Return the grace period after the deadline; it is shorter for a short step."""
+        """Return how many seconds past the step's deadline a write, reload or restart is still awaited.
+
+        A short step gets less than ``GRACE_S``.
+        """
         return min(GRACE_S, 2.0 + self.end - self.start)
 
     def record_time(self, part: str) -> None:

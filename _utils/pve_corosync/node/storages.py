@@ -14,8 +14,9 @@ LIST_LOGICAL_VOLUMES = ["lvs", "--noheadings", "-o", "lv_name", "--"]
 #: How many snapshot names fit on one command line: a name has at most 255 bytes, and Linux allows at least
 #: 128 KiB of arguments.
 SNAPSHOTS_PER_CALL = 400
-#: A marker file that is created when this node joins a cluster, or when ``pve_guests.missing_disks`` misses a
-#: disk. It is removed once all disks of this node's guests have been found here.
+#: A marker file that is created when this node joins a cluster, or when ``pve_guests.missing_disks`` finds
+#: that a guest's disk is absent. While it exists, all guests of this node are checked for missing disks. It
+#: is removed once all their disks have been found here.
 DOUBT_FILE = f"{files.STATE_DIR}/disks-in-doubt"
 
 
@@ -171,7 +172,10 @@ def _list_folder(path: str) -> list[str]:
 
 
 def has_disks_in_doubt() -> bool:
-    """Return whether guests of this node may have lost their disks in a reinstallation."""
+    """Return whether guests of this node may have lost their disks in a reinstallation.
+
+    That holds from when the node joins a cluster or a disk is found missing, until a check finds all disks.
+    """
     return os.path.exists(files.path(DOUBT_FILE))
 
 

@@ -62,7 +62,11 @@ def read(path: str, schema: Any) -> Any:
 
 
 def find_damaged(*folders: str) -> list[DamagedFile]:
-    """Return the files below some folders that were found damaged, as long as their backup exists."""
+    """Return the files below some folders that :func:`read` has found damaged.
+
+    They are found by their backups, ``FILE.damaged-DIGEST``, which hold the damaged content. So a file is
+    listed until that backup is deleted, even if the file itself has been replaced.
+    """
     damaged = []
     for folder in folders:
         pattern = os.path.join(glob.escape(folder), "**", f"*{_BACKUP_INFIX}{'[0-9a-f]' * 8}")

@@ -38,14 +38,17 @@ class SystemdTimer:
     old_record: str = ""
 
     def locate_record(self) -> str:
-        """Return the path of the record: the old path if that file was written since the last boot."""
+        """Return the path of the JSON file with the data for the timer's call.
+
+        That is ``old_record``, where earlier code kept the file, if it was written there since the last boot.
+        """
         booted = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)
         if self.old_record and files.changed(files.path(self.old_record)) >= booted:
             return self.old_record
         return self.record
 
     def read_record(self) -> dict | None:
-        """Return the record, None if no call is pending."""
+        """Return the data that :meth:`arm` has stored for the timer's command; None if no call is pending."""
         return stored_records.read(files.path(self.locate_record()), self.schema)
 
     def arm(self, record: dict, command: list[str], after: float) -> None:
@@ -86,7 +89,10 @@ class SystemdTimer:
         subprocesses.run(["systemctl", "stop", *units], timeout=TIMEOUT)
 
     def delete_record(self) -> None:
-        """Delete the record without stopping the unit; for use by the process that the timer started."""
+        """Delete the file with the data for the timer's call, so that the call no longer counts as pending.
+
+        The unit is not stopped, so the process that the timer started can use this method.
+        """
         for path in filter(None, (self.record, self.old_record)):
             files.remove(files.path(path))
 
@@ -104,14 +110,18 @@ def _format_deadline(after: float) -> str:
     return f"--on-startup={due - int(started) / 1e6:.3f}" if started.isdigit() else f"--on-active={after:g}"
 
 
-#: restores the previous firewall table: ``pve_firewall.undo_change``.
+#: the timer that restores this project's previous nftables table, unless a change of that table is confirmed
+#: in time. It calls ``pve_firewall.undo_change``.
 FIREWALL = SystemdTimer(
     "pve-corosync-firewall-undo",
     f"{files.RUN_DIR}/undo/firewall.json",
     {"text!": response_schemas.maybe(response_schemas.raw), "confirm": response_schemas.number},
 )
 #: rolls back to the previous layout if a run is abandoned: ``corosync.go_back``.
-#: Record: ``{"txn", "layout", "pillar", "quorate", "quiet", "confirm", "due", "names"}``.
+#: Its record has ``txn`` (the run's ID), ``layout`` and ``pillar`` (what to restore), ``names`` (whether the
+#: node names move back too), ``quorate`` (whether the node had quorum before the change), ``quiet`` (the
+#: seconds without a step after which the master counts as lost), ``confirm`` (whether the change needs a
+#: confirmation) and ``due`` (if set, the time of an unconditional rollback).
 ROLLBACK = SystemdTimer(
     "pve-corosync-back",
     f"{files.RUN_DIR}/back.json",

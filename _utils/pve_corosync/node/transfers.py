@@ -22,7 +22,10 @@ END_TIMEOUT = 30.0
 
 
 def list_transfers() -> list[Transfer]:
-    """Return this node's transfers. It starts no program, and needs no quorum."""
+    """Return the replications, migrations, backups and ``pvesm import`` processes that run on this node.
+
+    It starts no program, and needs no quorum.
+    """
     return [*find_transfers(ProcessTable()).values()]
 
 

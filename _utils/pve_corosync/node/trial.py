@@ -18,9 +18,11 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.node import etc_pve_client, sampler
 from pve_corosync.node.wait import CHECK_TIMEOUT
 
-#: seconds for all test writes together. Each lost token costs almost a second, and a healthy link loses none.
+#: timeout in seconds for all test writes together; after it, the test has failed. A lossy link runs into it,
+#: because each lost Corosync token costs almost a second. A healthy link loses none.
 TRIAL_S = 10.0
-#: the number of test writes in the first attempt.
+#: the number of writes to ``/etc/pve`` with which a link is tested at first. ``GROWTH`` raises it for a
+#: repeat.
 WRITES = 6
 #: if a link goes down during the test, the test is repeated with this many times more writes. A brief fault
 #: is thus forgiven, but a bad link is unlikely to pass by luck.
@@ -34,8 +36,12 @@ Paths = Mapping[int, Iterable[str]]
 def run_trial(name: str, trial: Mapping[str, Any], paths: Paths) -> tuple[str, bool]:
     """Make the test writes, and return ``(error or "", whether the network is to blame)``.
 
+    The network is to blame if Corosync has bypassed the tested links, or if the writes have failed and the
+    link statistics and pings point to the network.
+
     :param name: This node's name.
-    :param trial: The step's ``trial``: the links to test, and each node's sockets on them.
+    :param trial: The step's ``trial``: the links to test, and each node's addresses and ports on them
+        (``sockets``). These addresses are pinged if the writes fail.
     :param paths: The peers to which each link must stay connected during the writes.
     """
     with sampler.sampling() as samples:
@@ -68,7 +74,10 @@ def describe_unused_link(peers: Iterable[str]) -> str:
 
 
 def _write_over_links(paths: Paths) -> tuple[str, list[str]]:
-    """Make the test writes; return why they failed or "", and the peers that got them over another link."""
+    """Test the links in ``paths`` with writes to ``/etc/pve``.
+
+    Return why the test failed or "", and the peers to which Corosync sent the writes on none of these links.
+    """
     end = time.monotonic() + TRIAL_S
     count = WRITES
     bypassed: list[str] = []

@@ -68,7 +68,11 @@ def renew(module_globals: dict) -> None:
 
 
 def is_under_way(module_globals: dict) -> bool:
-    """Return whether a Salt module was just synced, and the sync of this package may still be pending."""
+    """Return whether a sync has copied a Salt module, but perhaps not yet the package ``pve_corosync``.
+
+    Salt copies ``_modules`` before ``_utils``, which holds the package. The result is True if the module's
+    files are newer than all files of the package, and less than ``SYNC_S`` seconds old.
+    """
     return _is_core_pending(
         stat_sources(sys.modules[CORE].__path__[0]), _stat_siblings(module_globals["__file__"])
     )
@@ -91,7 +95,10 @@ def _stat_siblings(path: str) -> dict:
 def _test_load(module_globals: dict, siblings: dict) -> None:
     """Execute this project's files among ``siblings`` in a scratch namespace, to test that they load.
 
-    If one fails, all fail: for a partly loaded module, Salt would report that the function is not available.
+    If one file fails, raise ImportError, so that the whole Salt module is rejected. For a partly loaded
+    module, Salt would only report that a function is not available, and not that an upgrade is under way.
+
+    :param siblings: Its keys are the paths of the files that may together form one Salt module.
     """
     try:
         for path in siblings:

@@ -144,7 +144,10 @@ def _observe(with_pve: bool) -> tuple[ObservedState, str]:
 def _find_unmet(
     observed: ObservedState, version: int | None, connected: dict, gone: list[int], quorate: bool
 ) -> Iterator[tuple[str, str]]:
-    """Yield the unmet conditions as ``(part, text)``."""
+    """Yield ``(argument name, message)`` for each awaited condition that Corosync does not meet yet.
+
+    The names are ``version``, ``connected``, ``gone`` (links that must be removed) and ``quorate``.
+    """
     if version is not None and observed["version"] != version:
         actual = "not running" if observed["version"] is None else f"at version {observed['version']}"
         yield "version", f"runtime {actual}, version {version} wanted"

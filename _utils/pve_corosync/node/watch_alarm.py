@@ -44,13 +44,17 @@ class Membership:
 
 
 def mail_if_due(limit_s: float, package: str = "") -> None:
-    """Send the alarm or the all-clear, if one is due and this node is its sender.
+    """Mail root that the watch has stopped checking this node, or has resumed, if such a mail is due.
+
+    Only one member sends: normally the one with the lowest node id among those that can send mail.
 
     After a downgrade to a release without the alarm timer, send nothing and remove the timer.
 
+    :param limit_s: The seconds without a check by the watch after which the alarm is due.
     :param package: The folder of this package in the minion's cache. It is empty if a unit of release 0.12.0
         is the caller, which starts this file directly from that folder.
-    :raises files.Failed, OSError: the mail or the record has failed. The next call tries again.
+    :raises files.Failed, OSError: the mail could not be sent, or the file that notes the alarm could not be
+        accessed. The next call tries again.
     """
     synced = files.changed(f"{package}/__init__.py") if package else None
     if synced and not os.path.exists(f"{package}/node/watch_alarm.py"):
@@ -65,7 +69,8 @@ def mail_if_due(limit_s: float, package: str = "") -> None:
         if not record or abs(time.time() - record["time"]) >= REPEAT_S:
             _raise_alarm(silence, lacks_code=synced == 0)
     elif record and (runs.watch_looked() or 0) > record["time"]:
-        # A reboot also resets the silence, but only a new check by the watch ends the alarm.
+        # ``silence``, the time without a check by the watch, restarts at a reboot. So a low value is not
+        # enough to end the alarm: the watch must have checked this node since the alarm.
         _end_alarm(record["sender"])
 
 
@@ -73,7 +78,8 @@ def _raise_alarm(silence: float, lacks_code: bool) -> None:
     seen = _query_membership()
     sender = seen.choose_sender()
     path = files.path(watch_timer.RECORD)
-    # Write the record before sending. Otherwise a node with a full disk would mail at every call.
+    # Note the alarm's time before sending, so that a failed write prevents the mail. Otherwise a node with a
+    # full disk could not remember that it has mailed, and would mail at every call.
     files.write_json(path, {"time": time.time(), "sender": sender})
     if sender == seen.own:
         try:

@@ -21,7 +21,8 @@ TIMER = "pve-corosync-watch-alarm.timer"
 TIMER_FILE = f"/etc/systemd/system/{TIMER}"
 SERVICE_FILE = TIMER_FILE.replace(".timer", ".service")
 PROGRAM = f"{files.STATE_DIR}/watch-alarm.pyz"
-#: the record of an alarm. It exists until the watch checks this node again.
+#: the file that notes the alarm that the watch has stopped: its time, and which node had to mail it. It
+#: exists until the watch checks this node again.
 RECORD = f"{files.STATE_DIR}/watch-alarm.json"
 #: the file with the node ids of the members that cannot send mail, according to the watch.
 MEMBERS_WITHOUT_MAIL = f"{files.STATE_DIR}/watch-members-without-mail.json"

@@ -125,7 +125,12 @@ class Guard:
         return self.rule.state == "watching"
 
     def run(self) -> None:
-        """Make test writes and sample the links, until the guard has to end or its record is deleted."""
+        """Make test writes and sample the links, until the guard is cancelled or no longer needed.
+
+        Deleting the JSON file of ``systemd_timer.GUARD`` cancels it. It also ends when Corosync stops
+        preferring the guarded network or has a link on no other, and after ``LIFETIME_S`` if it has never
+        blocked a link.
+        """
         writer = threading.Thread(target=self._keep_writing, daemon=True)
         writer.start()
         try:
@@ -156,17 +161,19 @@ class Guard:
     def end(self) -> None:
         """Release the guard and its block, and drop the run lock of a run that the guard has stopped."""
         release()
-        # A peer that rolls back asks this node to move its name too (``corosync.follow_layout``). The lock of
-        # a dead run would make that call fail.
+        # Release this node's run lock if the run that the guard has stopped still holds it. A peer that rolls
+        # back asks this node to move its name too (``corosync.follow_layout``). The lock of a dead run would
+        # make that call fail.
         with runs.locked("run", 10.0):
             if (lock := runs.holder()) and write_guard.is_interrupted(self.record, lock):
                 runs.give_back(lock["txn"])
         self.has_ended.set()
 
     def _has_one_network(self) -> bool:
-        """Return whether the local corosync.conf has links only on the guarded network.
+        """Return whether the local corosync.conf has links only on the network that the guard tests.
 
         That is the file of the change's last step. A daemon that does not answer may have loaded it already.
+        The guard then ends, because a block would leave Corosync without any link.
         """
         with contextlib.suppress(OSError, ConfError):
             text = files.read_text(files.path(files.LOCAL_CONF))
@@ -214,7 +221,10 @@ class Guard:
 
 
 def _succeeds(send: Callable[..., object], *args: object) -> bool:
-    """Send a request to ``/etc/pve``, wait for up to the guard's lifetime, and return whether it worked."""
+    """Call ``send`` with the guard's lifetime as its timeout, and return whether it worked.
+
+    :param send: An operation of ``etc_pve_client``: a test write, or the cleanup of a leftover lock.
+    """
     with contextlib.suppress(etc_pve_client.NoAnswer):
         send(*args, write_guard.LIFETIME_S)
         return True
