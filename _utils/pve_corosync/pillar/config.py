@@ -140,10 +140,10 @@ def _build_config(
     """Build the configuration from the values that ``reader.check`` accepted."""
     default = values["layouts"][values["layout"]]
     networks = networks_of(values)
-    # ``home_addresses`` omits each network that the pillar's layout abandons, compared with any other layout.
-    # The operator may have failed over by setting the pillar's ``layout``, and migration and replication must
-    # not return to the failed network. ``degraded`` is not compared: it is meant for failovers, so a move
-    # away from it is a failback.
+    # ``home_addresses`` are the addresses to which a failback may return migration and replication. The
+    # operator may have failed over by setting the pillar's ``layout``, and that traffic must not return to
+    # the failed network. So omit each network that a move to the pillar's layout would abandon. Every layout
+    # counts as a possible origin of that move, except ``degraded``: a move away from it is a failback.
     origins = [row for name, row in values["layouts"].items() if name != FAILOVER]
     given_up = {name for row in origins for name in _list_abandoned_networks(default, row)}
     shared = Layout(
@@ -212,11 +212,12 @@ def _resolve_layout(shared: Layout, row: dict[str, Any], default: dict[str, Any]
 def _list_abandoned_networks(row: dict[str, Any], default: dict[str, Any]) -> list[str]:
     """Return the networks that the layout ``default`` relies on, and the layout ``row`` abandons.
 
-    These networks of ``default`` are abandoned, unless they are the primary network of ``row``:
+    A link on an abandoned network is not expected to be up. These networks of ``default`` are abandoned,
+    unless they are the primary network of ``row``:
 
     - Its primary network, and each network of its links on which ``row`` has no link.
-    - The network of its preferred link. The exception is a link that is preferred by priority over the
-      lowest-numbered link, if ``row`` prefers that network too.
+    - The network of its preferred link. It is exempt from this rule if both layouts prefer it, and
+      ``default`` has its lowest-numbered link on another network.
     - The network of its lowest-numbered link, if ``row`` gives that network a higher link number and does not
       prefer it.
     """

@@ -49,12 +49,19 @@ class Layouts(dict[str, Layout]):
 
     @property
     def base(self) -> Layout:
-        """The configuration from which layouts are derived."""
+        """The layout from which others are derived: the one that ran before the failover.
+
+        Until the cluster has been observed, the pillar's layout stands in for it.
+        """
         return self.observed_base or self.home
 
     @property
     def is_edited(self) -> bool:
-        """Whether the pillar's layout was edited, so that it differs from the observed base of that name."""
+        """Whether the pillar's layout was edited since the cluster has applied it.
+
+        The layout that the cluster ran before any failover (:attr:`base`) then has the same name, but
+        differs.
+        """
         return self.base.name == self.wanted and self.base is not self.home
 
     def with_base(self, base: Layout | None) -> Layouts:
@@ -79,16 +86,18 @@ class Layouts(dict[str, Layout]):
     def may_derive_later(self, name: str | None) -> bool:
         """Return whether a name looks like a derived layout's, but cannot be derived from the current base.
 
-        It may become valid once the running configuration is known and used as the base.
+        The base is the layout from which others are derived: the pillar's layout at first, and the one that
+        ran before the failover once the cluster has been observed. The name may become valid then.
         """
         return str(name).startswith(PREFIX) and not self.has(str(name))
 
     def derive(self, avoided: Collection[str], via: str) -> Layout | None:
         """Return the layout that avoids these networks with the substitute ``via``; None if there is none.
 
-        A failover that stopped halfway may already have put its substitute into the base; ``via`` is accepted
-        then too. If ``via`` fits only the pillar's layout and not the base, the layout is derived from the
-        pillar's layout.
+        The result is derived from the base, the layout that ran before the failover. A failover that stopped
+        halfway may already have moved a link or the names to ``via``, so that the base seems to need no
+        substitute; ``via`` is accepted then too. If no such layout can be derived from the base, the pillar's
+        layout is tried instead.
         """
         base = self.base
         layouts = derive_layouts(base, avoided)

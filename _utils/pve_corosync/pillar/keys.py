@@ -86,7 +86,7 @@ prefer | node | | the lowest `nodeid` | the node that keeps quorum if the cluste
 
 @dataclass(frozen=True)
 class Key:
-    """One row of the table."""
+    """The definition of one key that the pillar ``corosync`` accepts: a row of the table in ``_TEXT``."""
 
     name: str
     kind: str
@@ -131,6 +131,7 @@ def _parse_table(text: str) -> dict[str, dict[str, Key]]:
     return table
 
 
-#: ``{section: {key: row}}``
+#: the definitions of all pillar keys, as ``{section: {key name: Key}}``. A section is a place in the pillar,
+#: such as the top level, a node or a link.
 TABLE = _parse_table(_TEXT)
 TOP, NODE, LAYOUT, LINK, FIREWALL, WATCH, DEVICE = TABLE

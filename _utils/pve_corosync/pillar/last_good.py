@@ -88,7 +88,10 @@ def _has_stray_watch_key(pillar: dict) -> bool:
 
 
 def list_validation_errors(findings: Iterable[Finding]) -> list[Finding]:
-    """Return the errors of an invalid pillar, if the findings have the warning of :func:`check_invalid`."""
+    """Return the validation errors that are stored in the warning ``pillar-invalid``; [] without it.
+
+    :func:`check_invalid` gives that warning if the last good pillar replaces an invalid one.
+    """
     return [error for item in findings if item["code"] == INVALID for error in item["data"]["errors"]]
 
 
@@ -103,11 +106,12 @@ def restore_validation_errors(findings: list[Finding]) -> list[Finding]:
 def is_intact(compiled: Any, copies: Iterable[dict]) -> bool:
     """Return whether the key ``corosync`` is unaffected by a compile error elsewhere in the pillar.
 
-    It is unaffected if it is valid, and equals all good copies on the nodes. Without any good copy, the
-    result is False.
+    It is unaffected if it is valid, and equals all good copies on the nodes. A copy is good if it comes from
+    a pillar that compiled without errors. Without any good copy, the result is False.
 
     :param copies: The nodes' answers from ``cached_pillar.describe_pillar``. Up to 0.5.0 they lack
-        ``is_good``, and only a pillar with a date is known to have compiled.
+        ``is_good``, and only a pillar with ``since``, the time when the node cached it, is known to have
+        compiled.
     """
     good = [row["pillar"] for row in copies if row["pillar"] and row.get("is_good", row["since"] is not None)]
     digests = {compute_digest(pillar) for pillar in good}

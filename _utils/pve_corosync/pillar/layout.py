@@ -67,12 +67,14 @@ class Layout:
     #: the nodes' addresses on the networks that the pillar's layout relies on, and this layout abandons
     abandoned_addresses: list[str] = field(default_factory=list)
     keeps_certificates: bool = False  #: the pillar has ``certificates: keep``
-    #: for a derived layout: the avoided networks, and their replacement if one is needed
+    #: for a derived layout: ``avoids`` has the avoided networks, and ``via`` the spare network that replaces
+    #: them, or "" if none is needed
     avoids: tuple[str, ...] = ()
     via: str = ""
     #: the layout from which a derived layout was made
     base: Layout | None = field(default=None, compare=False, repr=False)
-    #: the name of the pillar's layout, and the nodes' addresses on the networks to which a failback returns
+    #: ``home`` is the name of the pillar's layout; comparing it with ``name`` shows whether this layout is a
+    #: failover. ``home_addresses`` are the nodes' addresses on the networks to which a failback returns
     #: migration and replication
     home: str = field(default="", compare=False)
     home_addresses: list[str] = field(default_factory=list, compare=False, repr=False)

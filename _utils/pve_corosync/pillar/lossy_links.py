@@ -17,10 +17,12 @@ from pve_corosync.pillar.link_options import OPTIONS, rank_links, to_conf
 KEY = "leave_lossy_links"
 PONG_COUNT = OPTIONS["pong_count"].conf
 #: The strict ping settings. With a timeout of 300 ms, one lost ping would take a link down, and 400 ms is
-#: borderline. knet is lenient for 9 s after each failure, so reaching the pong count must take much longer
-#: than that (``libknet/threads_heartbeat.c``).
+#: borderline. For 9 s after each failure, knet uses a longer timeout, so a lossy link collects pongs without
+#: failing again. Reaching the pong count must therefore take much longer than that
+#: (``libknet/threads_heartbeat.c``).
 TIMERS = to_conf({"ping_interval": 200, "ping_timeout": 500, "pong_count": 100})
-#: the longest ping timeout in ms with which loss still takes a link down: five lost pings in a row.
+#: the longest ping timeout in ms that still protects against a lossy link. With a ping every 200 ms, it
+#: expires after five lost pings in a row. Partial loss rarely causes longer gaps.
 MAX_TIMEOUT = 1100
 
 
@@ -97,12 +99,20 @@ def has_timers(options: Mapping[str, str], own: Collection[str] = ()) -> bool:
 
 
 def has_count(options: Mapping[str, str], own: Collection[str] = ()) -> bool:
-    """Return whether a running link's pong count comes from ``leave_lossy_links``, so a run may remove it."""
+    """Return whether a running link's pong count comes from ``leave_lossy_links``, so a run may remove it.
+
+    It does if the link's options have the values of the strict ping settings, and the pillar sets no count.
+
+    :param own: The option keys that the pillar sets for this link; these are not compared.
+    """
     return has_timers(options, own) and PONG_COUNT not in own
 
 
 def remove_timers(options: Mapping[str, str], own: Collection[str] = ()) -> dict[str, str]:
-    """Return the options of a running link without what :func:`add_timers` has added."""
+    """Return the options of a running link without the strict ping settings of ``leave_lossy_links``.
+
+    :param own: The option keys that the pillar sets for this link; these options stay.
+    """
     added = TIMERS.keys() - set(own) if has_timers(options, own) else set()
     return {key: value for key, value in options.items() if key not in added}
 

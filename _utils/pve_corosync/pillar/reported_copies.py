@@ -32,7 +32,11 @@ class ReportedCopies:
         return max(senders, key=lambda sender: self.answers[sender]["since"] or 0, default=None)
 
     def is_confirmed(self, sender: str) -> bool:
-        """Return whether the master's records or a peer confirm that a sender is in its copy's cluster."""
+        """Return whether a minion's claim to belong to the cluster in its pillar copy is confirmed.
+
+        It is if the master's stored list of that cluster's minions has ``sender``, or if the pillar copy of
+        another node of that cluster lists it.
+        """
         is_recorded = sender in self.members.get(self._get_cluster(sender), ())
         return is_recorded or any(sender in self._list_minions(peer) for peer in self._list_peers(sender))
 
