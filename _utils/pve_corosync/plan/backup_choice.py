@@ -18,7 +18,7 @@ from pve_corosync.plan.search import free_numbers
 
 
 class BackupPolicy(enum.Enum):
-    """What a plan does about a backup link."""
+    """Whether a plan has no backup link, has one until its last step, or leaves one in place."""
 
     NONE = enum.auto()
     REMOVE_LAST = enum.auto()  #: the plan keeps a backup link, and removes it in its last step
@@ -40,16 +40,18 @@ def choose_backup_link(view: Topology, carrier: Addresses | None) -> dict[int, L
         # An earlier run has left a backup link. Keep it, unless the layout has a link on that network itself.
         return {n: link for n, link in marked.items() if running[n].addresses not in wanted}
     if carrier in wanted or view.layout.name == FAILOVER:
-        # No backup is needed if the network in use keeps a link. A run to the layout ``degraded`` gets none,
-        # because a failover must not wait for a link on the network that it leaves.
+        # No backup link is needed if the new layout has a link on the network that Corosync sends on now. A
+        # run to the layout ``degraded`` gets none: its steps would wait for the backup link to connect, and a
+        # failover must not depend on the network that it leaves.
         return {}
     network = view.network_of(carrier)
     for number in working:
         if running[number].addresses == carrier and number not in view.goal:
             options = remove_timers(read_link_options(view.cluster.view, number)) | BACKUP_MARK
             return {number: Link(network, carrier.of, options, is_backup=True)}
-    # The backup link needs a new number, and so a new UDP port. That port can be opened and tested only on a
-    # network of the pillar.
+    # The new layout uses the number of the present link, so the backup link needs a new number, and with it a
+    # new UDP port. That port can be opened and tested only on a network of the pillar, so any other network
+    # gets no backup link.
     if network not in view.layout.networks:
         return {}
     preferred = view.find_preferred_link([*view.pairs, *view.watched][0])

@@ -41,13 +41,19 @@ def is_pillar_broken(findings: Iterable[Finding]) -> bool:
 
 
 def list_pillar_errors(findings: Iterable[Finding]) -> list[Finding]:
-    """Return the findings on a broken pillar, as errors."""
+    """Select the findings that the pillar ``corosync`` is invalid or may be incomplete, and make them errors.
+
+    The warning ``pillar-invalid`` is replaced by the validation errors that it holds.
+    """
     blocking = restore_validation_errors([item for item in findings if _is_blocking(item)])
     return [item | {"severity": "error"} for item in blocking]
 
 
 def grade_findings(findings: Iterable[Finding], request: Request, observed: Cluster) -> list[Finding]:
-    """Return the findings with those on a broken pillar raised to errors, unless the run is urgent."""
+    """Return the findings with those on a broken pillar raised to errors, unless the run is urgent.
+
+    An urgent run cannot wait for a corrected pillar, such as a failover in an outage; see :func:`is_urgent`.
+    """
     findings = list(findings)
     if not is_pillar_broken(findings) or is_urgent(request, observed):
         return findings
@@ -146,7 +152,8 @@ def _has_failover_begun(request: Request, observed: Cluster) -> bool:
     record = position.record
     if not record:
         return True
-    # No layout is active. If the nodes run another version than the recorded one, a run has stopped halfway.
+    # No layout is active. If a node runs another ``config_version`` than the one that was recorded with the
+    # last layout reached, a run has stopped halfway.
     return any(node.version != record.version for node in observed.answered.values() if node.runs)
 
 

@@ -21,26 +21,33 @@ from pve_corosync.cluster.topology import Addresses, Pair, Topology, address_set
 #: seconds for which a node on an unstable network waits for a reload to take effect, before it blocks the
 #: link.
 BLOCK_AFTER_S = 1.0
-#: the share of lost packets from which a node blocks the link at once, without waiting for the reload.
+#: the share of lost packets from which a node blocks the link at once. With less loss, it first tries to
+#: reload Corosync with the new corosync.conf over that link.
 HOPELESS_LOSS = 0.15
-#: seconds that a block lasts at most, unless Corosync needs longer to form a membership. The rest of the time
-#: that HA allows is for noticing the fault, and for the failover.
+#: seconds for which the nodes drop Corosync's packets on an unstable network at most, unless Corosync needs
+#: longer to form a membership. The rest of the time until HA's watchdog would reset a node is for noticing
+#: the fault, and for the failover.
 BLOCK_LIMIT_S = SAFE_LOSS - 10
 
 
 @dataclass(frozen=True)
 class Escape:
-    """The unstable networks that a plan avoids, because the requested layout has a link on a better one."""
+    """The unstable networks that a plan avoids, because the requested layout has a link on a better one.
+
+    To avoid a network means that the planner treats its links as down, so that no step relies on them.
+    """
 
     #: ``{pair of nodes: the addresses of each link}`` that the planner treats as down between these two
     #: nodes.
     paths: dict[Pair, set[Addresses]] = field(default_factory=dict)
     #: ``{network: pairs}`` between which Corosync sends on an unstable network now.
     disturbed: dict[str, list[Pair]] = field(default_factory=dict)
-    #: the nodes that block the network first: the node that is in every disturbed pair, and so probably has a
-    #: bad cable, or else all nodes of these pairs.
+    #: the nodes that drop Corosync's packets on the unstable network before the other nodes do. That is the
+    #: node in every pair of ``disturbed``: it probably has a bad cable, so its block may be enough. If there
+    #: is no such node, it is all nodes of these pairs.
     suspects: list[str] = field(default_factory=list)
-    #: whether the loss is too high for a reload to get through in time. The ``suspects`` then block at once.
+    #: whether the loss is too high for Corosync's reload to get through in time. The nodes in ``suspects``
+    #: then drop Corosync's packets on the unstable network at once, without trying a reload first.
     is_hopeless: bool = False
 
     @property
@@ -51,8 +58,10 @@ class Escape:
     def schedule_block(self, nodes: Iterable[str], membership_s: float) -> tuple[dict[str, float], int]:
         """Return ``{node: seconds until it blocks the network}``, and the seconds until all blocks end.
 
-        The ``suspects`` block first. The other nodes wait until Corosync has formed the membership that
-        results from that, provided that :data:`BLOCK_LIMIT_S` leaves time to form a second one.
+        To block is to drop Corosync's packets on the unstable network. The ``suspects``, the nodes most
+        likely to cause the loss, block first. The other nodes wait until Corosync has formed the membership
+        that results from that. If :data:`BLOCK_LIMIT_S` leaves no time to form a second one, all block
+        together.
 
         :param membership_s: The seconds that Corosync needs to form a new membership.
         """
@@ -78,14 +87,15 @@ def find_escape(topology: Topology) -> Escape:
     for network, unstable in networks.unstable.items():
         sets = _find_address_sets(networks, network)
         leaving = [pair for pair in topology.pairs if _prefers_other_network(topology, pair, sets)]
-        # Also avoid the network between the pairs whose link on it answers pings, but is not connected yet. A
-        # lossy or slow link seems about to reconnect then, but never reaches its pong count.
+        # Also treat this unstable network as down between the pairs whose link on it answers pings, but is
+        # not connected yet. Such a link seems about to reconnect, but a lossy or slow one never reaches its
+        # pong count, so no step may wait for it.
         counting = [
             pair for pair in networks.bypassed.get(network, ()) if (network, pair) in networks.counting
         ]
         if not networks.quality(network).is_failing:
-            # The network is only slow. Avoid just its links that are not connected yet, and only between
-            # nodes that have or get another link.
+            # The network is only slow. Its connected links work, so the plan may rely on them. Treat just
+            # those as down that are not connected yet, and only between nodes that have or get another link.
             counting = [pair for pair in counting if topology.connected[pair] or pair in leaving]
             leaving = []
         busy = [pair for pair in unstable if any(map(is_presumed, map(topology.cluster.node, pair)))]
@@ -116,11 +126,13 @@ def find_escape(topology: Topology) -> Escape:
 
 
 def _list_suspects(networks: reach.NetworkView, disturbed: dict[str, list[Pair]]) -> list[str]:
-    """Return the nodes that block first: the node that is in every disturbed pair, or else all their nodes.
+    """Return the nodes that are the first to drop Corosync's packets on the unstable networks.
 
-    A node that is in every pair probably has a bad cable. On a slow network, the first node to drop out of
-    the membership looks the same. But there the other nodes form no membership in time either, so their pairs
-    count too.
+    ``disturbed`` has the pairs of nodes between which Corosync sends on such a network. A node that is in
+    every pair probably has a bad cable, and is returned. Without one, all nodes of the pairs are returned. On
+    a slow network, the first node to drop out of the membership looks the same. But there the other nodes
+    form no membership in time either, so the slow pairs among them are added before the common node is
+    sought.
     """
     cluster = networks.cluster
     ends = [set(pair) for pairs in disturbed.values() for pair in pairs]
@@ -136,7 +148,10 @@ def _list_suspects(networks: reach.NetworkView, disturbed: dict[str, list[Pair]]
 
 
 def list_unstable_addresses(topology: Topology) -> set[str]:
-    """Return the addresses on all unstable networks, also on those that a plan must rely on."""
+    """Return the nodes' addresses on all unstable networks.
+
+    Unlike ``Escape.addresses``, this includes a network that the plan still uses for lack of a better one.
+    """
     if not quality.has_losses(topology.cluster):
         return set()
     networks = reach.NetworkView(topology)

@@ -38,13 +38,18 @@ class Purpose(enum.Enum):
 
 
 def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: Collection[Finding]) -> bool:
-    """Return whether a command may skip the usual pings and the measurement of packet loss.
+    """Return whether a command may skip two tests: pinging the networks, and measuring packet loss.
 
     Only a change of links and the report of a run's outcome ever may. The networks of :func:`list_required`
-    are pinged in any case. The tests are normally needed if the facts show packet loss, or if pings could
-    miss loss or delay. A failback needs the tests if ``list_regained_networks`` names a network that the
-    failover has left. So does a run with a broken or wrong pillar while all nodes have quorum, because such a
-    pillar is used only in an outage.
+    are pinged in any case. The tests are needed if the facts show packet loss. A change of links also needs
+    them:
+
+    - if the facts could hide loss (:func:`may_hide_loss`) or delay (:func:`may_hide_delay`);
+    - if it returns to a network that a failover has left;
+    - if the pillar is broken or wrong while all nodes have quorum. Such a pillar is used only in an outage,
+      so the tests must show whether there is one.
+
+    A masterless change on a node without quorum needs them only if the facts could hide loss.
     """
     if purpose is Purpose.OUTCOME:
         has_lost_quorum = any(node.lost_quorum for node in observed.answered.values())
@@ -64,12 +69,14 @@ def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: C
 def list_required(request: Request, observed: Cluster, purpose: Purpose) -> list[str]:
     """Return the untested networks that must be pinged even if :func:`can_hurry` is true, or all seems well.
 
-    For an inventory, these are all networks in an unknown state. For a change of links, they are among the
-    networks of the layout. Any other purpose, and a masterless node without quorum, needs none.
+    For an inventory, which is compared with a later state, these are all networks in an unknown state. For a
+    change of links, they are the untested networks of the requested layout's links and node names. Any other
+    purpose, and a masterless node without quorum, needs none.
 
     If all nodes have quorum, and it was not restored by hand, the test of the UDP ports (``run.probe``)
-    covers the layout's networks. Only the networks that the change leaves are then listed, because no step
-    may wait for a temporary link on a network that is down.
+    covers the layout's networks. The list then has only those that the layout abandons but still has a link
+    on. The pings show whether such a network is down, in which case no step may wait for a temporary link on
+    it.
     """
     if purpose is Purpose.INVENTORY:
         view = reach.view_networks(request.view(observed))
@@ -111,8 +118,9 @@ def list_late(
     elif is_patient:
         late = {name for name in silent if view.usage[name].has_movable_users}
         if purpose is not Purpose.CHOICE:
-            # Also wait for the networks that a failover has left. A caller with the purpose CHOICE, such as
-            # the watch, does not: the watch would wait in every check for as long as the cut lasts.
+            # Also retest the silent networks that a failover has left, with the longer timeout. A caller that
+            # only chooses a failover (CHOICE), such as the watch, does not: it would wait for that timeout in
+            # every check until the network is repaired.
             late |= silent.intersection(view.left)
         late.update(name for name in view.pairs if _has_only_heard(view, name))
     elif purpose is Purpose.CHANGE:
@@ -129,14 +137,18 @@ def _has_only_heard(view: reach.NetworkView, network: str) -> bool:
     for pair in itertools.combinations(addresses, 2):
         ways = itertools.permutations(pair)
         trips = [view.cluster.node(name).round_trips.get(addresses[peer], 0) for name, peer in ways]
-        # A round trip is None if only the peer's own packets have arrived.
+        # ``trips`` has each node's round-trip time to the other. None means that the node has received the
+        # peer's test packets, but no reply to its own.
         if trips == [None, None] or (None in trips and network in view.left):
             return True
     return False
 
 
 def list_writers(request: Request, observed: Cluster, purpose: Purpose) -> list[str]:
-    """Return the nodes that still have to time a test write to ``/etc/pve``, even if reading it hangs there.
+    """Return the nodes that still have to time a test write to ``/etc/pve``.
+
+    These are the nodes with quorum and without such a result, on which ``/etc/pve`` looks writable or hangs.
+    ``purpose`` says what the command needs the facts for.
 
     The list is empty if a node has lost quorum, which must be handled first, unless the purpose is a reboot.
     It is also empty if a node is cut off from a member, or if the purpose needs no test write in the
@@ -157,8 +169,8 @@ def _needs_write(request: Request, observed: Cluster, purpose: Purpose) -> bool:
     if any(node.guard for node in observed.answered.values()):
         return False  # the write guards of a run are timing writes already
     if disturbing := quality.list_disturbing_paths(observed):
-        # Corosync sends on an unstable network, so a fault is known without a test write. A write is timed
-        # only if congestion could explain the loss on every such path.
+        # Corosync sends on an unstable network, which normally proves a fault without a test write. But if
+        # congestion could explain the loss on every such path, a timed write shows whether it does harm.
         measured = [quality.measure_path(observed, ends) for ends in disturbing]
         may_wait = purpose is Purpose.CHOICE or request.layout.name == request.config.default_layout
         return may_wait and all(row and row.may_be_congested for row in measured)
@@ -169,18 +181,24 @@ def _needs_write(request: Request, observed: Cluster, purpose: Purpose) -> bool:
 
 
 def _is_lone_console(request: Request, observed: Cluster) -> bool:
-    """Return whether this is a masterless run on a node without quorum, whose facts include pings."""
+    """Return whether this is a masterless run on a node without quorum.
+
+    Such a node has already pinged its peers while it gathered its facts.
+    """
     return request.console is not None and not observed.node(request.console.node).quorate
 
 
 def may_hide_loss(request: Request, observed: Cluster) -> bool:
     """Return whether a link change needs a test for packet loss, because ICMP echoes cannot show the loss.
 
-    That happens if a firewall drops the echoes. The result is False if the facts show loss already, or if the
-    links of the layout run already without a backup link, and the change cannot bring a lossy link back.
+    That happens if a firewall drops the echoes. No test is needed in two cases:
 
-    If the links are down and quorum is lost, the network counts as cut without a test, so that the usual
-    failover is not delayed. If it is in fact lossy, the first step may hang; see
+    - The facts show loss already.
+    - The layout's links run already, there is no backup link, and the change cannot return Corosync to a
+      lossy link, by preferring another link or by lowering the pong count of a link that is down.
+
+    If the links are down and quorum is lost, the network is taken to be dead and not lossy. It needs no test
+    either, so that the usual failover is not delayed. If it is in fact lossy, the first step may hang; see
     ``LayoutRun.has_lost_network``.
     """
     is_reached = runs_links_of(observed, request.layout) and not find_backup_links(observed, request.layout)
@@ -209,8 +227,9 @@ def may_hide_delay(request: Request, observed: Cluster) -> bool:
 def _may_readmit_link(request: Request, observed: Cluster) -> bool:
     """Return whether the requested layout could bring Corosync back to a link that may be lossy.
 
-    It could if it prefers another link than the daemons do now, or if it removes the high pong count from a
-    link that is down.
+    It could if it prefers another link than the daemons do now, or if it removes the high ``knet_pong_count``
+    from a link that is down. That count, one of the strict ping settings, may be all that keeps a lossy link
+    from reconnecting.
     """
     quick = {n for n, (_, options) in goal_links(request.layout).items() if not is_slow_to_return(options)}
     if prefers_other_link(observed, request.layout):
@@ -250,8 +269,9 @@ def list_doubtful(view: reach.NetworkView) -> list[str]:
         if not any(cluster.node(name).sends_bursts for name in ends):
             return False
         if quality.is_loss_evident(cluster, ends) and not view.topology.list_absent_members():
-            # The echoes prove the loss, so no UDP exchange is needed. With an absent member it still is,
-            # because the path to that member is judged by the exchange between the other nodes.
+            # The ICMP echoes prove that this path loses packets, so no UDP exchange is needed. If a member is
+            # absent, the exchange is needed anyway: that member cannot take part in one, so the result
+            # between the other nodes is used to judge the network towards it too.
             return False
         measured = quality.measure_path(cluster, ends)
         is_final = any(cluster.node(name).has_exchanged(at) for name in ends for at in ends.values())
@@ -259,7 +279,11 @@ def list_doubtful(view: reach.NetworkView) -> list[str]:
         return not is_final and (measured is None or measured.is_unstable or may_spare_echoes(ends))
 
     def may_spare_echoes(ends: dict[str, str]) -> bool:
-        """Return whether a path may lose Corosync's packets although it has returned all ICMP echoes."""
+        """Return whether a path may lose Corosync's packets although it has returned all ICMP echoes.
+
+        It may if knet has recently lost pings on it, or if the membership of one of its nodes is stalled and
+        no unstable path explains that.
+        """
         is_stalled = any(writes.is_membership_stalled(cluster, cluster.node(name)) for name in ends)
         is_unexplained = is_stalled and not quality.list_disturbing_paths(cluster)
         return is_unexplained or any(row["lost"] for row in quality.list_ping_counts(cluster, ends))
