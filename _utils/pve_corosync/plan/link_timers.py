@@ -63,7 +63,10 @@ def limit_pong_counts(
     running: Mapping[int, dict[str, str]],
     restores_quorum: bool,
 ) -> dict[int, dict[str, str]]:
-    """Return the options of a step's links, without the high pong counts that this step must not have.
+    """Return the options of a step's links, without the high pong counts that would delay a needed link.
+
+    knet uses a link only after that number of pings is answered. So a high count is left out on a link that
+    the step adds, or needs for quorum. The count of ``leave_lossy_links`` also needs another working link.
 
     :param links: The links after the step.
     :param options: ``{link: options}`` that the step would have without this limit.
@@ -76,8 +79,8 @@ def limit_pong_counts(
     # Which links work is known only if there is a pair of nodes whose links can be observed.
     is_known = bool(view.pairs or view.watched)
     quick = links.keys() - slow
-    # The links that run with a high pong count already come last in this loop. A link whose high count is put
-    # off to a later step can then serve as their fallback.
+    # Decide first on the links that do not have their high pong count yet. If that count is put off, such a
+    # link joins ``quick``, and may let a link that already has a high count keep it.
     for number in sorted(slow, key=lambda n: is_slow_to_return(running.get(n, {}))):
         own = lossy_links.get_own_options(view.layout, links[number].addresses.of)
         # ``is_ours``: the high pong count comes from leave_lossy_links, and not from the link's own options
@@ -91,8 +94,8 @@ def limit_pong_counts(
         elif not is_slow_already:
             fallbacks = lossy_links.list_fallbacks(view.layout, number)
             working = [n for n in fallbacks if n in running and n in sound]
-            # The link gets the high pong count of leave_lossy_links only once a fallback link works, and is
-            # configured as in the layout.
+            # The link gets the high pong count of leave_lossy_links only once a fallback link works, and that
+            # fallback link is configured as in the layout.
             must_wait = is_ours and not any(links[n] == view.goal[n] for n in working)
         elif not is_known and is_ours and restores_quorum and number in list_held_back(view):
             # Only the high pong count keeps this link from reconnecting a cut-off node, so remove the strict
@@ -100,11 +103,12 @@ def limit_pong_counts(
             limited[number] = lossy_links.remove_timers(options[number], own)
             continue
         elif not is_known or has_other_link:
-            # The link keeps its high pong count, because another link without such a count works, or because
-            # nothing shows which links work.
+            # The link keeps its high pong count, which delays its return after a fault. Either a link with a
+            # low count can carry the traffic meanwhile, or nothing shows which links work.
             must_wait = False
         elif is_ours:
-            # No link without a high pong count can take over, so this link loses the strict ping settings.
+            # No working link has a low pong count, so this link loses the strict ping settings. Their high
+            # count would turn a short fault into a long outage.
             limited[number] = lossy_links.remove_timers(options[number], own)
             continue
         else:
@@ -141,7 +145,8 @@ def _is_connected(view: Topology, number: int) -> bool:
 def skip_counting(waits: dict[int, list[list[str]]], slow: Collection[int]) -> dict[int, list[list[str]]]:
     """Return ``{link: pairs of nodes}`` that a step waits for, without needless waits for a high pong count.
 
-    A pair is dropped from a link with a high count if the step also waits for a link without a high count
+    A link with a high count comes up late, after many answered pings, and one link suffices to connect two
+    nodes. So a pair is dropped from such a link if the step also waits for a link without a high count
     between the same two nodes.
 
     :param slow: The links that have a high pong count.
@@ -156,11 +161,12 @@ def skip_counting(waits: dict[int, list[list[str]]], slow: Collection[int]) -> d
 def allow_for_delay(view: Topology, fast: dict[str, str]) -> dict[str, str]:
     """Return the fast ping settings for new links, with a longer timeout if a network may be slow.
 
-    A link never connects if its pongs arrive after the timeout. A network that has returned no ICMP echoes
-    may be slow too, because echoes cannot tell delay from a firewall.
+    The short ping interval and timeout in ``fast`` make a new link connect sooner. But a link never connects
+    if its pongs arrive after the timeout. A network with no reply to ICMP pings may be slow too: the replies
+    may have been late, and not dropped by a firewall.
 
-    The settings are unchanged if the running nodes have no majority. Runs on their consoles must all write
-    the same file, whatever each node has measured.
+    The settings are unchanged if the running nodes have no majority. The operator may then run the change on
+    each node's console, and these runs must all write the same file, whatever each has measured.
     """
     if not fast or not view.has_majority(view.running):
         return fast

@@ -21,18 +21,24 @@ class LinkEnds(TypedDict):
 
 
 class Block(LinkEnds):
-    """The links on unstable networks, which a node blocks if the step has no effect in time."""
+    """The links on unstable networks, which a node may block in its firewall during a step.
 
-    after_s: dict[str, float]  #: ``{node: seconds that it waits for the effect first}``
-    until_s: int  #: the seconds after the start of the step at which every block ends
-    loss_s: float  #: the seconds without quorum that the block costs; 0 if other links keep the quorum
+    The node blocks them if Corosync's reload does not take effect, or its peers do not connect, in time.
+    """
+
+    #: ``{node: seconds that it gives the reload before it blocks the links}``; with 0, it blocks at once
+    after_s: dict[str, float]
+    until_s: int  #: the seconds after the start of the step at which all nodes unblock the links
+    #: the seconds without quorum that blocking the links costs; 0 if other links keep the quorum
+    loss_s: float
 
 
 @dataclass(frozen=True)
 class Wait:
     """What the nodes wait for at the end of a step, besides Corosync running the step's version."""
 
-    connected: dict[int, list[list[str]]] = field(default_factory=dict)  #: ``{link: [[node, node]]}``
+    #: ``{link: [[node, node]]}``: the pairs of nodes that each link must connect
+    connected: dict[int, list[list[str]]] = field(default_factory=dict)
     quorate: bool = False
     writable: bool = False
 
@@ -46,7 +52,7 @@ class Step:
     #: ``/etc/pve``. ``restart``: each node writes its own file, and restarts Corosync.
     act: str
     version: int  #: the ``config_version`` of the step's corosync.conf
-    conf: str  #: the complete file
+    conf: str  #: the complete text of the step's corosync.conf
     text: str  #: a description for the operator
     number: int = 1
     links: dict[int, str] = field(default_factory=dict)  #: ``{link: network}`` after the step

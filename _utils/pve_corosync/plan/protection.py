@@ -30,7 +30,10 @@ BULK_USERS = ("ceph", "storages", "migration", "replication")
 
 @dataclass
 class ProtectionPlan:
-    """The keys to merge below ``corosync``, and the findings that explain them."""
+    """The pillar keys that add a second link, ``leave_lossy_links`` and the watch, with explaining findings.
+
+    ``keys`` is to be merged into the pillar below ``corosync``.
+    """
 
     keys: dict[str, Any] = field(default_factory=dict)
     findings: list[Finding] = field(default_factory=list)
@@ -94,10 +97,11 @@ def _rank_links(links: Mapping[int, Link]) -> list[int]:
 def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> dict[int, dict[str, Any]]:
     """Return the links of the failover layout in pillar form, renumbered to match the normal layout.
 
-    A link that changes its number is replaced twice, and may be the only link that works. So each network
-    keeps its number from the normal layout, and priorities express the failover's order of preference. A
-    normal link that the failover layout lacks is added. The result is ``{}`` if the failover layout should
-    stay as it is.
+    A link whose number differs between the layouts is replaced at the failover and again at the failback,
+    although it may be the only link that works. So each network keeps its number from the normal layout, and
+    priorities express the failover's order of preference. A normal link that the failover layout lacks is
+    added. The result is ``{}`` if the numbers match already, or if they are the only sign of which network
+    the failover leaves.
     """
     numbers = {link.network: number for number, link in normal.items()}
     if all(numbers.get(link.network, number) == number for number, link in failover.items()):
@@ -106,8 +110,8 @@ def _align_links(failover: Mapping[int, Link], normal: Mapping[int, Link]) -> di
     order = [*(preferred | numbers)]
     first = normal[_rank_links(normal)[0]].network
     if first == order[0] != normal[min(normal)].network:
-        # Both layouts prefer the same network, so only their link numbers show which network the failover
-        # leaves. The numbers must therefore stay.
+        # Both layouts prefer the same network, so the priorities do not show which network the failover
+        # leaves. Only the differing link numbers can show that, and renumbering would erase the difference.
         return {}
     if first not in [*preferred][:-1]:
         # The failover layout lacks the normal layout's preferred network, or gives it the lowest rank. So the
@@ -208,7 +212,11 @@ def _explain_choice(
 
 
 def _check_addresses(cluster: Cluster, network: str) -> Iterator[Finding]:
-    """Yield findings for nodes whose address is on a tunnel, or not fixed in ``/etc/network/interfaces``."""
+    """Yield findings for nodes whose address on a network would make the second link unreliable.
+
+    A tunnel needs its service to run first, and may be too slow. An address from DHCP or another program may
+    change, or come late at a boot.
+    """
     tunnelled, foreign = [], []
     for name, node in cluster.members.items():
         address = ip.canonical(cluster.layout.networks[network][name])

@@ -187,7 +187,8 @@ def _add_network(pillar: dict[str, Any], config: ClusterConfig, addresses: dict[
 def _move_totem_to_layouts(pillar: dict[str, Any]) -> None:
     """Move the pillar's cluster-wide totem settings into each of its layouts, in place.
 
-    A layout that is added afterwards then does not inherit these settings.
+    The rollback's layout, which is added afterwards, then does not inherit these settings. It must have the
+    running ones, and not those that an edit of the pillar has added.
     """
     shared = {key: pillar.pop(key) for key in TOTEM_KEYS if key in pillar}
     for name, layout in pillar["layouts"].items():

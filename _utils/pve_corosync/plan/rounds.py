@@ -17,7 +17,7 @@ from pve_corosync.plan.plan import Step
 
 @dataclass(frozen=True)
 class Round:
-    """One round of a step, as it was carried out."""
+    """One call that has made a group of nodes carry out a step, or a part of it, with their results."""
 
     step: Step
     phase: str  #: ``files`` or ``restart`` in a step that restarts Corosync; otherwise ""

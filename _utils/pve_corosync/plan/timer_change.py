@@ -41,8 +41,9 @@ def find_own_timers(view: Topology, link: Link, remembered: Timers | None) -> Ti
 
     The result is None if ``leave_lossy_links`` has not set the link's pong count, now or earlier.
 
-    :param remembered: The result of an earlier check for this link. It stays valid while the strict settings
-        are removed, and between the two reloads that a change of the settings can take.
+    :param remembered: This function's result for the link at an earlier check of the watch. It is returned
+        again if the link has these settings, the strict ones, or the intermediate ones that keep a link up
+        during a change between the two (``link_timers.bridge_timers``).
     """
     timers = lossy_links.select_timers(link.options)
     own = lossy_links.get_own_options(view.layout, link.addresses)
@@ -53,8 +54,9 @@ def find_own_timers(view: Topology, link: Link, remembered: Timers | None) -> Ti
         token = view.cluster.token()
         strict = lossy_links.add_timers(remembered)
         bridge = link_timers.bridge_timers([compute_ping_timers(strict, token)], remembered, token)
-        # A link passes through these four sets of ping settings when the strict ones are removed or restored.
-        # If it has one of them, ``remembered`` is still valid.
+        # ``remembered`` has the link's own ping settings, as the watch found them earlier. Removing or
+        # restoring the strict ones takes a link through these four sets, so none of them is a sign that its
+        # own settings have changed.
         if timers in (remembered, remembered | bridge, strict | bridge, strict):
             return remembered
     return lossy_links.remove_timers(timers, own) if lossy_links.has_count(timers, own) else None
@@ -73,6 +75,7 @@ def build_timer_layout(view: Topology, running: Layout, timers: Mapping[int, Tim
         options = {key: value for key, value in link.options.items() if key not in lossy_links.TIMERS}
         options |= timers.get(number, lossy_links.select_timers(link.options))
         links[number] = replace(link, options=options, optional=number not in sound)
-    # Clear the abandoned addresses, so that the planner changes no link priorities. Also clear the pillar's
-    # wrong addresses, which do not matter because all links have their running addresses.
+    # Clear the addresses of the networks that the layout leaves: the planner would demote the links on them,
+    # and no priority must change here. Also clear the pillar's wrong addresses, which do not matter because
+    # all links have their running addresses.
     return replace(running, links=links, abandoned_addresses=[], wrong_addresses=())
