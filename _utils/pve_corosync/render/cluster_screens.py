@@ -129,7 +129,7 @@ def format_plan(report: Report) -> list[Block]:
 
 
 def _format_later_phases(report: Report) -> Block:
-    """Render a preview of the failover phases that follow the planned one."""
+    """Render a dry run's forecast of the phases after the link change, such as moving the node names."""
     lines = []
     for phase, text in (report.get("changes", {}).get("later") or {}).items():
         lines += wrap_text(f"then {phase}: {text}")
@@ -213,7 +213,7 @@ def format_failover(report: Report) -> list[Block]:
 
 
 def format_operation(report: Report) -> list[Block]:
-    """Render any other operation on one cluster, or an early refusal, from the fields its report has."""
+    """Render an operation that has no screen of its own, a phase or an early refusal, from its fields."""
     blocks = [screen_blocks.format_report_verdict(report), screen_blocks.format_headline(report)]
     if report.get("ways"):
         blocks.append(format_probe_table(report["ways"]))

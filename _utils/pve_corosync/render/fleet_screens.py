@@ -63,8 +63,8 @@ def format_fleet(report: Report) -> list[Block]:
         blocks.append([title, *format_command_lines(report["command"])])
     watches = {row["cluster"]: row.get("watch") or {} for row in clusters}
     silent = {name: watch["text"] for name, watch in watches.items() if watch.get("state") == "silent"}
-    # Give the reason only for the first silent watch, because silent watches usually share one cause: this
-    # master's reactor.
+    # A watch is silent if it is configured, but shows no sign of running. Give the reason only for the first,
+    # because silent watches usually share one cause: this master's reactor.
     if silent:
         blocks.append(wrap_text(f"The watch of {_format_names([*silent])} is {next(iter(silent.values()))}"))
     if report.get("advised") and not report.get("retcode"):

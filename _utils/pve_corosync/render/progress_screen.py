@@ -42,7 +42,11 @@ class ProgressScreen:
             self._write(_format_line(self.elapsed(), f"{title}:").splitlines()[0] + "\r")
 
     def end_phase(self, report: Report) -> None:
-        """Show the result of a phase, unless its line shows the plan and all went as planned."""
+        """Print the line ``title: result`` of a phase.
+
+        It is left out if ``title: summary of the steps`` is printed already, no details have followed, and
+        the phase has succeeded.
+        """
         if self._is_title_due or self._has_details or report["retcode"]:
             self._show_result(progress.format_phase_result(report))
 

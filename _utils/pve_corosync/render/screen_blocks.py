@@ -98,7 +98,10 @@ def _find_covered_codes(report: Report) -> set[str]:
 
 
 def has_only_verdict(report: Report) -> bool:
-    """Return whether a run was rolled back and has a verdict, which replaces all its other advice."""
+    """Return whether a run was rolled back, and its report has a verdict.
+
+    The verdict is the diagnosis of the cluster with the command to run. It then replaces the other advice.
+    """
     return bool(report.get("back") and report.get("verdict"))
 
 
@@ -122,8 +125,9 @@ def format_remedy(item: Finding, report: Report) -> str:
 def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
     """Render the findings, each with its remedy below it.
 
-    Similar findings are merged, and warnings that the verdict or another finding covers are left out. After a
-    rollback with a verdict, only a task at risk keeps its remedy.
+    Similar findings are merged, and warnings that the verdict (the cluster's diagnosis) or another finding
+    covers are left out. After a rollback with a verdict, the only remedy shown is that of ``task-at-risk``,
+    the warning on a task, such as a backup, that a restart of pve-cluster may have harmed.
     """
     covered = _find_covered_codes(report)
     verdict = report.get("verdict")
@@ -131,7 +135,8 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
     lines = []
     for item in merge_findings(report.get("findings", []), [row["node"] for row in report.get("state", ())]):
         is_error = item["severity"] == "error"
-        # Always show a task that is at risk, because a repeated run will no longer know of that task.
+        # Whatever ``severities`` is, show the warning on a task, such as a backup, that a restart of
+        # pve-cluster may have harmed. A repeated run will no longer know of that task.
         is_task = item["code"] == TASK_AT_RISK
         if not (is_task or item["severity"] in severities) or (item["code"] in covered and not is_error):
             continue

@@ -46,8 +46,9 @@ def format_comment(report: Report) -> str:
         for item in problems:
             lines += wrap_text(item["text"])
             if item["code"] == "alone-needs-all" and report.get("verdict"):
-                # Omit the remedy of ``alone-needs-all``: it leads to the layout that highstate enforces,
-                # whereas the verdict's command ends the outage.
+                # This finding says that one node cannot make the change for all. Omit its remedy, which leads
+                # to the layout that highstate enforces. The diagnosis (``verdict``) is shown above, with the
+                # command that ends the outage.
                 continue
             if item["remedy"] and not has_advice:
                 command = item.get("command")
@@ -109,8 +110,9 @@ def shorten_report(report: Report) -> BriefReport:
         short["diffs"] = diffs
     if later := report.get("changes", {}).get("later"):
         short["later"] = later
-    # The text of an interrupted run, or of a report without an orchestration's command, is not shown as a
-    # state comment. It keeps the full width and the diffs.
+    # ``command`` is the command that finishes an orchestration. Without it, or if the run was interrupted,
+    # the text is not shown as the comment of an orchestration's state. So it keeps the full width and the
+    # diffs.
     if not report.get("command") or report.get("result") == "interrupted":
         return short | {"report": "\n".join(format_report(report))}
     # the diffs are shown in the state's changes
@@ -174,8 +176,9 @@ def format_ending(report: Report) -> list[str]:
     """
     command = report.get("command", "")
     cluster = report.get("cluster", "")
-    # The phase has succeeded, and ``open`` lists the remaining phases. Say that the run has stopped halfway,
-    # because these lines are printed only if no later state runs.
+    # The phase has succeeded, and the report's ``open`` lists the remaining phases. An orchestration's output
+    # ends with the closing lines of the last phase that ran. So if the operator sees these lines, the run has
+    # stopped halfway.
     if report.get("open") and not report.get("retcode"):
         stopped = f"{cluster}: STOPPED HALF-WAY, not carried out: {', '.join(report['open'])}"
         return screen_blocks.format_failure(stopped, report, command)
