@@ -23,7 +23,10 @@ from pve_corosync.tools import datacenter
 
 
 class Role(enum.Enum):
-    """The role that a change gives to a network. Each value is a variant of the message ``primary-dead``."""
+    """The role that a change gives to a network: node names, the preferred link, or a role that it had lost.
+
+    Each value selects the wording of the finding ``primary-dead``, which says that this network is down.
+    """
 
     REGAINED = "avoided"  #: the network gets back a role that a failover has taken from it
     NAMES = ""
@@ -31,18 +34,22 @@ class Role(enum.Enum):
 
 
 def find_entered(view: NetworkView) -> dict[str, Role]:
-    """Return ``{network: role}`` of the networks that the target layout gives a role which they lack now."""
+    """Return ``{network: role}`` of the networks that the target layout gives a role which they lack now.
+
+    A role is to carry the node names or the preferred link, or one that a failover has taken from the
+    network.
+    """
     layout = view.cluster.layout
     entered = {}
     preferred = layout.links[rank_links({number: link.options for number, link in layout.links.items()})[0]]
-    # The preferred link's network counts only if it has a link already, because a run tests a new link before
-    # adding it.
+    # The preferred link's network is listed, and so checked for being down, only if it has a link already. A
+    # new link needs no such check, because a run tests it before adding it.
     is_linked = bool(view.linked.get(preferred.network))
     if is_linked and not preferred.optional and not _is_preferred(view, preferred.network):
         entered[preferred.network] = Role.PREFERRED
-    # The primary network does not count as entered if the layout removes its link, which is allowed even
-    # while that network is down. The nodes' own check (``move_guard``) then keeps the names from moving
-    # there.
+    # The primary network is not listed as gaining the node names, which requires it to be up, if the layout
+    # removes its link, which is allowed even while that network is down. The nodes' own check
+    # (``move_guard``) then keeps the names from moving there.
     has_link = any(link.network == layout.primary for link in layout.links.values())
     is_losing_link = bool(view.linked.get(layout.primary)) and not has_link
     if not view.usage[layout.primary].names and not is_losing_link:
@@ -51,7 +58,9 @@ def find_entered(view: NetworkView) -> dict[str, Role]:
 
 
 def check_entered_networks(cluster: Cluster) -> Iterator[Finding]:
-    """Check that a planned change gives no new role to a network that is down.
+    """Check that a planned change does not start to rely on a network that is down.
+
+    It would by moving the node names or the preferred link there, or traffic that a failover has moved away.
 
     ``rules.networks`` has the check for a network that is unstable.
     """
@@ -77,8 +86,10 @@ def check_entered_networks(cluster: Cluster) -> Iterator[Finding]:
 def _find_restored_line(cluster: Cluster, network: str) -> dict[str, Any]:
     """Describe the line of datacenter.cfg that a failback would point at a network again.
 
-    ``subnet`` is the value that the failover has replaced, and ``keys`` are the settings that may have had
-    it. The result is empty if there is no such line, or if the layout has links or names on the network.
+    ``subnet`` is the value that the failover has replaced, and ``keys`` are the settings (migration,
+    replication) that now have the failover's replacement, and so may have had that value. The result is empty
+    if there is no such line, or if the target layout has links or names on the network, so that the line is
+    not its only use.
     """
     layout = cluster.layout
     if network in layout.used_networks:
@@ -95,9 +106,12 @@ def _find_restored_line(cluster: Cluster, network: str) -> dict[str, Any]:
 
 
 def has_begun(goal: Links, maps: Iterable[Links]) -> bool:
-    """Return whether a change to the links ``goal`` is partly done in any of the link maps ``maps``.
+    """Return whether a change to the links ``goal`` is partly done on any node.
 
-    The sign is a link that is on one of the goal's networks, but has a number that the goal does not use.
+    The sign is a link that is on one of the goal's networks, but has a number that the goal does not use. A
+    plan adds such a temporary link while the final number is still taken.
+
+    :param maps: The current links of each node.
     """
     networks = address_sets(goal)
     return any(number not in goal and sig.addresses in networks for number, sig in links_in(maps))
@@ -106,7 +120,8 @@ def has_begun(goal: Links, maps: Iterable[Links]) -> bool:
 def list_sources(view: NetworkView) -> list[str]:
     """Return the current networks of the traffic that the target layout puts on its primary network.
 
-    These are the networks of the node names, and the abandoned networks that have migration or replication.
+    These are the networks of the node names, and those that have migration or replication and that the target
+    layout leaves.
     """
     abandoned = set(view.cluster.layout.abandoned_addresses)
     return [
@@ -128,17 +143,17 @@ def _is_preferred(view: NetworkView, network: str) -> bool:
 def _is_planned_move(view: NetworkView, role: Role) -> bool:
     """Return whether the move to the target layout is a planned change that has not started yet.
 
-    It is not if the move ends an outage, is partly applied, or would separate nodes. Nor is it if the layout
-    is already active, unless the nodes have recorded another layout, or the pillar's layout now prefers
-    another link.
+    It is not if the move ends an outage, is partly applied, or would separate nodes. If the layout's links
+    run already, the move is planned in only two cases: the nodes' record of the last run names another
+    layout, or the pillar's layout now prefers another link than Corosync does.
     """
     cluster, topology = view.cluster, view.topology
     layout = cluster.layout
     if view.is_outage or any(name in view.down for name in list_sources(view) if name != layout.primary):
         return False
     if topology.apart(topology.goal) or has_begun(topology.goal, topology.current.values()):
-        # Leave both cases to the planner, which refuses links that would separate nodes, and resumes a
-        # half-done change.
+        # The target's links would separate nodes, or the change is half done. Leave that to the planner,
+        # which refuses such links, and resumes such a change.
         return False
     if role is Role.PREFERRED and layout.name == layout.home:
         # The pillar's layout prefers another link than Corosync does. That is a planned change even if the

@@ -22,7 +22,8 @@ from pve_corosync.rules.conf_copies import in_file
 from pve_corosync.texts import parse_integer
 
 ENDS_QUORUM = "ends-quorum"
-#: the settings whose manual edit in a local corosync.conf a rebuild handles itself.
+#: the settings whose manual edit in a local corosync.conf is dropped when a rebuild joins a node. The
+#: operator need not undo such an edit first.
 DROPPED_BY_JOIN = ("expected_votes", "nodelist")
 
 
@@ -47,8 +48,9 @@ def check_plan(view: Topology, text: str) -> Finding | None:
 def check_pmxcfs_restart(cluster: Cluster, nodes: Collection[str], force: Collection[str]) -> list[Finding]:
     """Return an error if restarting pve-cluster on the given nodes would end the quorum.
 
-    At its start, pmxcfs replaces a local file that differs and is not newer, and has Corosync reload it
-    (pve-cluster, dcdb.c: dcdb_sync_corosync_conf).
+    At its start, pmxcfs replaces the local corosync.conf by the copy in /etc/pve, if the local one differs
+    and is not newer, and has Corosync reload it (pve-cluster, dcdb.c: dcdb_sync_corosync_conf). That undoes a
+    manual edit by which the node has quorum.
     """
     if cluster.is_rolling_back or is_loss_accepted(force):
         return []
@@ -69,8 +71,8 @@ def is_loss_accepted(force: Collection[str]) -> bool:
 def check_join(cluster: Cluster, joining: str) -> Finding | None:
     """Return an error if a node's join would end a quorum that was restored by hand.
 
-    The join makes Corosync reload. There is no error if the joining node's vote is expected to restore
-    the quorum.
+    The join makes Corosync reload, and so forget a manual override such as ``pvecm expected``. There is no
+    error if the joining node's vote is expected to restore the quorum.
     """
     if not (forced := find_forced_quorum(cluster)):
         return None
@@ -79,8 +81,8 @@ def check_join(cluster: Cluster, joining: str) -> Finding | None:
         file = replace(file, nodes=[*file.nodes, {"name": joining, "votes": 1}])
     nodes = forced["data"]["nodes"]
     away = [name for name in forced["data"]["away"] if name != joining]
-    # If an absent node runs Corosync, a network has split the cluster. That network is unlikely to connect
-    # the joining node either, so its vote is not counted.
+    # If a node outside the quorate partition runs Corosync, a network has split the cluster. That network is
+    # unlikely to connect the joining node either, so the joining node's vote is not counted.
     is_split = any(cluster.node(name).runs for name in away)
     if not away or (not is_split and _has_quorum(cluster, file, [*nodes, joining])):
         return None

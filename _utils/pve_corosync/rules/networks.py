@@ -243,8 +243,9 @@ def _would_spoil_traffic(view: reach.NetworkView, network: str) -> bool:
         is_restored = layout.name == layout.home and network in list_replaced_networks(view.cluster)
         carriers = [name for name, usage in view.usage.items() if usage.migration or usage.replication]
         for pair in pairs if is_restored else ():
-            # The names move first. Migration and replication use the names' network until their own network
-            # is restored in datacenter.cfg.
+            # The failback points datacenter.cfg at this unstable network again, but moves the names first. So
+            # migration and replication come either from the new primary network or from their current
+            # networks, and get worse if either is stable.
             if view.is_up(layout.primary, pair) or all(view.is_up(name, pair) for name in carriers):
                 return True
         return False
@@ -276,7 +277,8 @@ def _stays_bypassed(view: reach.NetworkView, network: str) -> bool:
 def _drops_last_sound_link(view: reach.NetworkView, network: str) -> bool:
     """Return whether the target layout would remove the last stable link between two nodes.
 
-    The layout then has a link on this unstable network, and its other links are unstable or down too.
+    That is so if the target layout has a link on this unstable network and only unstable or down links
+    besides, while a stable link connects the two nodes now.
     """
     wanted = {link.network for link in view.cluster.links.values()}
     bad = (reach.NetworkState.UNSTABLE, reach.NetworkState.DOWN)

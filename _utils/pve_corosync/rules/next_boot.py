@@ -50,7 +50,8 @@ class StartReason:
     key: str = ""  #: the corosync.conf key to change
     remedy: str = ""  #: what the operator must do; "" if applying the layout fixes the problem
     known: bool = True  #: False if the facts to decide it were not reported
-    reported: bool = False  #: whether another rule already reports the problem
+    #: whether another rule has a finding for this reason, so that ``check_next_start`` adds none
+    reported: bool = False
 
 
 def _make_reason(reason: str, key: str = "", /, **values: Any) -> StartReason:
@@ -66,8 +67,8 @@ def check_next_start(cluster: Cluster) -> Iterator[Finding]:
     existing: list[StartReason] = []
     if cluster.base and cluster.wanted_file:
         wanted = check_file(cluster.wanted_file.text, encrypts)
-        # While a daemon runs, a fault that the current file has too is not reported as new. It must not block
-        # the change that restores quorum.
+        # While a daemon runs, a fault of the planned corosync.conf that the current one has too is not
+        # reported as an error that the run introduces. It must not block the change that restores quorum.
         if is_running:
             existing = check_file(cluster.base.text, encrypts)
     affected: dict[StartReason, list[str]] = {}
@@ -79,7 +80,7 @@ def check_next_start(cluster: Cluster) -> Iterator[Finding]:
     severity = "error" if cluster.strategy == "restart" else None
     for reason, names in affected.items():
         data: dict[str, Any] = {"nodes": names, "reason": reason.reason, "why": reason.text}
-        if reason in wanted:  # the file that the run writes has the same fault
+        if reason in wanted:  # the planned corosync.conf has this obstacle too, so the run will not fix it
             yield found("next-start", "stays", severity=severity, words=values, **data, key=reason.key)
         elif reason.remedy:
             yield found("next-start", "reboot", remedy=reason.remedy, words=values, **data, key="")
@@ -133,8 +134,8 @@ def _collect_rule_reasons(cluster: Cluster) -> Iterator[tuple[str, StartReason]]
             yield item["data"]["node"], reason
         elif item["code"] == "authkey-differs" and item["severity"] == "error":
             # The authkey in the daemons' memory is unknown, so assume the key that most quorate nodes have on
-            # disk. A node with another key would not rejoin; for the others, the reason is marked as not
-            # known.
+            # disk. A node with another key would not rejoin; the others may not either, as that is only an
+            # assumption, so they get the reason with ``known=False``.
             keys = multimode(node.key for node in cluster.nodes.values() if node.quorate)
             for name, node in cluster.nodes.items():
                 if node.authkey:

@@ -59,7 +59,11 @@ class PacketSize:
         self.is_failover = layout.home not in ("", layout.name)
 
     def choose(self) -> int:
-        """Return the ``knet_mtu`` that a run to the layout sets now. It may differ from the wanted size."""
+        """Return the ``knet_mtu`` that a run to the layout sets now.
+
+        It differs from the layout's value if raising it must be postponed, or if a failover or a run in an
+        outage needs a link that may pass only smaller packets.
+        """
         size = self.running if self._must_stay() else self.wanted
         if not size or not self.is_rescue():
             return size
@@ -68,8 +72,8 @@ class PacketSize:
             if self.is_added(link):
                 size = min(size, self.measure_limit(link) or untested)
             elif self.is_failover:
-                # Lower the size to a running link's measured limit, too. The link may have been optional so
-                # far, and too narrow for the size.
+                # Lower ``knet_mtu`` to a running link's measured limit, too. The previous layout may not have
+                # relied on that link, so the link may never have passed packets of this size.
                 size = min(size, self.measure_limit(link) or size)
         return size
 
@@ -82,10 +86,11 @@ class PacketSize:
         return replace(self.layout, totem=self.layout.totem | {KNET_MTU: value})
 
     def is_excused(self) -> bool:
-        """Return whether the running size may differ from the layout's size without failing a check.
+        """Return whether the running ``knet_mtu`` may differ from the layout's without failing a check.
 
-        It may if a run must postpone raising the size. A fixed size below the layout's is also accepted in a
-        failover layout, or if it is the measured limit of a needed link.
+        It may if a run must postpone raising it (:meth:`_must_stay`), as while the layout has a backup link.
+        A nonzero value below the layout's is also accepted in a failover layout, or if it is the largest
+        packet that passes a link on which the layout relies.
         """
         if 0 < self.running < self.wanted:
             is_largest = self.running in map(self.measure_limit, self._list_needed())
@@ -104,9 +109,10 @@ class PacketSize:
         return not self.cluster.base or link.addresses not in self.cluster.base.links.values()
 
     def list_endangered_links(self) -> list[int]:
-        """Return the links that knet might never use again if a reload fixed the size for the first time.
+        """Return the links that knet might never use again if a reload set ``knet_mtu`` for the first time.
 
-        These are the running links that the layout keeps, and that are down now.
+        These are the running links that the layout keeps, and that are down now. The setting ends path MTU
+        discovery, and knet does not use a link whose last discovery has failed.
         """
         if self.running or self.cluster.strategy == "restart":
             return []
@@ -128,7 +134,11 @@ class PacketSize:
         return min(limits, default=None)
 
     def _must_stay(self) -> bool:
-        """Return whether a run must postpone raising the size, or fixing it for the first time."""
+        """Return whether a run must postpone raising ``knet_mtu``, or setting it for the first time.
+
+        It must while the layout has a backup link, or while knet might lose a link that is down. A failover
+        or a run in an outage also must if a link that it relies on may pass only smaller packets.
+        """
         if self.wanted <= self.running:
             return False
         if any(link.is_backup for link in self.layout.links.values()) or self.list_endangered_links():
@@ -137,8 +147,8 @@ class PacketSize:
             return False
         for link in self._list_needed():
             limit = self.measure_limit(link)
-            # Assume that an untested running link passes no more than the running size, which may have been
-            # lowered for that link.
+            # Assume that an untested running link passes no packets above the running ``knet_mtu``, which may
+            # have been lowered for that link. The value is then not raised.
             if limit is None and not self.is_added(link):
                 limit = self.running
             if limit and limit < self.wanted:
@@ -149,7 +159,10 @@ class PacketSize:
         return [link for link in self.layout.links.values() if not self.is_spare(link)]
 
     def _measure_path(self, ends: dict[str, str]) -> list[int]:
-        """Return the sizes to which the routes and the test packets limit a path."""
+        """Return the limits on the packet size between two nodes, in bytes.
+
+        They are the route's MTU as each end reports it, and the limit that test packets have found, if any.
+        """
         bursts = quality.list_bursts(self.cluster, ends)
         sizes = [row["mtu"] for row in bursts if row.get("mtu")]
         if (measured := quality.rate_bursts(bursts)) and measured.limit:
@@ -179,7 +192,8 @@ class PacketSize:
 def check_packet_size(cluster: Cluster) -> Iterator[Finding]:
     """Check that each Corosync supports ``knet_mtu``, and that each link passes packets of the wanted size.
 
-    Also report the links that are down, and for whose sake the size is not set yet.
+    Also report each link that postpones the first setting of ``knet_mtu`` by being down, because knet might
+    never use that link again.
     """
     size = PacketSize(cluster, cluster.layout)
     if not size.wanted:

@@ -31,7 +31,10 @@ def check_addresses(cluster: Cluster) -> Iterator[Finding]:
 
 
 def check_name_addresses(cluster: Cluster) -> list[Finding]:
-    """Return the findings on wrong addresses for a change that moves only the node names."""
+    """Report the pillar's addresses that the nodes contradict, for a change that moves only the node names.
+
+    Only an address on the layout's primary network can be an error.
+    """
     return [_grade(cluster, wrong, [cluster.layout.primary]) for wrong in cluster.layout.wrong_addresses]
 
 
@@ -52,8 +55,9 @@ def _grade(cluster: Cluster, wrong: WrongAddress, needed: Collection[str]) -> Fi
 def _is_rescue(cluster: Cluster) -> bool:
     """Return whether the change is too urgent to be refused for a wrong pillar address.
 
-    It is urgent if the cluster needs a failover. A change to a failover layout also counts if that layout is
-    already active, or if a network has failed.
+    It is urgent if the cluster needs a failover. A change to another layout than the pillar's also counts if
+    a network has failed, or if that layout is already active, so that the run only repeats or finishes a
+    failover.
     """
     view = reach.view_networks(cluster)
     is_failover = cluster.layout.name != cluster.layout.home
@@ -61,10 +65,11 @@ def _is_rescue(cluster: Cluster) -> bool:
 
 
 def _would_block_timer_lift(cluster: Cluster, wrong: WrongAddress) -> bool:
-    """Return whether an error for a wrong address would block the removal of strict ping settings.
+    """Return whether refusing the run would block the removal of strict ping settings.
 
-    A link must lose these settings when its fallback link is down. The result is False if the run would also
-    move a node name because of the wrong address.
+    A link must lose these settings when its fallback link is down. So ``wrong``, a pillar address that the
+    node contradicts, is then only a warning. But the result is False if the run would also move a node name
+    because of that address, as it would then do more than remove the settings.
     """
     layout = cluster.layout
     if wrong.network == layout.primary and cluster.node(wrong.node).published.get(wrong.node) != wrong.actual:
@@ -73,9 +78,9 @@ def _would_block_timer_lift(cluster: Cluster, wrong: WrongAddress) -> bool:
 
 
 def list_links_without_fallback(cluster: Cluster) -> list[int]:
-    """Return the links to which the layout gives strict ping settings, but whose fallback link is down.
+    """Return the links with strict ping settings in ``cluster.layout`` whose fallback link is down.
 
-    The list is empty unless the layout is active.
+    The list is empty unless that layout, the run's target, is already active.
     """
     layout = cluster.layout
     down = reach.view_networks(cluster).down
