@@ -21,7 +21,8 @@ from pve_corosync.run.backend import NodeCaller
 from pve_corosync.tools import packets
 from pve_corosync.tools.packets import PORTS
 
-#: seconds that a node waits for its peers' packets, and the extra seconds that the master waits for the node.
+#: ``WINDOW_S``: the seconds that a node waits for its peers' UDP test packets. ``GRACE_S``: the extra seconds
+#: that the master waits for the node's result.
 WINDOW_S = 2.0
 GRACE_S = 2.0
 #: the answers needed to trust a round-trip time. With fewer, the peer may just have been busy.
@@ -82,9 +83,10 @@ def measure_networks(
 def trust_echoes(observed: Cluster, earlier: Cluster) -> Cluster:
     """Return the cluster with pings marked as reliable if they show the fault of the last UDP exchange.
 
-    The marked pings count as an exchange, so the exchange need not be repeated. The pings must show the same
-    limit on the packet size, or else losses at random. A filter on pings explains neither: a size filter
-    would have another limit, and a rate limit does not drop packets at random.
+    An exchange tests a network with UDP packets, because a firewall may filter pings. The marked pings count
+    as an exchange, so it need not be repeated. They must show the same limit on the packet size as the
+    exchange or, if that found no limit, losses at random. A filter on pings explains neither: its size limit
+    would hardly equal that of the UDP packets, and a rate limit does not drop packets at random.
 
     :param earlier: The cluster at the previous check, with the results of the exchange.
     """
@@ -109,9 +111,10 @@ def trust_echoes(observed: Cluster, earlier: Cluster) -> Cluster:
 def keep_delays(observed: Cluster, earlier: Cluster) -> Cluster:
     """Return the cluster with the long round-trip times of a recent UDP exchange, to avoid a new exchange.
 
-    A time is carried over only for an address that answered no ping, then or now, because a ping that returns
-    in time shows that the delay is over. Nothing is carried over for a node that gets no ping reply from any
-    address, because that node may be behind a filter.
+    An exchange tests a network with UDP packets. A time is carried over only for an address that has answered
+    pings at neither check, because a ping that returns in time shows that the delay is over. Nothing is
+    carried over for a node that gets no ping reply from any address, because a filter, and not the delay, may
+    then explain the missing replies.
 
     :param earlier: The cluster at the previous check, with the results of the exchange.
     """
@@ -162,8 +165,9 @@ def read_burst(row: Mapping[str, Any], earlier: Burst | None = None) -> Burst | 
     The result is None if too few packets were sent, or if the node's release reports no counts.
 
     :param row: The node's result of ``pve_probe.links`` for that peer.
-    :param earlier: The previous burst on this path. Release 0.6.0 does not report the route's MTU. Its pings
-        respect that MTU, so if they have found a size limit, their MTU is used. Otherwise ``LOW_MTU`` is.
+    :param earlier: The previous burst on this path. It gives the result's ``mtu`` for a node with release
+        0.6.0, which does not report the route's MTU. That release's pings respect the route's MTU, so if
+        ``earlier`` has found a size limit, its ``mtu`` is used. Otherwise ``LOW_MTU`` is.
     """
     if (row.get("sent") or 0) < packets.BURST // 2:
         return None

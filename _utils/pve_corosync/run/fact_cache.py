@@ -23,14 +23,18 @@ class Freshness(enum.Enum):
 
 
 class FactCache:
-    """A backend wrapper that caches the latest facts. Any call to the nodes makes them less fresh."""
+    """A backend wrapper that caches the nodes' latest facts.
+
+    A call to the nodes may change them, so it lowers the cache's freshness from ``CURRENT`` to ``RECENT``.
+    """
 
     def __init__(self, backend: MasterBackend):
         self._backend = backend
         self.latest: Observation = (Cluster(), [])
         #: how fresh the cached facts are; None if they must be gathered again before any use.
         self._freshness: Freshness | None = None
-        #: the freshness that the running phase accepts for its first request of facts; None after that.
+        #: the level of :class:`Freshness` at which the cache may answer the running phase's first request for
+        #: facts. None after that request, so that later ones gather new facts.
         self._accepted: Freshness | None = None
 
     def __getattr__(self, name: str) -> Any:

@@ -8,7 +8,8 @@ one. One loop therefore runs all phases, and decides after each phase how to go 
 1. It runs the next phase. :mod:`.failover_phases` lists the phases, and :mod:`.fact_cache` lets them share
    the nodes' facts. :mod:`.outage_monitor` ends the waits of the later phases if a network fails.
 2. It examines the networks if a later phase has failed. A run that may switch its layout also does so after a
-   failed link change, and after the link change to its own first choice.
+   failed link change, and after its first link change if it has chosen the layout itself. A wrong choice is
+   then corrected before the names move.
 3. It asks :mod:`.failover_decision` whether to continue, switch to another layout, roll back or stop.
 4. It acts on that decision. A switch (:mod:`.layout_choice`) starts again with the links. A rollback
    (:mod:`.rollback`) repeats the phases up to the services for the previous layout, and ends the run.
@@ -108,12 +109,13 @@ class FailoverRun:
         self.outcomes: list[PhaseOutcome] = []
         #: the sentence that explains the run's choice of layout; "" if the choice needs no explanation.
         self.choice = ""
-        #: the ID under which the nodes know the latest link change, and the unused IDs. Each switch to
-        #: another layout takes a new ID, so their number limits the switches.
+        #: ``txn`` is the ID under which the nodes know the latest link change. Each switch to another layout
+        #: takes a new ID from ``spare_txns``, so the length of that list limits the switches.
         self.txn = backend.jid
         self.spare_txns = [f"{backend.jid}{suffix}" for suffix in NEXT]
-        #: a write guard's record for the latest link change, with the rollback's target. The run keeps this
-        #: copy because the guards end when the backup link is removed.
+        #: the record that a node's write guard keeps for the latest link change: the network that it guards,
+        #: and the layout and pillar to roll back to. The run keeps this copy because the guards end when the
+        #: backup link is removed.
         self.guard: dict[str, Any] = {}
         #: whether a network failure has ended the run. An orchestration's later states then run no phase.
         self.is_abandoned = False
@@ -136,7 +138,8 @@ class FailoverRun:
         """
         if not has_last_phase:
             self.request = replace(self.request, backup=BackupPolicy.REMOVE_LAST)
-        self.facts.note_outside_work()  # the operator's own states may have run since the last call
+        # Mark the cached facts as stale: the operator's own states may have run since the previous phase.
+        self.facts.note_outside_work()
         wanted = [phase for phase in PHASES if phase.row == row]
         remaining = phases.after(wanted[0].key)[1:]
         if not self.is_abandoned and self._run_phases(wanted) and remaining:
@@ -175,8 +178,8 @@ class FailoverRun:
         """Return whether to run a phase. Only the removal of the backup link is ever left out."""
         if not phase.needs_backup_link:
             return True
-        # With write guards, the nodes may have rolled back by themselves during a long phase. So look for the
-        # backup link in current facts.
+        # With write guards, the nodes may have rolled back by themselves during a long phase. The phase that
+        # removes the backup link is due only if that link still exists, so look for it in current facts.
         if self.guard:
             self.facts.read(Freshness.CURRENT)
         return self._has_backup_link()
@@ -242,7 +245,7 @@ class FailoverRun:
         self._adopt_layout(choice)
 
     def _examine(self, outcome: PhaseOutcome) -> PhaseOutcome:
-        """Return the outcome with the facts that ``decide_next`` needs: an outage, or a better layout."""
+        """Return a phase's outcome, plus any outage or layout to switch to, for ``decide_next``."""
         if outcome.phase is LINKS:
             return self._examine_links(outcome)
         return self._examine_failure(outcome) if outcome.has_failed else outcome
@@ -287,12 +290,12 @@ class FailoverRun:
     def _has_relapsed(self, failed: PhaseOutcome) -> bool:
         """Return whether the network that the write guards protect has failed.
 
-        The run then rolls back, or stops if the guards have stored no target.
+        The run then rolls back, or stops if the guards have stored no layout to roll back to.
         """
         if not self.guard:
             return False
-        # ``back`` shows that the failed phase, the removal of the backup link, has already attempted a
-        # rollback.
+        # The report has the key ``back`` if the failed phase, the removal of the backup link, has already
+        # attempted a rollback. Take that as proof that the network has failed.
         if "back" in failed.report:
             return True
         return write_guards.has_guarded_network_failed(self.request, self.facts.observed, self.guard)
@@ -300,14 +303,17 @@ class FailoverRun:
     def _can_switch(self) -> bool:
         """Return whether the run may switch to another layout; never if the operator has named the layout.
 
-        Each switch uses up one of ``spare_txns``, so the result is also False once none is left.
+        A run switches if its layout turns out not to help. Each switch needs a new ID for its link change
+        from ``spare_txns``, so the result is also False once none is left.
         """
         return bool(self.spare_txns) and (self.request.chooses_layout or self.may_switch is not None)
 
     def _add_alternative(self, outcome: PhaseOutcome, observation: Observation) -> PhaseOutcome:
-        """Return the outcome with a better layout as ``alternative``, if there is one and the run may switch.
+        """Return the outcome with ``alternative`` set, if another layout suits the observed networks better.
 
-        The observation is then cached, so that the next link change starts from the facts behind this choice.
+        Nothing is set unless :meth:`_can_switch` and the callback ``may_switch``, if any, allow the switch.
+        With an alternative, the observation is cached, so that the next link change starts from the facts
+        behind this choice.
         """
         if not self._can_switch():
             return outcome
@@ -398,7 +404,8 @@ class FailoverRun:
         observed = complete_facts(request, self.backend, observed)
         has_failed = any(row["retcode"] for row in failover_report.merge_outcomes(self.outcomes).values())
         if has_failed and not list_disturbing_paths(observed):
-            # No unstable network explains the failure, so test whether writes hang on a node.
+            # A phase has failed, and no unstable network explains that. So test whether writes hang on a
+            # node.
             observed = time_writes(request, self.backend, observed, Purpose.VERDICT)
         if not has_failed and (down := state_rows.list_down_networks(request.view(observed))):
             self.progress.write_journal("networks down", down=down)
@@ -412,8 +419,8 @@ class FailoverRun:
         With ``failback: auto``, that flag keeps the automatic failback from starting during this run.
         """
         if self._find_link_report().get("result") == "refused":
-            # The link change was refused, so the nodes' layout record belongs to another run, which may still
-            # be active.
+            # The link change was refused, so the nodes' record of the reached layout is from another run.
+            # That run may still be active, so leave its flag ``finishing`` set.
             return
         nodes = self.request.view(self.facts.observed).members
         record = self.facts.observed.find_newest_note(self.request.config.cluster_name)

@@ -22,7 +22,8 @@ class PhaseOutcome:
     outage: Outage | None = None
     #: whether the network to which the run is moving, and which the write guards protect, has failed.
     has_relapsed: bool = False
-    #: with ``has_relapsed``: the configuration to roll back to, if the write guards have stored one.
+    #: if the network to which the run is moving has failed: the configuration to roll back to, if the write
+    #: guards have stored one.
     origin: RollbackTarget | None = None
     #: a better layout to switch to, if the run's layout does not help and the run may switch.
     alternative: LayoutChoice | None = None
@@ -37,7 +38,7 @@ class PhaseOutcome:
 
 
 class Action(enum.Enum):
-    """A decision that keeps the run's layout."""
+    """A decision after a phase to go on or to stop, as opposed to switching layouts or rolling back."""
 
     CONTINUE = enum.auto()
     STOP = enum.auto()

@@ -50,7 +50,8 @@ def build_report(outcomes: Sequence[PhaseOutcome], command: str) -> Report:
             report["fingerprints"] = outcome.report["fingerprints"]
     changed = [row["phase"] for row in rows if row["changed"]]
     if changed and decisive["result"] == "refused":
-        # The refused phase's summary says that nothing was changed, but other phases have made changes.
+        # Replace the refused phase's summary, which says that nothing was changed, by one that names the
+        # phases that have made changes.
         report["summary"] = format_message("refused-later", phases=changed)
     result = results.combine_phases([(row["phase"], row["result"]) for row in rows])
     # Collect the warnings on tasks at risk from all outcomes. If a phase has run twice, its newer report
@@ -92,8 +93,8 @@ def merge_outcomes(outcomes: Sequence[PhaseOutcome]) -> dict[str, Report]:
             later[phase.key] = superseded.get(phase.key, report)
         else:
             later[phase.key] = report
-        # The links' row gets the result "reached" from any link change, including the removal of the backup
-        # link.
+        # "reached" means that a phase has changed the links to the layout's. Removing the backup link is such
+        # a change too, so the links' row must not then say that there was nothing to do.
         if report["result"] == "reached":
             links = links | {"result": "reached"}
         previous = phase
@@ -106,7 +107,8 @@ def merge_outcomes(outcomes: Sequence[PhaseOutcome]) -> dict[str, Report]:
 def _add_outage(outcome: PhaseOutcome) -> Report:
     """Return a phase's report, with a finding added for the outage that made the phase fail.
 
-    Nothing is added if the network under the write guards has failed, because that has a finding of its own.
+    Nothing is added if the failed network is the one to which the run is moving (``has_relapsed``), because
+    that has a finding of its own.
     """
     report = outcome.report
     if not outcome.outage or outcome.has_relapsed or outcome.outage.finding in report["findings"]:
@@ -150,8 +152,8 @@ def add_verdict(
     """Add the diagnosis of the cluster and the next command to a finished run's report, in place.
 
     A successful run also gets the warnings from before the run that still apply. For a failed run, the
-    diagnosis is added only if repeating the command would not help: an outage needs another layout, or a
-    serious fault remains after a rollback or an outage.
+    diagnosis is added only if repeating the command would not help: either the cluster needs another layout,
+    or a serious fault remains after the run was rolled back or was ended by an outage.
     """
     diagnosis = diagnose_request(request, observed, report["findings"])
     if not report["retcode"] or _needs_other_command(diagnosis, request):
