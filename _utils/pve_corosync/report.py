@@ -32,7 +32,8 @@ class Verdict(BaseVerdict, total=False):
     """The diagnosis of one cluster."""
 
     next: dict[str, Any]  #: the forecast of the next outage, while there is quorum
-    failover: dict[str, Any]  #: the pillar of ``orch.failover``, if the command is a failover
+    #: if ``command`` is a failover: the ``pillar=`` argument with which ``orch.failover`` does the same
+    failover: dict[str, Any]
     after_repair: list[str]  #: the networks that must be repaired before the command is run
 
 
@@ -45,7 +46,8 @@ class DoneRow(TypedDict, total=False):
     seconds: float
     nodes: dict[str, str]  #: ``{node: "ok" or the error}``
     changed: bool  #: False if the action only checked something
-    late: dict[str, str]  #: for a step that completed after its timeout: ``nodes`` as it was at the timeout
+    #: for a step that completed after its timeout: ``{node: "ok" or the error}`` at the timeout
+    late: dict[str, str]
 
 
 class PhaseRow(TypedDict):
@@ -86,7 +88,8 @@ class Confirmation(TypedDict):
 
     seconds: float
     layout: str
-    #: the rollback's target as text: the layout, or a phrase for its links before an edit of the pillar
+    #: the rollback's target as text: the layout's name. If the run applies an edit of that layout, the text
+    #: says instead that the layout's previous links return.
     target: str
     command: str
 
@@ -107,13 +110,16 @@ class Changes(TypedDict, total=False):
     diffs: dict[str, str]  #: ``{node: diff of /etc/hosts}``
     datacenter: str  #: the diff of datacenter.cfg
     firewall: dict[str, str]  #: ``{node: diff of cluster.fw}``
-    later: dict[str, str]  #: ``{phase: forecast}``, in a dry run
+    later: dict[str, str]  #: in a dry run: ``{phase after the link change: text on what it would do}``
 
 
 class WatchStatus(TypedDict, total=False):
     """The status of a cluster's watch."""
 
-    state: str  #: ``off``, ``silent``, ``paused``, ``reports``, ``armed`` or ``blocked``
+    #: ``off`` (not in the pillar), ``silent`` (shows no sign of running), ``paused``, ``reports`` (automatic
+    #: failover is off, or has reached its daily limit), ``armed``, or ``blocked`` (on, but an obstacle keeps
+    #: it from acting)
+    state: str
     armed: bool
     text: str
     last_check: str  #: the last decision as text, with its age
@@ -121,14 +127,17 @@ class WatchStatus(TypedDict, total=False):
     paused_s: float
     failovers: int  #: the number of the watch's failovers in the last 24 hours
     last: dict[str, Any] | None  #: the last failover or failback
-    said: dict[str, Any] | None  #: the last reported decision
+    #: ``{"code", "text", "remedy", "time"}`` of the last decision that the watch has sent as a Salt event
+    said: dict[str, Any] | None
     goal: dict[str, Any] | None
 
 
 class Protection(TypedDict):
     """How well a cluster is protected against the failure of Corosync's network."""
 
-    level: str  #: ``manual``, ``watch``, ``second-link`` or ``lossy-links``
+    #: who reacts to the failure: the operator (``manual``), the ``watch``, or Corosync, which switches to
+    #: another link when one is down (``second-link``) or also when it loses packets (``lossy-links``)
+    level: str
     #: for how many seconds writes usually stop if Corosync's network goes down; None if the operator must act
     cut_s: int | None
     #: which of ``link`` (a second link), ``leave_lossy_links`` and ``watch`` a cluster with HA lacks
@@ -202,7 +211,7 @@ class Report(TypedDict, total=False):
     checklist: list[ChecklistItem]
     ha: HaAction
 
-    # a plan
+    # the keys that describe a plan of link changes
     path: str
     backup_links: list[int]  #: the numbers of the backup links that a run on a node has left in place
     complete: bool
@@ -210,30 +219,36 @@ class Report(TypedDict, total=False):
     from_version: int | None
     to_version: int | None
     partitions: list[list[str]]
-    #: the steps of the plan. In the report of a check of the watch, it is instead a dict with the results of
-    #: the link change (``links``) and of the whole run (``way``).
+    #: the steps of the plan. In the report of a check of the watch, it is instead a dict with ``retcode`` and
+    #: ``report`` (a text) of the link change under ``links``. If that has succeeded, the key ``way`` has the
+    #: same for the whole run.
     steps: Rows
     diffs: dict[str, str]
 
-    # a run to a layout
-    #: in a run that has planned again after a failure, the ``summary`` and ``findings`` of the first attempt;
-    #: in ``corosync.ready``, the nodes that may be rebooted now, in the recommended order
+    # the keys of a run that changes the links to a layout
+    #: ``first`` has two unrelated uses: in a run that has planned again after a failure, the ``summary`` and
+    #: ``findings`` of the first attempt; in ``corosync.ready``, the nodes that may be rebooted now, in the
+    #: recommended order
     first: Report | list[str]
     before: list[Finding]  #: findings on the state before the run
     left: int  #: the number of unfinished steps, if quorum is back anyway
-    back: dict[str, Any]  #: an excerpt of the rollback's report
+    #: ``layout``, ``summary``, ``findings``, ``done``, ``steps``, ``path`` and ``result`` of the rollback
+    back: dict[str, Any]
     confirm: Confirmation
     rings: list[str]
     without_quorum: dict[str, float]
-    away: dict[str, Any] | None  #: the pinned layout that highstate keeps, and the failback command
+    #: set if highstate keeps the cluster on a failover's ``layout``: who failed over (``by``), ``since`` when
+    #: and ``why``, and the failback ``command``, among other keys
+    away: dict[str, Any] | None
     joined: list[str]
 
-    # a phase after the links, and the rehearsal
+    # the keys of the phases after the link change (names, certificates and so on), and of corosync.probe
     primary: dict[str, Any]
     changes: Changes
     services: dict[str, Any]
     certificates: dict[str, Any]
-    fingerprints: dict[str, list[str]]  #: the nodes whose certificate is ``new``, or was ``restored``
+    #: ``{"new": nodes, "restored": nodes}``: the nodes whose certificate, and so its fingerprint, has changed
+    fingerprints: dict[str, list[str]]
     jobs: Rows
     links: dict[Any, Any]
     ways: Rows  #: the link tests, one for each direction
@@ -282,7 +297,7 @@ class Report(TypedDict, total=False):
     decision: dict[str, Any]
     times: dict[str, float]
 
-    # several clusters
+    # the keys of commands that cover several clusters
     clusters: list[Any]  #: a :class:`ClusterRow` each; in ``corosync.many``, the result of each run
     needed: list[str]
     advised: list[str]
@@ -299,7 +314,7 @@ class Report(TypedDict, total=False):
     file: str
     text: str
 
-    # corosync.about
+    # the keys of the report of corosync.about
     version: str
     salt: str
     code: str
@@ -337,7 +352,8 @@ def add_failure_finding(report: Report) -> Report:
     """Return the report of a failed command with a finding for the failure; any other report unchanged.
 
     Some programs read only the findings, and would otherwise miss the failure. Nothing is added if the report
-    has an error or a warning already, unless the verdict's kind is in ``VERDICTS``.
+    has an error or a warning already, unless the verdict is of a kind that no other finding expresses
+    (``VERDICTS``), such as a pillar that has changed since the last run.
     """
     if not report.get("retcode"):
         return report

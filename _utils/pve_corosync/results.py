@@ -15,9 +15,9 @@ Result = Literal[
     "rebuilt",
     "removed",
     "done",
-    "already",  # there was nothing to do
-    "withdrawn",  # in older journals: the watch staged links and did not need them
-    "ok",  # from corosync.status, and from other commands that only read
+    "already",  # the command found everything as wanted, and changed nothing
+    "withdrawn",  # only in older journals: the watch prepared a link change, and did not need it
+    "ok",  # a command that only reads, such as corosync.status, has succeeded
     "true",  # the exit checklist passed
     "ready",
     "written",  # the report of a run was saved
@@ -25,14 +25,14 @@ Result = Literal[
     "planned",
     "test",
     "waiting",  # this node has done its part, and other nodes must still do theirs
-    "under way",  # the journal has no end yet
+    "under way",  # the run is still going: its journal has no final entry yet
     "refused",
     "errors",  # corosync.status has found errors
     "not yet",  # corosync.ready has found a node that must not be rebooted now
     "failed",
     "not true",  # the exit checklist failed
     "interrupted",  # the operator has interrupted the command
-    "broken off",  # the journal has no end, and the run is gone
+    "broken off",  # the run no longer runs, but its journal has no final entry, as after a kill
 ]
 
 
@@ -44,7 +44,8 @@ class Meaning(enum.Enum):
     PREVIEW = enum.auto()
     PENDING = enum.auto()
     REJECTED = enum.auto()  #: a failure that changed nothing
-    UNFINISHED = enum.auto()  #: a failure that leaves work to do
+    #: a failure after which the change may be half done, so that the operator must repeat or repair it
+    UNFINISHED = enum.auto()
 
 
 MEANINGS: dict[Result, Meaning] = {
