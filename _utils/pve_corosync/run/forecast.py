@@ -151,6 +151,9 @@ def _forecast_jobs(run: Run, is_held: bool) -> str:
 
 
 def _join(parts: list[str], unknown: dict[str, str]) -> str:
-    """Return the parts as one text, with the nodes that failed to report."""
+    """Join the descriptions of what a phase would do into one line of the dry run.
+
+    :param unknown: ``{node: error}`` of the nodes that could not report what they would do. They come last.
+    """
     unread = [format_message("forecast/unknown", node=node, error=error) for node, error in unknown.items()]
     return "; ".join([*parts, *unread]) or format_message("forecast/nothing")

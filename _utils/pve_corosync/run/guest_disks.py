@@ -73,8 +73,9 @@ def _find_importable(
     """Return ``{node: ZFS pools that it could import}``, and the nodes whose release cannot report that.
 
     A node that lacks a ZFS storage is asked. If the call fails, all its missing pools count as importable,
-    because their disks may be attached. A node with an empty mount point is called too, but only to learn
-    whether its release is too old to check mounts.
+    because their disks may be attached. A node that reports no volume on a storage with a mount point is
+    called too, but for no pool. That call only shows whether its release is too old to check that such a
+    storage is mounted.
     """
     lacking: dict[str, list[str]] = {}
     for node, storages in volumes.items():
@@ -137,7 +138,8 @@ def _find_diverged(
     survey = None
     for name, job in (node.exit.get("jobs") or {}).items():
         cause, volumes = classify_job_error(job["state"], None)
-        if cause != "base":  # "base" means that the job's ends have no common snapshot
+        # The cause "base" means that the replication job's source and target have no common snapshot.
+        if cause != "base":
             continue
         if not survey:
             query = _Query(
@@ -167,8 +169,8 @@ def add_missing_disks(backend: MasterBackend, cluster: Cluster) -> Cluster:
     for name, node in quorate.items():
         if name not in doubtful and (failing := sorted(_list_failing_guests(node) - {*node.missing_disks})):
             query = _Query(backend, [name], function, response_schemas.MISSING_DISKS, guests=failing)
-            # Ignore a failed call, because the failing replication job or HA service is still reported
-            # elsewhere.
+            # Ignore an error of this query for missing disks. It was made only because a guest's replication
+            # job or HA service fails, and that failure is still reported elsewhere.
             if guests := query.values.get(name):
                 missing[name] = (node.missing_disks | guests, node.disks_error)
     for name, (guests, error) in missing.items():

@@ -45,8 +45,8 @@ from pve_corosync.run.survey import complete_facts
 class LayoutChoice:
     """The chosen layout, and a sentence for the operator if the choice needs an explanation."""
 
-    #: the layout's name. It is "" if no failover is needed, and a run to the pillar's layout would only apply
-    #: an edit of the pillar.
+    #: the layout's name, or "" for no run at all. "" is chosen if the cluster needs no failover, but the run
+    #: would go to the pillar's layout and thus apply a pending edit of the pillar.
     layout: str
     reason: str = ""
 
@@ -98,9 +98,11 @@ def _refuse_if_nothing_helps(diagnosis: Diagnosis, down: list[str]) -> None:
 def _choose_usual_layout(diagnosis: Diagnosis, usual: str, down: list[str], is_working: bool) -> LayoutChoice:
     """Return the choice if no other layout is needed or known to help: normally ``usual``.
 
-    If ``usual`` is not defined, the choice is the cluster's current layout. The layout is "" if the cluster
-    works, and ``usual`` is the pillar's layout with an edit that is not applied yet.
+    If ``usual`` is not defined, and the cluster does not work or a node is unreachable, the choice is the
+    cluster's current layout. The layout is "" if the cluster works, and ``usual`` is the pillar's layout with
+    an edit that is not applied yet.
 
+    :param usual: The name of the layout that a failover takes by default, normally ``degraded``.
     :param is_working: Whether the cluster has quorum, and no node names, migration or replication on a
         network that is down.
     :raises LayoutError: ``usual`` is not defined, the cluster works, and no node is unreachable.
@@ -143,8 +145,9 @@ def _find_begun_failover(request: Request, diagnosis: Diagnosis, down: list[str]
         return pin.layout
     if diagnosis.active_layouts or diagnosis.edit or not down:
         return ""
-    # No layout is active, and a network is down. Presume that an earlier failover has left no layout record,
-    # and choose a failover away from the pillar's layout again.
+    # The running links match no layout, no edit of the pillar explains that, and a network is down. Presume
+    # that an earlier failover has changed the links without storing its layout record, and choose a failover
+    # away from the pillar's layout again.
     return failover_choice.choose_failover(diagnosis, diagnosis.wanted).layout
 
 

@@ -39,7 +39,10 @@ class SaltJob(NamedTuple):
 
 
 def await_leftovers(backend: MasterBackend, nodes: Sequence[str], leftovers: Leftovers) -> list[str]:
-    """Wait for leftover jobs and reboots on these nodes; describe those that have not ended in time."""
+    """Wait for the Salt jobs and reboots that a stopped run has left in progress on these nodes.
+
+    :returns: A description of each one that has not ended in time.
+    """
     unfinished = _await_jobs(backend, nodes) if leftovers.has_jobs else []
     for node, boot in leftovers.reboots.items():
         if node in nodes:

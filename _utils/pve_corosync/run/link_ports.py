@@ -9,8 +9,8 @@ from pve_corosync.run import probe
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.run import Run
 
-#: seconds to wait for a node. It may wait 30 s for a lock, and Proxmox VE's firewall then takes up to 25 s to
-#: load the change.
+#: seconds to wait for a node to open its firewall. It may wait 30 s for the lock on cluster.fw, and Proxmox
+#: VE's firewall then takes up to 25 s to load the new rules.
 TIMEOUT_S = 60.0
 
 

@@ -105,8 +105,9 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
         return run.ends("failed", format_message("names-to/stopped", node=stopped))
     followed = True
     has_data_settings = phases.may_have_data_settings(run.request.view(observed))
-    # A move to the pillar's layout runs this step even if datacenter.cfg sets neither migration nor
-    # replication, to check the record of the values that a failover has replaced in that file.
+    # A move to the pillar's layout calls ``_data_network`` even if datacenter.cfg sets neither migration nor
+    # replication. The record of the values that a failover has replaced in that file may still have rows,
+    # which must be restored or dropped.
     if has_data_settings or run.request.layout.name == run.request.config.default_layout:
         moved_data, followed = _data_network(run, observed, changes)
         data += moved_data
@@ -127,11 +128,15 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
 
 
 def _check_cluster(run: Phase, observed: Cluster, findings: list[Finding]) -> Observation:
-    """Wait for the links, and return the facts with all findings that decide whether the names may move."""
+    """Return the facts, with all findings that decide whether the node names may move.
+
+    First wait up to ``verify_timeout`` for the layout's Corosync links to pass their checks.
+    """
     observed = _wait_for_links(run, observed)
     if run.request.layout.wrong_addresses:
-        # The pillar gives a node a wrong address. Ping the networks before judging that address,
-        # because only pings show the outage of a network that has no Corosync link.
+        # The pillar gives a node a wrong address. That can be an error which stops the move, but is only a
+        # warning if the move ends an outage. So ping the networks first, because only pings show the outage
+        # of a network that has no Corosync link.
         observed = complete_facts(run.request, run.backend, observed)
     cluster = run.request.view(observed)
     movers = [name for name in phases.movers(cluster) if name in run.request.nodes]
@@ -171,7 +176,10 @@ def describe_name_move(request: Request) -> dict[str, Any]:
 
 
 def describe_data_move(request: Request) -> dict[str, Any]:
-    """Return the arguments of ``pve_node.data_network`` for a request."""
+    """Return the arguments with which ``pve_node.data_network`` follows the request's layout.
+
+    That function sets the networks for migration and replication in datacenter.cfg, and documents each key.
+    """
     is_home = request.layout.name == request.config.default_layout
     return {
         "regained": request.layout.home_addresses if is_home else [],

@@ -99,7 +99,10 @@ def _is_cut(diagnosis: Diagnosis) -> bool:
 
 
 class OutageMonitor:
-    """Checks for an outage while one phase waits for the nodes.
+    """Checks for an outage while one phase waits for the nodes, and ends the wait by raising ``Outage``.
+
+    The nodes take turns to make a test write to /etc/pve. If one fails, the cluster's facts are gathered and
+    diagnosed, to see whether a network has failed.
 
     :param members: The nodes that run Corosync, if the caller knows them. Only these make the test writes,
         because a write on any other node proves nothing about the network. By default, all nodes of the

@@ -58,7 +58,10 @@ class Phase(Run):
         return observed, findings + mismatches + relapses
 
     def skip_unmounted(self, cluster: Cluster) -> list[str]:
-        """Drop the nodes without a working ``/etc/pve`` from the request, warn of them, and return them."""
+        """Leave the nodes without a working ``/etc/pve`` out of the rest of this phase, and return them.
+
+        They are removed from ``self.request``, and the report warns of them.
+        """
         cluster = self.request.view(cluster)
         shut = phases.without_etc_pve(cluster)
         self.request = self.request.without_nodes(shut)

@@ -10,7 +10,7 @@ from pve_corosync.verification.acceptance import check_layout
 
 
 def select_phase_layout(request: Request, backend: MasterBackend, moves_names: bool) -> Request:
-    """Return the request unchanged if the phase can work for the pillar's layout, else for the active layout.
+    """Return ``request`` if the cluster is ready for the pillar's layout, else a request for the active one.
 
     The node names can move to the pillar's layout once its links are running, or if ``force`` has
     ``links-not-ready``. Any other phase can use the pillar's layout once the names are on its primary

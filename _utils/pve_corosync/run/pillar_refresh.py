@@ -46,8 +46,8 @@ def preview_refresh(
 ) -> list[Finding]:
     """Return the findings as a dry run shows them: what :func:`check_before_change` would find.
 
-    No pillar is refreshed. ``pillar-differs`` is replaced by the predicted conflict, or else reworded for a
-    dry run.
+    No pillar is refreshed. If a node's pillar would undo the run even after a refresh, and the run is not
+    urgent, that error replaces ``pillar-differs``. Otherwise ``pillar-differs`` is reworded for a dry run.
     """
     if (conflict := predict_conflict(request, backend, findings)) and can_wait(request, backend, observed):
         return [*conflict, *(item for item in findings if item["code"] != CODE)]
@@ -64,7 +64,10 @@ def predict_conflict(request: Request, backend: MasterBackend, findings: list[Fi
 
 
 def check_before_change(run: Run, observed: Cluster) -> list[Finding]:
-    """Return the errors of :func:`find_conflict` before a layout change; an urgent change skips the check."""
+    """Before a layout change, return errors for the nodes whose own copy of the pillar would undo it.
+
+    The copies are refreshed first (:func:`find_conflict`). An urgent change skips the check.
+    """
     is_due = _list_differing(run.report["findings"]) and can_wait(run.request, run.backend, observed)
     return find_conflict(run) if is_due else []
 
@@ -81,7 +84,7 @@ def can_wait(request: Request, backend: RunBackend, observed: Cluster) -> bool:
 
 
 def find_conflict(run: Run) -> list[Finding]:
-    """Refresh the nodes' differing pillars, and return errors for the nodes whose pillar would undo the run.
+    """Refresh the nodes' pillars that differ from the run's; return errors for those that would undo the run.
 
     Such a node's next highstate would revert the change. A node whose differing pillar cannot be read gets an
     error too.

@@ -36,8 +36,9 @@ def plan_request(
         cluster, request.force, request.config.fast_ping, request.restart_all, escape, request.backup
     )
     # Report skipped nodes that would stall each step, because they remain members over an unstable link. The
-    # check is not one of the planner's rules, because a masterless run uses those rules to choose the layout
-    # for the change of its local file.
+    # check is not one of the planner's rules. A run without a master also uses those rules to choose the
+    # layout for the change of its node's local corosync.conf, and this error must not rule out a layout
+    # there.
     stalling = check_skipped_members(cluster) if plan.steps and request.strategy == "live" else ()
     if plan.steps and (guard := find_opposing_guard(observed, plan.steps[-1].conf)):
         findings = [make_failure_finding(guard), *findings]

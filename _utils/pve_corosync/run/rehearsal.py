@@ -69,8 +69,8 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
 
     result = _test_ports(run, links, observed)
     if run.report.get("untested"):
-        # The plan's errors may explain why a link could not be tested, for example if one node does not run a
-        # link that the others have.
+        # Also report the errors of the plan for the rehearsed layout. They may explain why a link could not
+        # be tested, for example if one node does not run a link that the others have.
         run.add_findings(*errors(plan.findings, request.force))
     if result == "done":
         result = _test_nodes(run, plan, observed)

@@ -91,6 +91,8 @@ def _check_jobs(run: Phase, node: str, jobs: dict, is_asked: bool) -> list[Findi
     """Return findings on one node's jobs that have failed, are still running, or used the wrong address.
 
     :param jobs: The node's result of ``pvesr.run_all``.
+    :param is_asked: Whether the operator has called this phase directly. If not, a job with a fault of its
+        own, such as a lost snapshot, is only a warning.
     """
     request = run.request
     minion = run.request.minions[node]

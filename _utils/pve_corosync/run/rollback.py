@@ -100,7 +100,8 @@ class Rollback:
         request = self.run.request
         guard = write_guards.find_guard(request, self.run.before) if self.wanted else {}
         if origin := write_guards.read_target(guard):
-            # This run continues an earlier change, so use the target that its write guard has stored.
+            # This run continues an earlier change to the same layout. Roll back to the configuration from
+            # before that change, which the write guard of that change has stored.
             return origin
         if not self.is_needed:
             return None
@@ -191,7 +192,9 @@ class Rollback:
         run.observed = rollback_run.observed
         run.still_disarmed = run.still_disarmed + rollback_run.still_disarmed
         if rollback_run.staged:
-            # Staging the rollback has cancelled the nodes' rollback timers, so nothing is left to confirm.
+            # The nodes cancelled their rollback timers when they received the rollback's files
+            # (``stage_plan``). So no timer waits for the operator to confirm the change, and the report must
+            # not ask for that.
             run.report.pop("confirm", None)
         rollback_report = rollback_run.report | {"result": result}
         run.report.update(describe_rollback(run.request, run.report, target, rollback_report, cause, lost))
@@ -240,12 +243,11 @@ class Rollback:
         self.run.backend.warn(format_message(key, target=describe_target(target), command=command))
 
     def find_unready_nodes(self, answers: dict) -> list[Finding]:
-        """Return a warning for each node that has failed to schedule the rollback of an unconfirmed change.
+        """Return a warning for each node that could not start the countdown for the operator's confirmation.
 
-        A node that did not answer gets no warning. Its rollback timer is still armed, and acts as if the
-        master were lost.
-
-        :param answers: ``{node: return event}`` of ``corosync.finish``, which starts the countdown.
+        At the end of a change that must be confirmed, each node sets its rollback timer to that countdown. A
+        node that did not answer gets no warning: its timer is still armed from the start of the run, and acts
+        as if the master were lost.
         """
         request = self.run.request
         responded = [name for name in request.nodes if name in answers]
@@ -325,7 +327,8 @@ def decide_rollback(pending: dict | None, now: float, lock: dict | None, quorate
     if pending.get("due"):
         return "go"
     if not lock or lock["txn"] != pending["txn"]:
-        # The run that armed the timer no longer holds this node's lock, so there is nothing to roll back.
+        # The run that armed the timer no longer holds this node's lock: it has released the lock, or another
+        # run has taken over. The timer is only for a run that was cut off, so roll nothing back.
         return "done"
     last_renewal = lock["until"] - lock["ttl"]
     if now - last_renewal < pending["quiet"]:

@@ -17,7 +17,7 @@ from pve_corosync.run import exchange
 
 #: calls a function with keyword arguments on minions, and returns ``{minion: its answer}``.
 MinionCall = Callable[[list[str], str, dict[str, Any]], dict[str, Any]]
-#: seconds to wait for the nodes.
+#: seconds to wait for the nodes' results when they test the spare networks.
 WAIT_S = exchange.WINDOW_S + exchange.GRACE_S
 
 

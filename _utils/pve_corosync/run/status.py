@@ -1,7 +1,8 @@
 """Runs ``corosync.status``: asks the nodes for further measurements, and builds the report.
 
-The nodes' facts are gathered already. Pings come next, and then either a test write or the facts of the exit
-checklist.
+The nodes' facts are gathered already. Pings come next. If the report then has a fault (other than an
+unfinished run) or a network is down, status times a test write. Otherwise it gathers the facts for the exit
+checklist, the checks with which a failover ends.
 """
 
 from __future__ import annotations
@@ -67,7 +68,8 @@ def examine_cluster(
         if report["verdict"]["kind"] not in DIRE:
             examined = add_stalls(backend, examined)
     else:
-        # The facts of the exit checklist include a test write, so time_writes is not needed here.
+        # Gather the facts for the exit checklist, the checks with which a failover ends. They include a test
+        # write, so this branch need not make one by calling ``time_writes``.
         examined = checks.add_exit_facts(request, backend, observed)
         examined = examine_writes(request, backend, examined)
         idle = list_idle_networks(config.layouts, request.view(examined))

@@ -27,8 +27,8 @@ SILENCE_S = 4.0
 RESTART_SILENCE_S = 10.0
 #: seconds that a polled node waits for its step to end, before it answers that the step is still running.
 POLL_WAIT_S = 3.0
-#: the shorter wait in the first poll of a step that the master may give up. That poll only has to show that
-#: the nodes have received the step.
+#: replaces ``POLL_WAIT_S`` in the first poll if the master checks whether the step's network has failed. That
+#: check starts only once a poll has shown that all nodes have received the step, so the poll is short.
 FIRST_POLL_WAIT_S = 0.1
 
 
@@ -51,8 +51,9 @@ class StepCall:
         self.nodes = nodes
         self.started = backend.elapsed()
         self.results: dict[str, StepResult] = {}
-        #: from the last poll: the nodes that do not know the step, and those that are running it
+        #: the nodes that answered the last poll that they do not know the step
         self.idle: set[str] = set()
+        #: the nodes that answered the last poll that they are still running the step
         self.running: set[str] = set()
         self.reported: set[str] = set()
 
@@ -128,7 +129,7 @@ class StepCall:
         self.backend.call_nodes(sorted(self.running), "corosync.give_up_step", call, wait, handle_outcome)
 
     def _report_once(self, text: str) -> None:
-        """Write a line of progress, unless this round has already written the same line."""
+        """Write a line of progress, unless this ``StepCall`` has written it in an earlier poll."""
         if text not in self.reported:
             self.reported.add(text)
             self.backend.report_progress(f"  {text}")

@@ -49,7 +49,8 @@ class StepMonitor:
     def check_step(self, step: Step) -> Outage | None:
         """Return the outage if a step hangs because its network has failed, and another layout helps.
 
-        The outage's facts omit this run's locks on the nodes, so that the next plan can start from them.
+        The next plan starts from the outage's facts. They omit this run's own locks on the nodes, because the
+        planner refuses to change a locked node.
         """
         number = self._find_link(step)
         if number is None:
@@ -89,11 +90,11 @@ class StepMonitor:
         return reach.view_networks(self.request.view(observed))
 
     def _find_link(self, step: Step) -> int | None:
-        """Return the number of the link that a step relies on, or None if the master does not judge the step.
+        """Return the number of the link that a step relies on; None if the master does not monitor the step.
 
-        That link is the most preferred one whose network was not down when the plan was made. The nodes alone
-        judge a restart, a step with test writes, and a planned change's step that travels through /etc/pve
-        over a healthy network.
+        That link is the most preferred one whose network was not down when the plan was made. If its network
+        fails, the master may give up the step. It leaves that decision to the nodes for a restart, a step
+        with test writes, and a planned change's step that travels through /etc/pve over a healthy network.
         """
         is_planned_on_healthy_network = step.carrier and self.plan.path == "planned"
         if step.act == "restart" or step.trial or is_planned_on_healthy_network:

@@ -99,7 +99,11 @@ class TaskWait:
         return task_wait.MIGRATION in self.kinds
 
     def await_reported(self, nodes: Sequence[str]) -> bool:
-        """Call :meth:`await_tasks` if the facts show work on any node; return False if the move must stop."""
+        """Call :meth:`await_tasks` if the facts show a task or a package installation on any node.
+
+        :returns: False if the node names must not move, as when the wait has timed out or a network has
+            failed.
+        """
         if not any(node.has_work for node in self.observed.answered.values()):
             return True
         return self.await_tasks(nodes)
@@ -117,7 +121,9 @@ class TaskWait:
         if refused:
             _tasks, error = response_schemas.checked([*refused.values()], [[response_schemas.AWAITED_TASK]])
             if error:
-                # The node's list of tasks is malformed. Wait no more, or the node could refuse for ever.
+                # The node has refused to restart pve-cluster, but its list of tasks is malformed. Empty
+                # ``kinds``, so that no task holds up the restart any more. Otherwise the node could refuse
+                # for ever.
                 self.kinds = []
                 return True
         begun = run.backend.elapsed()
@@ -166,10 +172,11 @@ class TaskWait:
         return _select_tasks(answers or _ask_for_tasks(self.run.backend, nodes, self.kinds), self.kinds)
 
     def _check_networks(self, failed_before: Collection[str]) -> list[Finding]:
-        """Pause, gather the facts, and return an error if a network that the move leads to has newly failed.
+        """Sleep until the next poll, gather the facts, and return errors for networks that have failed since.
 
-        A write guard that has fired is an error too. Unless the move counts as planned, only the guards are
-        checked.
+        Only the networks that the node names' move leads to count. A write guard that has fired is an error
+        too. If the move does not wait as a planned change does, because it leaves a failed network, only the
+        guards are checked.
 
         :param failed_before: The networks that were already down when the wait began, and are not reported.
         """
@@ -188,10 +195,10 @@ class TaskWait:
         return [found("network-relapsed", network=name, layout=request.layout.name) for name in failed]
 
     def _examine_networks(self) -> list[str]:
-        """Return the networks that the move leads to and that are down; [] unless the move counts as planned.
+        """Return the networks that the move of the node names leads to and that are down; [] if it is urgent.
 
-        If a network that the move leaves has failed, the move is urgent from now on. ``kinds`` then shrinks
-        to the start of guests after a boot.
+        If a network that the move leaves has failed, the move is urgent from now on. ``kinds`` is then
+        reduced, so that the run waits only for the task that starts the guests after a node's boot.
         """
         if not self.is_planned:
             return []
