@@ -28,8 +28,9 @@ CORE = "pve_corosync"
 #: the archive's name, which sorts before ``__init__.py``. Salt syncs files in the order of their names and
 #: stops at an error, so a node never gets a new ``__init__.py`` before its archive.
 ARCHIVE = "__code__.zip"
-#: the modules that are also served as plain files beside the archive. Running processes of any release import
-#: the first two to reload the package after an upgrade, and the others are started as programs.
+#: the modules that the master's file server gives the nodes as plain files too, beside the package's zip
+#: archive. Running processes of any release import the first two to reload the package after an upgrade, and
+#: the others are started as programs.
 LOOSE = (
     "node/__init__.py",
     "node/upgrade.py",

@@ -29,7 +29,7 @@ from pve_corosync.setup.packing import pack_package
 Tree = dict[str, bytes]
 #: the kinds of Salt modules that a master loads.
 MASTER_KINDS = ("utils", "modules", "output", "runners", "states")
-#: the path of the Python package within the served copy.
+#: the path of the Python package among this project's files on the master's file server (the served copy).
 PACKAGE = "states/_utils/pve_corosync/"
 #: a line by which a Salt module of any release is recognized as this project's.
 SIGNATURE = b"from pve_corosync.node.upgrade import renew\n"
@@ -39,7 +39,8 @@ SIGNATURE = b"from pve_corosync.node.upgrade import renew\n"
 class Deployment:
     """The content of all of this project's files on a master. An empty deployment means "not installed"."""
 
-    served: Tree = field(default_factory=dict)  #: the served copy, with the folders ``states`` and ``docs``
+    #: this project's files on the master's file server, in the folders ``states`` and ``docs``
+    served: Tree = field(default_factory=dict)
     code: Tree = field(default_factory=dict)  #: the master's own modules, below ``extension_modules``
     drop_in: bytes = b""
     is_private: bool = False  #: only root and the master's user may read the drop-in

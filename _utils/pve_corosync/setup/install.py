@@ -205,6 +205,8 @@ class Setup(MasterChange):
     def _check_protection(self, nodes: list[NodeSurvey], generated: set[str]) -> bool:
         """Report the lines that existing pillars lack for ``protect=True``; return whether there are any.
 
+        That option asks for a second link, ``leave_lossy_links`` and an armed watch.
+
         :param generated: The minions whose pillar this setup has generated. Their clusters are not checked.
         """
         pillars = [

@@ -1,4 +1,8 @@
-"""The base class of setup and removal: finds the nodes, reports progress, and deploys with a rollback."""
+"""The base class of setup and removal, which write or delete this project's files on the master.
+
+It finds the nodes and reports progress. If writing the files or restarting salt-master fails, it restores the
+previous files.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +46,7 @@ class MasterChange(BaseBackend):
         self.disk = MasterDisk(self.opts)
         self.site = SiteFiles(self.opts)
         self.minions: list[str] = []  #: the minion ids of the nodes that answer
-        self.offline: list[str] = []  #: the other minions that the target matches
+        self.offline: list[str] = []  #: the minions that the target matches, but that do not answer
         self.done: list[DoneRow] = []  #: the changes that were made; in a preview, those that would be made
         self.findings: list[Finding] = []
         #: ``{cluster: verdict of status}`` of the clusters that are not healthy

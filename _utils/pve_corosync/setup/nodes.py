@@ -14,10 +14,11 @@ from pve_corosync.pillar import reader
 from pve_corosync.texts import parse_integer
 from pve_corosync.tools import corosync
 
-#: The Salt call that asks a node for everything except its states. It renders a template, because a template,
-#: unlike a plain call, can compile the pillar afresh and return one key of it unmasked (``wrap_tmpl_func`` in
-#: salt/utils/templates.py). corosync.conf may hold the cluster's secret key, so only the names and the
-#: version are read from that file.
+#: The Salt call that asks a node for its name, cluster, quorum, Salt environments and ``corosync`` pillar. It
+#: renders a template, because a template, unlike a plain call, can compile the pillar afresh and return one
+#: key of it with the real values, which Salt would otherwise mask as secrets (``wrap_tmpl_func`` in
+#: salt/utils/templates.py). corosync.conf may hold the cluster's secret key, so only the names of the cluster
+#: and its nodes, and the version, are read from that file.
 QUESTION = (
     "slsutil.renderer",
     "default_renderer=jinja|json",

@@ -78,7 +78,8 @@ class SetupPlan:
     given_states: list[str] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
     lacks_pillar: bool = False  #: whether the administrator must edit a file before some node gets its pillar
-    #: whether a highstate would apply other states too, or not all of this project's
+    #: whether a highstate would differ from applying exactly this project's states: a node has other states
+    #: too, or the administrator must still add some of ours to a top file
     has_other_states: bool = False
 
 
@@ -107,8 +108,8 @@ def plan_setup(survey: MasterSurvey, protect: bool) -> SetupPlan:
             load_config(cluster.nodes[0].pillar)
     foreign = {node.minion for cluster in clusters for node in cluster.list_lacking() if node.pillar}
     if foreign <= {*plan.given_pillar}:
-        # Assign no states while a node would keep another cluster's pillar: a scheduled highstate would apply
-        # it.
+        # Assign the states only if setup replaces the pillar of each node that now gets another cluster's
+        # pillar. Otherwise a scheduled highstate would apply the states with that wrong pillar.
         _plan_states(plan, survey)
     return plan
 
@@ -134,10 +135,11 @@ def format_top(top: Top) -> list[str]:
 
 
 def _check_shared_names(shared: Sequence[SharedNames]) -> Iterator[Finding]:
-    """Refuse if the served copy would hide a file of the administrator, or be hidden by other code.
+    """Refuse if this project's files on the file server would hide the administrator's, or be hidden by code.
 
-    Yield a finding, without refusing, where the administrator's files hide only files of this project that
-    are not Salt modules.
+    Of two files with the same path, Salt serves only the first that it finds, which hides the other. Yield a
+    finding, without refusing, where the administrator's files hide only files of this project that are not
+    Salt modules.
     """
     for row in (row for row in shared if row.names):
         if "_runners/corosync.py" in row.names:
