@@ -16,7 +16,7 @@ TOTEM_STATES = ("operational", "gather", "commit", "recovery")
 
 @dataclass(frozen=True)
 class Counters:
-    """The stats map of one daemon, as parsed by ``cmap`` of ``tools/corosync.py``."""
+    """The statistics of one node's Corosync: ``corosync-cmapctl -m stats``, parsed by ``corosync.cmap()``."""
 
     stats: Mapping[str, Any]
 

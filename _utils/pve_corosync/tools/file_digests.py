@@ -15,11 +15,13 @@ from collections.abc import Mapping
 KEYED_PREFIX = "hmac-"
 #: the file from which the HMAC key is made. Proxmox VE creates it with the cluster, and never rotates it.
 CA_KEY = "priv/pve-root-ca.key"
-#: a prefix for the HMAC key. HMAC replaces a long key by its SHA-256, and the nodes report the SHA-256 of
-#: Corosync's authkey. Without the prefix, that reported digest could be the HMAC key.
+#: a prefix for the secret (the CA's key, or else Corosync's authkey) that keys the digests of files with
+#: passwords. HMAC replaces a long key by its SHA-256, and the nodes report the SHA-256 of the authkey.
+#: Without the prefix, a reader of that reported digest could have the HMAC key.
 _KEY_LABEL = b"pve-corosync file digest\0"
-#: private files that are public keys, random keys or this project's notes. Their plain digests reveal no
-#: secret, and can be compared with the digests of every release.
+#: the files in ``/etc/pve/priv`` that hold no guessable password, but public keys, random keys or this
+#: project's notes. They get a plain SHA-256 instead of an HMAC: it reveals no secret, and can be compared
+#: with the digest from a node whose release reports no HMACs.
 _UNGUESSABLE = re.compile(
     r"priv/(?:authorized_keys|known_hosts|authkey\.key|pve-root-ca\.key|ceph[^/]*\.keyring|pve-corosync[^/]*)"
 )

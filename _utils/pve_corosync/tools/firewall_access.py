@@ -49,7 +49,10 @@ def parse_local_network(output: str) -> str | None:
 
 
 def read_entries(data: bytes) -> Entries:
-    """Return the entries that failovers added to the file."""
+    """Return the lines that failovers have added to cluster.fw: an alias, rules, and members of a set.
+
+    Each line maps to the ``{node: address before the failover}`` that its comment lists.
+    """
     entries = {}
     for line in data.decode("latin-1").split("\n"):
         if match := _ENTRY.match(line):
@@ -66,18 +69,18 @@ def find_end(data: bytes, node: str) -> str | None:
 
 
 def list_sources(entries: Iterable[str]) -> list[str]:
-    """Return the addresses and subnets to which these entries give access."""
+    """Return the addresses and subnets that a failover's cluster.fw lines open SSH and the GUI for."""
     sources = [entry.split()[3 if entry.startswith("IN ") else -1] for entry in entries]
     return [source for source in dict.fromkeys(sources) if firewall.parse_entry(source) and source != NOBODY]
 
 
 def is_substitute(data: bytes, addresses: Collection[str]) -> bool:
-    """Return whether a failover has put the node names on the network with these addresses.
+    """Return whether cluster.fw suggests that a failover has put the node names on these addresses.
 
-    The failover has added an entry for each address there, unless a permanent entry accepts that address. An
-    entry for a whole subnet does not count, because that is the subnet which the names have left. If the
-    failover has added no single address at all, the result is whether permanent entries cover all
-    ``addresses``, even if there was no failover.
+    A failover adds the names' new addresses to the set ``management``, so the result is True if one of
+    ``addresses`` was added. An added subnet does not count, because a failover adds only the subnet that the
+    names have left. It adds no address that the set accepts permanently. So if no single address was added,
+    the result is whether the set permanently covers all ``addresses``, which can be so without any failover.
     """
     networks = filter(None, map(firewall.parse_entry, read_entries(data)))
     added = [network for network in networks if network.num_addresses == 1]
@@ -117,15 +120,22 @@ def find_uncovered(data: bytes, sources: Iterable[str]) -> list[str]:
 
 
 def has_set_of_earlier_release(data: bytes) -> bool:
-    """Return whether the set ``management`` has permanent entries, and our firewall state wrote them all."""
+    """Return whether the set ``management`` in cluster.fw was made by an earlier release of this project.
+
+    That is so if the set has entries besides a failover's temporary ones, and they all bear the mark of this
+    project's Salt state for the firewall.
+    """
     lines = [line for line in _list_lasting_lines(data) if line.partition("#")[0].strip()]
     return bool(lines) and all(firewall.MARK in line for line in lines)
 
 
 def find_lasting_subnet(data: bytes, addresses: Collection[str], own: str | None) -> str | None:
-    """Return the subnet that the firewall state must list in a set ``management`` made by an earlier release.
+    """Return the node names' usual subnet, for this project's rules to list in the set ``management``.
 
-    All nodes come to the same answer. During a failover, the answer is never the spare network's subnet.
+    The subnet is needed only in a set that an earlier release has made: once the set exists, proxmox-firewall
+    before 1.2.0 no longer admits that subnet by itself. The result is None for any other set, or if no such
+    subnet is known. All nodes come to the same answer. During a failover, the answer is never the spare
+    network's subnet.
 
     :param addresses: The addresses that the node names resolve to.
     :param own: The subnet of the address that this node's name resolves to.
@@ -143,9 +153,10 @@ def find_lasting_subnet(data: bytes, addresses: Collection[str], own: str | None
 
 
 def keep(data: bytes, move: NameMove) -> bytes:
-    """Return cluster.fw with the entries that keep access unchanged during a failover.
+    """Return cluster.fw with the lines that keep SSH and the web interface reachable during a failover.
 
-    The entries stay until the name of the last node has moved back.
+    The subnet that the node names leave keeps its access, and of the new network only the nodes get access.
+    The lines stay until the name of the last node has moved back.
     """
     entries = read_entries(data)
     until = find_end(data, move.node) or move.current[move.node]
@@ -156,9 +167,9 @@ def keep(data: bytes, move: NameMove) -> bytes:
 
 
 def release(data: bytes, nodes: Collection[str]) -> bytes:
-    """Return cluster.fw with these nodes removed from the failover's entries.
+    """Return cluster.fw with these nodes no longer listed on the lines that a failover has added.
 
-    An entry that then lists no node is deleted.
+    The comment of each such line lists the nodes that need it. A line that then lists no node is deleted.
     """
     entries = {}
     for entry, ends in read_entries(data).items():
@@ -168,10 +179,11 @@ def release(data: bytes, nodes: Collection[str]) -> bytes:
 
 
 def _list_needed(data: bytes, move: NameMove, is_first: bool) -> list[str]:
-    """Return the entries that cluster.fw needs for a move of the node names.
+    """Return the cluster.fw lines (alias, rules, members of ``management``) that a move of the names needs.
 
-    :param is_first: Whether the name leaves its usual network. If the name leaves a spare network instead,
-        the subnet of that network gets no entry.
+    :param is_first: Whether this is the failover's first move, in which this node's name leaves its usual
+        network. Only that network's subnet keeps its access. A spare network that a later move leaves was
+        opened only for the nodes' addresses, so its subnet gets no line.
     """
     options = firewall.options(data)
     present = read_entries(data)
@@ -185,8 +197,9 @@ def _list_needed(data: bytes, move: NameMove, is_first: bool) -> list[str]:
         entries.append(f"{ALIAS} {alias}")
     local = [network] if alias != NOBODY and (network := firewall.parse_entry(alias)) else []
     if left and find_uncovered(data, [left]) and not firewall.is_covered(left, local):
-        # The nodes do not share the subnet that this node's name leaves. Keep that subnet's access with a
-        # rule for this node's address, because the set `management` would admit the subnet on all nodes.
+        # The nodes do not share the subnet that this node's name leaves. Let that subnet still reach SSH and
+        # the web interface of this node alone, by a rule with this node's address as destination. An entry in
+        # the set `management` would admit the subnet on all nodes.
         entries.append(
             f"IN ACCEPT -source {left} -dest {firewall.network(move.current[move.node])} {MANAGEMENT_PORTS}"
         )

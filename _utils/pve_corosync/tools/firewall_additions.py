@@ -21,7 +21,10 @@ _RULE = re.compile(rf"^\s*IN (ACCEPT|DROP)\b(.*){firewall.MARK}\s*$", re.MULTILI
 
 
 def read_cluster_fw(data: bytes) -> Rules | None:
-    """Return the rules that this project has in cluster.fw; None unless they have peers and a TCP rule."""
+    """Return the rules that this project has in cluster.fw, or None if they are missing or incomplete.
+
+    Complete rules have the nodes' addresses (the peers), and the TCP rule that accepts SSH.
+    """
     text = data.decode("latin-1")
     networks: dict[str, dict[str, str]] = {}
     for address, node, name in _PEER.findall(text):

@@ -24,8 +24,9 @@ class Restriction(TypedDict):
 def list_restrictions(listing: str, cluster_fw: bytes) -> list[Restriction]:
     """Return this project's firewall rules that can block a cluster member's Corosync or SSH traffic.
 
-    An nftables table with the dynamic sets lets a member's Corosync traffic pass. So does Proxmox VE's
-    firewall: both ends send from the same port, so connection tracking takes each packet for a reply.
+    Only an nftables table without the dynamic sets, which admit each address that Corosync sends to, can
+    block Corosync. Proxmox VE's firewall lets it pass: both ends send from the same port, so connection
+    tracking takes each packet for a reply. Both firewalls can block SSH.
 
     :param listing: The loaded nftables table, as nft's JSON.
     :param cluster_fw: The content of cluster.fw if that file is in effect, and otherwise empty.

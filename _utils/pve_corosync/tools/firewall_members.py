@@ -31,8 +31,11 @@ class UsedAddresses:
 
     node: str
     members: Collection[str] = ()
-    shared: dict[str, str] = field(default_factory=dict)  #: the addresses on which all nodes agree
-    local: dict[str, str] = field(default_factory=dict)  #: the addresses in this node's Corosync and files
+    #: ``{address: member}`` that every node sees alike in ``/etc/pve``: in corosync.conf and ``.members``
+    shared: dict[str, str] = field(default_factory=dict)
+    #: ``{address: member}`` as this node sees them: the link addresses in its running Corosync and in both
+    #: copies of corosync.conf, and the addresses of the members' names
+    local: dict[str, str] = field(default_factory=dict)
     ports: Collection[int] = ()  #: the UDP ports of the links
     #: whether addresses that seem unused may be removed from the rules. False while further addresses may be
     #: in use, as when a file cannot be read.
@@ -62,7 +65,8 @@ def replace_addresses(networks: Networks, wrong: Collection[WrongAddress]) -> Ne
 def are_names_split(names: dict[str, list[str]], networks: Networks) -> bool:
     """Return whether the node names are not all on one network of the pillar, as in the middle of a move.
 
-    A node whose name has moved then reaches the others from its old address, which no file shows.
+    A node whose name has moved then still connects to the others' names on the old network, and thus from its
+    old address. No file shows that this address is in use, so the firewall must not close unused addresses.
 
     :param names: ``{member: addresses of its name}``. Only the first address counts, because pmxcfs publishes
         only one.
@@ -74,9 +78,11 @@ def are_names_split(names: dict[str, list[str]], networks: Networks) -> bool:
 
 
 def add_members(rules: Rules, present: Rules | None, used: UsedAddresses) -> Rules:
-    """Return the rules, extended by the addresses and ports that are in use and not admitted yet.
+    """Return the rules, extended by the addresses and ports that the cluster uses and ``rules`` lacks.
 
-    :param present: The firewall's current rules, which the result will replace.
+    :param rules: The rules that the pillar asks for.
+    :param present: The firewall's current rules, which the result will replace. An address from them is kept
+        if they note that another member uses it, or if ``used.may_close`` is False.
     """
     networks = _extend_networks(rules["networks"], present["networks"] if present else {}, used)
     more_ports = [port for port in firewall.more_ports(used.ports) if port not in rules["ports"]]

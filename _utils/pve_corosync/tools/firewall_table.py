@@ -31,17 +31,18 @@ UNIT = "pve-corosync-firewall.service"
 #: the stem of the names of the nftables sets ``contacted4`` and ``contacted6``, which hold the addresses that
 #: Corosync sends to.
 CONTACTED = "contacted"
-#: the seconds for which an address stays in the ``contacted`` sets. knet pings several times in each token
-#: timeout, which renews the entry.
+#: the seconds for which the table accepts Corosync's packets from an address after this node's Corosync has
+#: last sent to it. knet pings several times in each token timeout, which renews the entry.
 CONTACTED_S = 120
-#: the size of each ``contacted`` set. It is far more than any cluster needs, even with 8 links for each node.
+#: the most addresses in each ``contacted`` set, which holds the addresses that this node's Corosync sends to.
+#: It is far more than any cluster needs, even with 8 links for each node.
 MAX_CONTACTED = 4096
 
 
 def nft_text(wanted: dict[str, Any]) -> str:
-    """Return the file for ``nft -f`` that makes the table, or replaces it.
+    """Return the file for ``nft -f`` that makes or replaces this project's table for Corosync and SSH.
 
-    :param wanted: what :func:`nft_wanted` returned.
+    :param wanted: The addresses and ports to admit, and whether SSH is restricted, from :func:`nft_wanted`.
     """
     elements = ""
     for name in ("peers", "management"):
@@ -105,7 +106,11 @@ def outline(data: bytes) -> str:
 
 
 def has_dynamic_sets(text: str) -> bool:
-    """Return whether a table, as a file or as nft lists it, admits the addresses that Corosync sends to."""
+    """Return whether a table, as a file or as nft lists it, has the ``contacted`` sets.
+
+    These sets learn addresses from Corosync's outgoing packets, so the table admits peers that it does not
+    list.
+    """
     return f"{CONTACTED}4" in text
 
 
@@ -178,8 +183,9 @@ def counters(output: str) -> dict[str, int]:
 
 
 def nft_unit(nft: str = "/usr/sbin/nft", path: str = NFT_FILE) -> str:
-    """Return the systemd unit that loads the file at boot, and again whenever nftables.service flushed
-    everything.
+    """Return the systemd unit that loads this project's nftables table from the file ``path``.
+
+    It does so at boot, and again whenever nftables.service has flushed all tables.
     """
     return f"""\
 # written by pve-corosync

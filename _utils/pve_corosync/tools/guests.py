@@ -91,7 +91,7 @@ def find_lock(text: str) -> str:
 
 
 def has_leftover_lock(text: str) -> bool:
-    """Return whether a guest's config file has one of :data:`LEFTOVER_LOCKS`."""
+    """Return whether a guest's config has a lock, such as ``backup``, that a failed node can leave."""
     return find_lock(text) in LEFTOVER_LOCKS
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-#: the seconds of the log that are read.
+#: how many seconds back from now the journal of pve-cluster and pve-ha-crm is read.
 WINDOW_S = 1800
 COMMAND = (
     "journalctl",

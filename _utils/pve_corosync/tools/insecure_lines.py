@@ -4,7 +4,8 @@ A line of ``datacenter.cfg`` that has ``insecure`` and no network sends guests' 
 addresses of the node names. The administrator chose that for the network that the names were on. So a
 failover makes such a line secure before it moves the names, and the line is restored once all names are back.
 
-The original line is kept as a row in the record of :mod:`.datacenter`. Such a row has no subnet, and its
+The original line is kept as a row in the JSON file in ``/etc/pve`` that records which values of
+datacenter.cfg a failover has replaced (``datacenter.RECORD``). Such a row has no subnet, and its
 ``addresses`` are the addresses that the names had before the failover.
 """
 
@@ -44,21 +45,29 @@ class NamePlaces:
     def is_failover(self) -> bool:
         """Whether the change is a failover that still has to move at least one node name.
 
-        A move to the layout ``degraded`` counts as a failover even if that is the pillar's layout.
+        A move is a failover if it takes a name off a network that the layout leaves (``left``). Any move to
+        the layout ``degraded`` is one too, even if that is the pillar's layout.
         """
         return any(address in self.left or self.layout == FAILOVER for address in self.moving.values())
 
     def have_returned(self, row: dict) -> bool:
-        """Return whether all node names are back on their original network, as a row of the record has it.
+        """Return whether all node names are back on the network that they had before the failover.
 
-        After a restart of pve-cluster, ``.members`` has no address for a node that is offline. That node's
-        name may still be away.
+        The result is False while ``.members`` lacks a node's address, because that name may still be away.
+        This happens to an offline node after a restart of pve-cluster.
+
+        :param row: The saved original of a datacenter.cfg line, with the names' ``addresses`` before the
+            failover.
         """
         are_all_known = self.wanted.keys() <= self.published.keys()
         return _has_address(row, self.wanted.values()) and are_all_known and not self.moving
 
     def stay_away(self, row: dict) -> bool:
-        """Return whether the pillar has permanently moved the names off the network that a row records."""
+        """Return whether the pillar has permanently moved the names off the network that the failover left.
+
+        :param row: The saved original of a datacenter.cfg line, with the names' ``addresses`` before the
+            failover.
+        """
         if self.layout != self.home or _has_address(row, self.wanted.values()):
             return False
         is_edited = row["layout"] == self.layout != FAILOVER
@@ -76,9 +85,10 @@ def follow_names(
 
     A value that somebody has changed since the failover is left as it is.
 
-    :param secured: The record's rows for the lines that were made secure. These are its rows without subnet.
+    :param secured: ``{key: row}`` of the lines that were made secure, from ``datacenter.RECORD``. A row has
+        the line's original ``value``, the pillar's ``layout`` and the names' former ``addresses``.
     :returns: The new text of the file, the rows to keep in the record, and the keys whose lines stay secure
-        because the names will not move back.
+        because the pillar has moved the names to another network for good.
     """
     is_exposed = bool(datacenter.insecure(datacenter.settings(text)))
     rows = {}

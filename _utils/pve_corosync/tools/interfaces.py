@@ -50,7 +50,7 @@ class Interface:
     dynamic: list[int] = field(default_factory=list)
     #: The interface's Open vSwitch ports, which ifupdown2's dependency graph lacks.
     ovs_ports: list[str] = field(default_factory=list)
-    #: The words of ``bond-slaves``, in the file's order, which ifupdown2's dependency graph lacks too.
+    #: The words of ``bond-slaves``, in the file's order. ifupdown2's dependency graph loses that order.
     slaves: list[str] = field(default_factory=list)
     is_created: bool = False
     is_bridge: bool = False
@@ -75,9 +75,11 @@ def make_interface(name: str) -> Interface:
 
 
 def build_commands(path: str) -> tuple[dict[str, list[str]], dict[str, bytes]]:
-    """Return the ``ifquery`` commands for a file, and the standard input of those that need one.
+    """Return ``{name: ifquery command}`` for an interfaces file, and ``{name: standard input}`` where needed.
 
-    ``-a`` omits interfaces that only start as a part of others. After ``auto all`` it prints every stanza.
+    The commands list the interfaces that start at boot (``auto``), all ``stanzas``, their dependency
+    ``graph``, and the ``applied`` state. ``ifquery -a`` omits interfaces that only start as a part of others,
+    so ``stanzas`` and ``graph`` read the file through an input that begins with ``auto all``.
     """
     commands = {
         "auto": [*_IFQUERY, "-a", "-l", "-d", "-i", path],

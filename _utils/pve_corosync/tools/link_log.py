@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import re
 
-#: the seconds of the log that are read.
+#: how many seconds back from now Corosync's journal is read.
 WINDOW_S = 120
 #: the log message for a link that goes down (libknet's ``threads_heartbeat.c``).
 _DOWN = r"link: host: (\d+) link: (\d) is down"
-#: the log messages for a reload and a start (``exec/cfg.c``, ``exec/main.c``). Failures before them are
-#: ignored, because a link number may then have meant another link.
+#: the log messages for a reload of Corosync's configuration and for its start (``exec/cfg.c``,
+#: ``exec/main.c``). Links that went down before such a message are ignored, because a link number may then
+#: have meant another link.
 _RESET = "Config reload requested|Corosync Cluster Engine .*starting up"
 COMMAND = (
     *("journalctl", "-t", "corosync", f"--since=-{WINDOW_S}s"),

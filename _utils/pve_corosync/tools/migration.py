@@ -124,7 +124,10 @@ def list_allowed_nodes(
 def may_stay(answer: dict[str, Any], allowed: Collection[str], replicas: Collection[str]) -> bool:
     """Return whether HA may fail to move a guest: no node is allowed, or an allowed node cannot take it.
 
+    :param answer: The API's answer on the preconditions for migrating the guest. It shows whether a node
+        lacks a storage or device of the guest, or whether snapshots prevent the migration.
     :param allowed: The result of :func:`list_allowed_nodes`. HA chooses among these nodes by load alone.
+    :param replicas: The nodes to which the guest is replicated.
     """
     return not allowed or any(_list_missing(answer, node, replicas) for node in allowed)
 

@@ -38,7 +38,8 @@ BATCH = 2
 #: trip time. A slow queue prolongs the round trip, and thus the pause.
 PAUSE = 0.0035
 PAUSE_SHARE = 0.04
-#: the burst waits while this many echoes are overdue, because a busy peer would send them all in a row.
+#: the burst waits while this many echoes are overdue. A busy peer would later send all overdue echoes in a
+#: row, which could overflow a switch's queue and count as loss.
 OVERDUE = 4
 #: the maximum seconds that a node listens and probes. The nodes share no clock and start when the master's
 #: call arrives, so this is much longer than the exchange, which ends once all nodes have their results.
@@ -67,7 +68,7 @@ class Packet(NamedTuple):
     flags: int
     counted: int  #: 1 in a packet of the burst
     size: int  #: the size sent (probe) or received (echo)
-    mark: bytes  #: the run's token
+    mark: bytes  #: tells this run's packets from those of other runs (:func:`make_token`)
     clock: int  #: when the probe was sent, in nanoseconds on its sender's clock; the echo repeats it
 
     def pack(self, length: int = 0) -> bytes:
@@ -91,7 +92,7 @@ class Peer:
     answered: bool = False  #: this node's packets arrive at the peer, and the echoes return
     mtu: int = 0  #: the largest packet size that has arrived at the peer
     rounds: int = 0  #: the number of MTU probe rounds
-    done: bool = False  #: the peer has sent the flag ``DONE``
+    done: bool = False  #: the peer has finished measuring this node, and said so with the flag ``DONE``
     round_trips: list[float] = field(default_factory=list)  #: round-trip times in microseconds
     sent: int = 0  #: the number of burst packets sent to the peer
     returned: int = 0  #: the number of burst packets whose echo has returned
@@ -121,7 +122,9 @@ class Peer:
     def advance_burst(self, now: int) -> bool:
         """Record that the next packet is being sent, and return whether it is a packet of the burst.
 
-        False means that only a ping may be sent now. Its echo shows which earlier packets are lost.
+        The burst is the ``BURST`` packets that measure the loss. False means that all of them are sent, or
+        that too many await their echo. The next packet is then an uncounted ping, whose echo shows which
+        earlier packets are lost.
         """
         round_trip = int(min(self.round_trips, default=0) * 1000)
         pause = int(PAUSE * 1e9 + PAUSE_SHARE * round_trip)
@@ -145,7 +148,10 @@ def _find_median(values: list[float]) -> int | None:
 
 
 class Session:
-    """One node's side of the exchange; ``now`` is a clock in nanoseconds, packets are ``(peer, bytes)``."""
+    """One node's side of the UDP test that measures reachability, latency, loss and MTU to its peers.
+
+    ``now`` is a clock in nanoseconds, and packets are ``(peer, bytes)``.
+    """
 
     def __init__(self, run: str, peers: Iterable[str], mtu: int, version: int = 4):
         self.mark = make_token(run)
@@ -196,8 +202,9 @@ class Session:
         before = peer.arrived, self._get_flags(peer)
         reply = self._process(now, peer, packet, len(data))
         if before != (peer.arrived, self._get_flags(peer)):
-            # Ping at once: the peer's first probe has just arrived, or this node has just finished measuring
-            # the peer, which waits for the flag DONE.
+            # Ping at once, in two cases. The peer's first probe has just arrived, so the peer is now
+            # listening. Or this node has just finished measuring the peer: the ping then carries the flag
+            # DONE, which the peer needs to end its test.
             self.next_ping = now
         return reply
 
@@ -232,7 +239,8 @@ class Session:
         ``in``: the peer's packets arrived here; ``out``: ours arrived at the peer and the answers came back;
         ``latency_us``: median of the round trips, as knet counts latency; ``mtu``: the largest IP packet, not
         fragmented, that arrived there; ``sent`` and ``lost``: the packets of the burst, and those without an
-        echo; ``limit``: the largest size that arrived, if no packet of the interface's MTU did.
+        echo; ``limit``: the same size as ``mtu``, but only once all tries with the interface's own MTU have
+        failed; ``answers``: the number of timed round trips; ``fastest_us``: the shortest of them.
         """
         return {
             name: {
@@ -250,7 +258,10 @@ class Session:
         }
 
     def _build_burst_probe(self, now: int, name: str) -> bytes:
-        """Return the next packet of the burst, of which every fourth is large, or else a ping."""
+        """Return the next packet of the burst, or an uncounted ping if the burst is all sent or must wait.
+
+        Every fourth packet of the burst has the largest size that has reached the peer.
+        """
         peer = self.peers[name]
         if not peer.advance_burst(now):
             return self._build_probe(now, name)

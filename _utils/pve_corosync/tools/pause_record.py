@@ -33,7 +33,10 @@ class Pause(TypedDict):
 
 
 def parse_stats(stats: Mapping[str, Any], now: float) -> list[Pause]:
-    """Return the recent pauses in the stats map, the newest first."""
+    """Return the times in the last ``WINDOW_S`` seconds in which Corosync did not run, the newest first.
+
+    :param stats: The parsed output of ``corosync-cmapctl -m stats``.
+    """
     rows = (
         (stats.get(f"stats.schedmiss.{place}.timestamp"), stats.get(f"stats.schedmiss.{place}.delay"))
         for place in range(KEPT)
@@ -42,7 +45,10 @@ def parse_stats(stats: Mapping[str, Any], now: float) -> list[Pause]:
 
 
 def parse_log(text: str, now: float) -> list[Pause]:
-    """Return the recent pauses in the output of :data:`LOG_COMMAND`, the newest first."""
+    """Return the times in the last ``WINDOW_S`` seconds in which Corosync did not run, the newest first.
+
+    :param text: Corosync's "not scheduled" messages, from :data:`LOG_COMMAND`.
+    """
     return _select_recent(((float(end), float(ms)) for end, ms in _LOGGED.findall(text)), now)
 
 

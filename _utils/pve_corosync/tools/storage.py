@@ -41,8 +41,8 @@ DISK_CONTENT = frozenset(("images", "rootdir", "vm-vol", "ct-vol"))
 DISKLESS_TYPES = ("pbs", "cephfs", "esxi")
 #: seconds that ``pvesm status`` spends on one storage whose server is silent (NFSPlugin.pm).
 SILENT_SERVER_S = 12.0
-#: the most seconds to which the timeout of ``pvesm status`` is extended for servers that do not answer. The
-#: master waits 45 s for the exit checklist.
+#: the most seconds to which the timeout of ``pvesm status`` is extended for servers that do not answer. A
+#: node runs that command for the checklist at the end of a run, for which the master waits only 45 s.
 MAX_STATUS_S = 39.0
 
 #: one entry of a list of servers: ``nas:3260``, ``[fd00::5]:3260``, or ``[v2:10.0.0.1:3300/0`` of Ceph
