@@ -7,7 +7,11 @@ from pve_corosync.findings import Finding, found
 
 
 def check_guest_tasks(cluster: Cluster) -> list[Finding]:
-    """Return warnings on half-written volumes, locks without a task, unstarted guests, and packages."""
+    """Return warnings on what interrupted tasks and upgrades have left on the members.
+
+    These are half-written volumes, guest locks without a task, guests that are off because /etc/pve went away
+    while their node was starting them, and packages whose installation is unfinished.
+    """
     findings = []
     for name, node in cluster.members.items():
         findings += [found("volume-partial", node=name, volume=volume) for volume in node.partial_volumes]
