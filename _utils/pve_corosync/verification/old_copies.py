@@ -1,8 +1,9 @@
 """Advice on an old copy of a disk that blocks a replication job on the job's target. Pure.
 
-The advice never deletes the copy. If the guest's disk was rolled back, the copy alone has the data that the
-guest had written. The copy's date cannot rule that out, because the disk may have been replicated to a third
-node since.
+The advice never deletes the copy. If the guest was started from an older replica, or its disk was rolled
+back, the copy alone has the data that the guest had written. An older date on the copy cannot rule that out:
+a disk's date is that of its last replication, and a replication to a third node renews it even if the disk
+lacks that data.
 """
 
 from __future__ import annotations

@@ -25,8 +25,9 @@ def summarize_success(seconds: dict, rings: list[str], lost: dict[str, float]) -
     parts += [
         format_message(f"reached/{key}", s=seconds[key]) for key in ("quorate", "writable") if key in seconds
     ]
-    # A single ring id does not prove that quorum was kept all the time, because a stopped Corosync reports no
-    # ring id. So also require that ``seconds`` has no time at which quorum returned (``quorate``).
+    # A ring id is Corosync's id of a membership. A single id does not prove that quorum was kept all the
+    # time, because a stopped Corosync reports none. So also require that ``seconds`` lacks the milestone
+    # ``quorate``, which is the time at which quorum returned.
     if len(rings) == 1 and not lost and "quorate" not in seconds:
         parts += [format_message("reached/kept")]
     return format_message("reached", words=[*parts, format_message("reached/all", s=seconds["verified"])])

@@ -38,7 +38,10 @@ def check_receives(cluster: Cluster, console: commands.Console | None = None) ->
 
 
 def format_end_receives(cluster: Cluster, node: str, console: commands.Console | None = None) -> str:
-    """Return the command that ends the receives into the disks of a node's own guests."""
+    """Return the command that ends the imports into the disks of guests that are now on this node.
+
+    Such an import is left over from a replication to the node. Its failure would roll the disk back.
+    """
     call = f"pvesr.end_receives {','.join(cluster.node(node).receiving_guests)}"
     return _format_call(cluster, node, call, console)
 

@@ -115,6 +115,7 @@ def _advise_on_services(world: World, node: Node) -> list[str]:
     """Return the commands that start a node's stopped services, unless a reload is also due there.
 
     A run only reloads running services. It starts none, because somebody may have stopped them on purpose.
+    But a run can do a reload that is due, so the list is then empty, which means that a run may help.
     """
     if node.exit.get("services") != "":
         return []

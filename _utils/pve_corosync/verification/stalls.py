@@ -73,7 +73,8 @@ def _report_task(node: str, stall: Stall) -> Finding:
 def _choose_command(cluster: Cluster) -> str:
     """Return the command that ends the hanging replications on both source and target.
 
-    The command also runs the jobs again, unless a failover would leave replication to its schedule.
+    The command also runs the jobs again, unless HA is active and replication uses the network of Corosync's
+    last working link (``is_replication_held``). The jobs are then left to their schedule.
     """
     if not is_replication_held(cluster):
         return commands.command("replicate", cluster.layout.name, cluster.skip)

@@ -77,9 +77,10 @@ def _find_unmet_conditions(
 
 
 def is_late(outcome: StepOutcome) -> bool:
-    """Return whether a node's outcome has no error other than a timeout.
+    """Return whether a node may only need more time for a step: it reports a timeout, or no error.
 
-    An outcome that was derived from the node's facts has no error at all, and so also counts as late.
+    Ask this only for a node on which the step has failed, because a successful outcome also gives True. So
+    does an outcome that was derived from the node's facts, which never has an error.
     """
     return not outcome["error"] or outcome.get("code") == TIMED_OUT
 
@@ -121,9 +122,9 @@ def _choose_code(code: str | None, otherwise: str) -> str:
 
 
 def _format_probe_remedy(step: Step, dead: list[int], layout: str) -> str:
-    """Return the advice to probe the UDP ports of the added links that did not connect; "" if all did.
+    """Return the advice to probe the UDP ports of the added links that did not connect.
 
-    A firewall may be filtering these ports.
+    A firewall may be filtering these ports. The result is "" if every added link has connected.
     """
     if not (added := [number for number in step.add if number in dead]):
         return ""
@@ -177,7 +178,8 @@ def has_won_tie(answers: dict, nodes: Iterable[str]) -> bool:
 def derive_outcome(name: str, step: Step, facts: dict, phase: str = "") -> StepOutcome:
     """Return the outcome of a step on a node, from the facts that were read there after it.
 
-    :param phase: The phase of a restart step. For the phase ``files``, only the written file is checked.
+    :param phase: For a step that restarts Corosync, ``files`` (write corosync.conf) or ``restart``. After
+        ``files``, only the written corosync.conf is checked.
     """
     node = Node(name, facts)
     connected: dict[int, dict[str, bool]] = {}
