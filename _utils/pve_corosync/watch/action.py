@@ -52,9 +52,10 @@ def _has_met_outage(run: Report) -> bool:
 
 
 def _note_version(state: State, run: Report) -> State:
-    """Return the state with the highest ``config_version`` after a run noted in the pending move (``goal``).
+    """Return the state with ``goal.version`` raised to the highest ``config_version`` that a run has left.
 
-    Otherwise the next check could take the rollback of that run for a change by somebody else.
+    ``goal`` is the failover or failback that the watch has begun. With the old version there, the next check
+    could take the rollback of that run for a change by somebody else.
     """
     if not state.goal:
         return state
@@ -134,7 +135,9 @@ class WatchAction:
         moved: Report = {} if refused else self._move(request, state)
         ended = time.time()
         state = _note_version(state, moved)
-        if state.goal and moved.get("choice"):  # the run has switched to another layout
+        if state.goal and moved.get("choice"):
+            # The run has switched to another layout, so make that the target of the decision and of any
+            # retry.
             layout = moved["layout"]
             decision = dataclasses.replace(decision, layout=layout)
             state = dataclasses.replace(state, goal=dataclasses.replace(state.goal, layout=layout))
@@ -142,7 +145,8 @@ class WatchAction:
         ok = moved.get("retcode") == exit_codes.OK
         links = next(iter(moved.get("phases") or ()), None)
         links_ok = links is not None and links["retcode"] == exit_codes.OK
-        # In the timeline, ``links`` is the end of the link change, and ``way`` the end of the whole run.
+        # Add two milestones to ``times``: when the link change ended (``links``), and when the whole run
+        # ended (under the stored key ``way``).
         if links and links_ok:
             times["links"] = min(begun + (links["seconds"] or 0), ended)
             times["way"] = ended
@@ -169,7 +173,8 @@ class WatchAction:
         return layout, {
             "summary": f"{decision.do} to {layout}: {'done' if ok else 'not done'}",
             "findings": findings,
-            # In other reports ``steps`` is a list. Here it is the dict that ``_steps`` returns.
+            # In other reports ``steps`` is a list, hence the type error. Here it is a dict with the outcomes
+            # of the link change (``links``) and of the whole run (``way``).
             "steps": self._steps(moved, links),  # type: ignore[typeddict-item]
             "times": times,
             "retcode": exit_codes.OK if ok else exit_codes.FAILED,
@@ -178,7 +183,7 @@ class WatchAction:
     def _change_timers(
         self, decision: decisions.Decision, layout: Layout, state: State, times: dict[str, Any]
     ) -> Report:
-        """Remove or restore the strict ping settings, and return a report with the keys of a failover's.
+        """Remove or restore the strict ping settings, and return a report like that of :meth:`_act`.
 
         The change does not count towards the daily limit of failovers.
 

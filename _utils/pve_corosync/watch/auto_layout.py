@@ -32,7 +32,8 @@ def can_choose_layout(policy: WatchPolicy, layouts: Collection[str]) -> bool:
 def choose_failover(request: Request, observed: Cluster) -> Failover:
     """Return the failover that status would recommend.
 
-    The result has no layout if the only fault is a busy network, or if Corosync would have to be restarted.
+    The result has no layout if Corosync would have to be restarted. Nor has it one if heavy traffic, such as
+    a migration, explains the only fault: a failover would just move that traffic to another network.
     """
     diagnosis = diagnose_request(request, observed)
     if load.is_only_full(diagnosis.networks):
@@ -54,10 +55,12 @@ def choose_move_without_offline(
 ) -> Failover:
     """Return a failover that skips the offline nodes, and moves only node names, migration and replication.
 
-    Such a failover leaves corosync.conf unchanged, so the offline nodes can still boot. The links are changed
-    once those nodes are back. The result has no layout if no such failover is needed or possible.
+    Such a failover leaves corosync.conf unchanged, so the offline nodes' copies stay valid, and they can join
+    the cluster when they boot. The links are changed once those nodes are back. The result has no layout if
+    no such failover is needed or possible.
 
-    :param advised: The result of :func:`choose_failover`; empty unless the watch may choose the layout.
+    :param advised: The result of :func:`choose_failover`, which is returned if it meets these conditions. It
+        is empty unless the watch may choose the layout.
     """
     is_node_missing = bool({*observed.silent} - {*request.skip})
     if not policy.failover or not is_node_missing:
@@ -71,7 +74,9 @@ def choose_move_without_offline(
         failovers = [failover_choice.try_layout(diagnosis, policy.failover)] if has_names else []
     elif _spares_offline_nodes(advised, request, diagnosis):
         return advised
-    else:  # Try only derived layouts. They keep the running links, which a layout of the pillar may not.
+    else:
+        # Try only derived layouts. They keep the running links, which a layout of the pillar may not, and the
+        # offline nodes would miss a change of the links in corosync.conf.
         layouts = failover_choice.list_candidates(diagnosis, advised.layout)
         failovers = [failover_choice.try_layout(diagnosis, row.name) for row in layouts if row.avoids]
     return next((row for row in failovers if _spares_offline_nodes(row, request, diagnosis)), Failover())

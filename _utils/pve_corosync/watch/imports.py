@@ -5,8 +5,9 @@ destroys the disk that it was writing. The nodes decide which imports are orphan
 (``node.stalled_transfers``), and an armed watch has them ended without that cleanup. This does not count as a
 failover.
 
-It happens after a check has released its lock. A node may have to wait for an offline peer, and that must not
-delay a failover.
+The imports are ended only after the watch's check of the cluster has released the watch's lock. To tell
+whether an import is an orphan, a node may have to wait for a peer that is offline, and that must not delay
+the next check's failover.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ def outranks(decision: Decision, observed: Cluster, store: WatchStore) -> bool:
 
 
 def guard_disks(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore, observed: Cluster) -> Report:
-    """End the orphaned imports if the watch is armed, and otherwise only report them.
+    """End the disk imports that have lost their sender if the watch is armed; else only report them.
 
     :returns: The keys to overwrite in the report of the check; ``{}`` if there is nothing to report.
     """
@@ -109,7 +110,10 @@ def _add_orphans(managed: ManagedCluster, nodes: list[Node]) -> list[Node]:
 def _call_nodes(
     managed: ManagedCluster, nodes: list[Node], function: str, call: dict[str, Any]
 ) -> tuple[dict[str, list[dict[str, Any]]], dict[str, str]]:
-    """Call a function that ends imports; return ``{node: imports in its answer}`` and ``{node: error}``."""
+    """Call a Salt function that ends disk imports (receivers of a replication or migration) on the nodes.
+
+    :returns: ``{node: the imports that it has ended, or would end with test=True}`` and ``{node: error}``.
+    """
     names = [node.name for node in nodes]
     answers, errors = phases.values(names, managed.call_nodes(names, function, call, WAIT_S))
     checked = {name: response_schemas.checked(answer, _ANSWER_SCHEMA)[0] for name, answer in answers.items()}
@@ -131,9 +135,9 @@ def _report_danger(store: WatchStore, item: Finding) -> bool:
 
 
 def _conclude(store: WatchStore, item: Finding, was_fired: bool) -> Report:
-    """Save a finding as the result of the last check, and return it as keys of the check's report.
+    """Save a finding on imports as the result of the watch's check, and return it as keys of its report.
 
-    Nothing is saved if the next check already holds the lock.
+    That check has released the watch's lock by now. Nothing is saved if a newer check holds the lock.
 
     :param was_fired: Whether an event was sent for the finding.
     """

@@ -33,8 +33,8 @@ READ_ONLY, HANGS, PAUSES = "read-only", "hangs", "pauses"
 DOWN, UNSTABLE = "down:", "unstable:"
 #: the topics that cause at most one mail a day, because every backup job can bring them back.
 DAILY = (HANGS, PAUSES, UNSTABLE)
-#: seconds that an outage must last before it is mailed. If the check takes another two minutes, the mail
-#: still comes within five.
+#: seconds that an outage must last before it is mailed. Even if the watch takes another two minutes to check
+#: the cluster, the mail then comes within five minutes of the outage's detection.
 OUTAGE_S = 180
 
 
@@ -52,7 +52,8 @@ def note_topics(
         # Keep the earlier topics if this check cannot see the links: a busy Corosync reports none.
         topics.update(kept.since)
     elif sum(running) < 2:
-        # Keep the network faults that were mailed (``told``): it takes two running nodes to see a repair.
+        # Fewer than two nodes run Corosync, so no repair of a network can be seen. Count the network faults
+        # that were mailed (``told``) as still present.
         topics.update(topic for topic in told if topic.startswith((DOWN, UNSTABLE)))
     if pin:
         networks = pin.list_left(config.networks)
@@ -84,8 +85,9 @@ def note_topics(
 def _list_network_topics(diagnosis: Diagnosis, kept: MailState) -> set[str]:
     """Return the topics for the networks that are down or unstable.
 
-    A network that is merely busy gets only the topic UNSTABLE, unless a mail has already reported it as down.
-    So transfers that come and go neither restart the hour before its mail, nor cause another mail.
+    A network that is merely busy gets the topic UNSTABLE and not DOWN, unless a mail has already reported it
+    as down. A network's topic is mailed once it has lasted an hour. Transfers that come and go do not switch
+    the topic, so they neither restart that hour nor cause another mail.
     """
     view = diagnosis.networks
     faulty = find_faulty_networks(diagnosis)
@@ -95,7 +97,8 @@ def _list_network_topics(diagnosis: Diagnosis, kept: MailState) -> set[str]:
     lossy_again = {name for name in view.unstable if UNSTABLE + name in kept.mailed and name not in view.cut}
     only_daily = lossy_again.union(full)
     down = {DOWN + name for name in faulty if name not in only_daily or DOWN + name in kept.told}
-    # Measured loss varies, so an existing topic stays even if this check finds the loss only slight.
+    # Measured loss varies, so a network that is already noted as unstable stays so even if this check finds
+    # only slight loss. Otherwise the hour that the fault must last before its mail would start again.
     unstable = {UNSTABLE + name for name in view.unstable if name in faulty or UNSTABLE + name in kept.since}
     return down | unstable
 
@@ -113,7 +116,8 @@ def _list_write_topics(diagnosis: Diagnosis) -> set[str]:
 def note_told(kept: MailState, now: float) -> MailState:
     """Return the mail state after a mail has been queued: all current topics count as mailed.
 
-    A topic with one mail a day uses that mail up only if it has lasted for :data:`OUTAGE_S`.
+    The conditions in :data:`DAILY` are mailed at most once a day. This mail counts towards that limit only
+    for those that have lasted for :data:`OUTAGE_S`, so that a brief one does not suppress a later mail.
     """
     mailed = dict(kept.mailed)
     for topic, since in kept.since.items():
@@ -131,8 +135,8 @@ def find_mail_time(state: State, config: ClusterConfig) -> float:
     delays: dict[str, float] = dict.fromkeys((OUTAGE, NO_QUORUM, READ_ONLY, HANGS), OUTAGE_S)
     delays[REPAIRED] = HOUR_S if config.failback == "auto" else 0
     if config.watch and not state.away:
-        # A repair must last for ``healthy_for``. After a failover of its own (``away``), the watch has
-        # already waited that long before it notes the topic.
+        # A repair is mailed only after it has lasted for ``healthy_for``, so add that time. If the watch made
+        # the failover itself (``state.away``), REPAIRED appears only after that time anyway.
         delays[REPAIRED] += config.watch.healthy_for
     mail_time = math.inf
     for topic, since in kept.since.items():

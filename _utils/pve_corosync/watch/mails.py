@@ -65,8 +65,9 @@ def report_certificates(moved: Report) -> list[Finding]:
 def note_move(state: State, goal: Goal, findings: list[Finding]) -> State:
     """Return the state with a pending mail on a failover or failback, if one try of that move calls for one.
 
-    A mail is due if the move has succeeded, has been given up, or keeps failing. The next check queues it. No
-    mail becomes pending if the state has no ``senders``.
+    A mail is due if the move has succeeded, has been given up, or keeps failing. The watch's next check of
+    the cluster puts it into the mail queue on the master. No mail becomes pending if ``state.senders``, the
+    list of minions that can be asked to send it, is empty.
 
     :param state: The state after the try.
     :param goal: The pending move, as it was during the try.
@@ -78,8 +79,9 @@ def note_move(state: State, goal: Goal, findings: list[Finding]) -> State:
     notes = [*dict.fromkeys([format_message("mail/report"), *earlier, *side_effects])]
     state = replace(state, move_notes=notes if state.goal else [])
     outcome = _classify_try(goal, state, has_tasks=bool(select_tasks_at_risk(findings)))
-    # The try has only completed the failover for a skipped node that is back. That failover has had its mail,
-    # so only new side effects are worth another.
+    # A try that began with the links already changed (``goal.links``), and has no earlier notes, has only
+    # finished the failover on a skipped node that is back. That failover has had its mail, so only new side
+    # effects (replaced certificates, endangered tasks) are worth another.
     is_told = outcome == "failover" and goal.links and not earlier and not side_effects
     if not outcome or is_told or not state.senders:
         return state
@@ -90,10 +92,11 @@ def note_move(state: State, goal: Goal, findings: list[Finding]) -> State:
 
 
 def _classify_try(goal: Goal, state: State, has_tasks: bool) -> str | None:
-    """Return the kind of mail that one try of a move calls for; None if it calls for no mail.
+    """Return the kind of mail that one try of a failover or failback calls for; None for no mail.
 
-    The kinds are ``failover``, ``home`` (a failback), ``given-up`` and ``failing``. A successful repeat of
-    the run to the active layout usually gets no mail, because it only completes a move that has had one.
+    The kinds are ``failover`` and ``home`` (a failback) for a success, ``given-up`` if the watch tries no
+    more, and ``failing`` if it has failed ``REST_TRIES`` times and goes on trying. A successful repeat of the
+    run to the active layout usually gets no mail, because it only completes a move that has had one.
 
     :param goal: The pending move, as it was during the try.
     :param state: The state after the try.
@@ -113,10 +116,10 @@ def _classify_try(goal: Goal, state: State, has_tasks: bool) -> str | None:
 
 
 def is_block_due(state: State, now: float) -> bool:
-    """Return whether the watch has been blocked for an hour, for a reason that no mail has named.
+    """Return whether the watch has been unable to fail over for an hour, for a reason not yet mailed.
 
-    The result is False while the watch is paused or has no ``senders``, and if the reason is only that the
-    cluster has no spare network.
+    The result is False while the watch is paused or has no minion to send a mail (``senders``), and if the
+    reason is only that the cluster has no spare network.
     """
     period = state.blocked
     if not period or not state.senders or now - period.since < HOUR_S or now < state.paused_until:
@@ -142,7 +145,9 @@ def queue_verdict(store: WatchStore, state: State, verdict: Verdict, diagnosis: 
 
 
 def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> State:
-    """Queue a mail with this text, plus the state's paragraphs on a finished move and on a blocked watch.
+    """Queue a mail with this text, plus the paragraphs that the watch's saved state calls for.
+
+    These report the outcome of a failover or failback that is not mailed yet, and why the watch is blocked.
 
     :returns: The state in which that move and that blocker count as mailed.
     """
@@ -151,15 +156,17 @@ def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> Stat
     topics = sorted(kept.since)
     if period := state.blocked:
         if period.blocker.kind not in (readiness.OUTAGE, readiness.NO_NETWORK):
-            # Add a paragraph on why the watch is blocked. The blockers OUTAGE and NO_NETWORK get none,
-            # because it would add nothing to the text of the mail.
+            # Add a paragraph on why the watch cannot act, unless the reason is the present outage (OUTAGE) or
+            # the lack of a spare network (NO_NETWORK). The text from status covers these two.
             paragraphs.append(_format(readiness.report_blocker(period.blocker)))
         topics.append(period.blocker.reason)
         mailed = sorted({*period.mailed, period.blocker.reason})
         state = replace(state, blocked=replace(period, mailed=mailed))
     key = kept.move or " ".join(topics)
-    # The sending node drops this mail if its previous mail had the same key, and was sent less than
-    # ``seconds`` ago. That time is short for a mail on a move, an outage, failing writes or a repair.
+    # ``key`` identifies the news. The sending node drops this mail if its previous mail had the same key, and
+    # was sent less than ``seconds`` ago. For a move, an outage, failing writes or a repair, that is just long
+    # enough to drop a second master's duplicate, so a real recurrence is mailed. For other news it is nearly
+    # an hour.
     is_urgent = kept.move or {OUTAGE, READ_ONLY, REPAIRED} & {*topics}
     seconds = SAME_NEWS_S if is_urgent else ROUTINE_S
     store.queue_mail(Mail(subject=subject, body="\n\n".join(paragraphs), key=key, seconds=seconds))

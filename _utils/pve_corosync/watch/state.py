@@ -15,8 +15,8 @@ T = TypeVar("T")
 
 HOUR_S = 3600
 DAY_S = 86400
-#: seconds after which a routine check is due. Only the next beacon event starts that check, so this is a
-#: little less than an hour.
+#: seconds after which a routine check is due. A due check starts only with the next beacon event, so this is
+#: five minutes short of an hour, to get a check every hour despite that delay.
 ROUTINE_S = 3300
 
 
@@ -24,16 +24,18 @@ ROUTINE_S = 3300
 class Suspicion:
     """A suspected outage: links that were down at one check, pending confirmation by another."""
 
-    #: what the fault costs the cluster: ``quorum``, ``primary`` or ``backup``, as in ``Fault.kind``
+    #: what the fault costs the cluster, as in ``Fault.kind``: ``quorum`` (writes), ``primary`` (node names,
+    #: migration or replication), or ``backup`` (anything less, such as a standby link)
     kind: str
     first: float  #: when a check first detected the fault
-    #: for each link that is down: ``[node, node, link number, down counts, pong counts]`` of its two ends
+    #: for each link that is down: ``[node, node, link number, times it went down, answered pings]``, the
+    #: counts as both ends report them. If they differ at the next check, the link has worked in between.
     links: list[list]
     seen: float  #: when a check last detected the fault
     since: float  #: when the links went down
     due: float  #: the earliest time at which a second check can confirm the fault
     networks: list[str | None] = field(default_factory=list)  #: the networks that have the fault
-    is_unstable: bool = False  #: whether one of these networks was unstable at the last check
+    is_unstable: bool = False  #: whether one of ``networks`` was unstable at the last check
 
 
 @dataclass(frozen=True)
@@ -41,14 +43,18 @@ class Goal:
     """A failover or failback that the watch has begun, and retries until it is complete or given up."""
 
     layout: str
-    kind: str  #: ``failover``, ``home`` for a failback, or ``repeat`` for a run to the active layout
+    #: ``failover``, ``home`` for a failback, or ``repeat`` for another run to the layout that is already
+    #: active, because the cluster still has a fault
+    kind: str
     next: float  #: when the next try of the failover or failback is due
     skip: list[str] = field(default_factory=list)
     tries: int = 0
     links: bool | None = None  #: whether the link change succeeded; None if that is not known yet
-    unstable: bool | None = None  #: whether the move is away from an unstable network
-    #: the networks whose faults the last try should have ended and that still have them, and ``*`` if writes
-    #: are at stake. The wait for the next try applies only to these faults; a new one is handled at once.
+    #: whether this is a failover away from an unstable network; None, for not recorded, counts as False
+    unstable: bool | None = None
+    #: the networks whose faults the last try of this run should have ended and that still have them, and
+    #: ``*`` for a fault that costs quorum or stalls writes. The wait for the next try applies only to these
+    #: faults; a new one is handled at once.
     faults: list[str] | None = None
     #: the cluster's highest ``config_version`` at the last try of the move; None in a state that a release
     #: before 0.11.0 has saved
@@ -114,7 +120,7 @@ class BlockedPeriod:
     """A period in which every check has found the watch unable to act."""
 
     blocker: Blocker  #: the blocker that the latest check has found
-    since: float  #: when the period began; the blocker is mailed an hour later
+    since: float  #: when the watch became unable to act; an hour later, root gets a mail with the reason
     mailed: list[str] = field(default_factory=list)  #: each ``Blocker.reason`` that a mail has reported
 
 
@@ -128,10 +134,11 @@ class MailState:
     mailed: dict[str, float] = field(default_factory=dict)
     #: whether a network that the present failover has left was seen down, so that its repair is worth a mail
     awaits_repair: bool = False
-    #: ``"OUTCOME LAYOUT VERSION"`` of a move whose mail is pending, else "". The next check queues that mail.
+    #: ``"OUTCOME LAYOUT CONFIG_VERSION"`` of the watch's failover or failback on which a mail is pending,
+    #: else "". The next check queues that mail.
     move: str = ""
-    #: the paragraphs of that pending mail. The first stands before the text of status, and the others after
-    #: it.
+    #: the paragraphs of the pending mail on a failover or failback (``move``). The first stands before the
+    #: text of status, and the others after it.
     notes: list[str] = field(default_factory=list)
 
 
@@ -151,7 +158,9 @@ class State:
     #: the times of the recent failovers away from an unstable network
     unstable: list[float] = field(default_factory=list)
     paused_until: float = 0.0
-    said: dict[str, Any] | None = None  #: ``{"code", "text", "remedy", "time"}`` of the last event
+    #: ``{"code", "text", "remedy", "time"}`` of the last Salt event in which the watch reported a check's
+    #: result
+    said: dict[str, Any] | None = None
     #: ``{"code", "text", "remedy", "time"}`` of the last check, which may have sent no event
     checked: dict[str, Any] | None = None
     #: ``{milestone: time}`` of the watch's last failover or failback, such as ``decided`` and ``links``
@@ -191,9 +200,10 @@ class State:
         return max(0, len(self.unstable) + leaves_unstable - 1)
 
     def find_stable_since(self) -> float | None:
-        """Return the earliest time from which the networks count as stable for the watch's failback.
+        """Return when the fault-free period began that counts towards the watch's failback.
 
-        The result is None unless the watch has a failover to fail back from (``away``).
+        If no such period is recorded yet, this is the time of the last check. The result is None unless the
+        watch has made a failover that awaits its failback (``away``).
         """
         if not self.away:
             return None

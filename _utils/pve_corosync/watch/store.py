@@ -138,7 +138,8 @@ class WatchStore:
         """Save the state; it is on disk when this returns."""
         files.write_json(self._path(STATE), state.to_dict())
         if 0 < self._read_pause() <= time.time():
-            # Delete an expired pause. Otherwise it would apply again if the clock were set back.
+            # The operator's pause of the watch has expired, so delete its file. Otherwise the watch would be
+            # paused again if the clock were set back.
             files.remove(self._path(PAUSE))
 
     def pause(self, until: float) -> None:
@@ -146,7 +147,11 @@ class WatchStore:
         files.write_json(self._path(PAUSE), {"until": until})
 
     def read_import_note(self) -> dict | None:
-        """Return ``{"text", "time"}`` of the last event on an import that still endangers a disk."""
+        """Return ``{"text", "time"}`` of the last event on a dangerous disk import; None if none is saved.
+
+        Such an import is the receiver of a replication or migration, whose failure would roll back or destroy
+        a guest's disk. The note is removed once the danger is over.
+        """
         return stored_records.read(self._path(IMPORTS), _IMPORTS_SHAPE)
 
     def save_import_note(self, text: str, now: float) -> None:
@@ -159,7 +164,7 @@ class WatchStore:
         now = time.time()
         try:
             files.write_json(os.path.join(self._path(MAILS), f"{now:.3f}.json"), {**mail, "time": now})
-        except OSError as exc:  # a mail that cannot be queued must not make the check fail
+        except OSError as exc:  # a mail that cannot be queued must not abort the watch's check
             log.warning("the mail %r is lost: %s", mail["subject"], exc)
 
     @contextlib.contextmanager
@@ -214,7 +219,7 @@ class WatchStore:
         return files.changed(self._path(LOCK))
 
     def postpone_checks(self, minions: Iterable[str]) -> None:
-        """Schedule the next check in :data:`IDLE_S`, for a cluster on which a check has nothing to do."""
+        """Schedule the watch's next check in :data:`IDLE_S`, for a cluster whose pillar has no watch."""
         now = time.time()
         self.record_check(minions, now + IDLE_S, now)
 

@@ -71,9 +71,10 @@ def add_watch_status(
 def _renew_blocker(
     state: State, config: ClusterConfig, cluster: Cluster, verdict: Verdict, skip: Collection[str], now: float
 ) -> State:
-    """Return the state with ``blocked`` as a check would set it now, judged by the facts of status.
+    """Return the state with ``blocked``, the reason why the watch cannot act, recomputed for status.
 
-    A saved blocker of a kind that only a check can find (not in ``readiness.OBSERVED``) stays as it is.
+    The saved reason dates from the watch's last check, and status has newer facts of the nodes. A reason that
+    these facts cannot show (its kind is not in ``readiness.OBSERVED``) stays as it is.
     """
     if state.blocked and state.blocked.blocker.kind not in readiness.OBSERVED:
         return state
@@ -116,7 +117,9 @@ def build_watch_status(
     """
     paused = max(0, round(state.paused_until - now))
     used = len(state.list_recent_failovers(now))
-    check = state.checked or state.said  # an earlier release saved only the last event (``said``)
+    # A state from an earlier release lacks the result of the last check (``checked``). Use the last event
+    # that the watch sent (``said``) instead.
+    check = state.checked or state.said
     armed = bool(policy and policy.failover and not paused and used < policy.at_most)
     kind = "armed" if armed else "reports"
     if policy is None:
@@ -175,7 +178,11 @@ def check_silence(policy: WatchPolicy | None, stored: dict[str, Any]) -> Finding
 
 
 def _check_last_check(state: State, first_start: float, now: float) -> Finding | None:
-    """Return the warning if the last check is too long ago, or if checks start and none has ever ended."""
+    """Return a warning if the watch's last check of the cluster is too long ago, or none has ever finished.
+
+    :param first_start: When the reactor first started a check, or 0. If no result is saved
+        ``BEACON_TIMEOUT_S`` later, the checks are taken to fail.
+    """
     if check := state.checked or state.said:
         if now - check["time"] > CHECK_TIMEOUT_S:
             return found("watch-unchecked", since=check["time"], words={"ago": lasting(now - check["time"])})

@@ -1,13 +1,13 @@
 """Confirms a fault before the watch acts: when did it begin, and has it lasted for the hold time? Pure.
 
-The first check that finds a fault records a :class:`Suspicion`, and a second check confirms it. Up to about
-6 s after a cut, waiting costs nothing, because Corosync executes a reload only when its new membership has
-formed. If the beacons have seen the fault for longer than the hold time, their record replaces the first
-check.
+The *hold time* is how long a fault must last before the watch acts. The first check that finds a fault
+records a :class:`Suspicion`, and a second check confirms it. Up to about 6 s after a cut, waiting does not
+delay the return of quorum, because Corosync executes a reload only when its new membership has formed. If the
+beacons have seen the fault for longer than the hold time, their record replaces the first check.
 
 knet's pings show when a link went down. The beacon notes when the count of answered pings last grew, and the
-first unanswered ping was sent at most one interval later. With Proxmox VE's default settings, that time is at
-most 1.3 s after a cut, and never before it.
+first unanswered ping was sent at most one interval later. With Proxmox VE's default settings, that ping is
+sent at most 1.3 s after a cut, and never before it.
 
 An unstable network counts as down. Its links come and go, so the suspicion lasts as long as each check finds
 the network unstable, even if pings were answered in between. If Corosync sends on that network, the beacon
@@ -29,8 +29,9 @@ SUSPECT_GAP_S = 30
 #: the watch.
 PING_S = 5
 PING_GAP_S = 150
-#: the least time between the first check and the second: in seconds (SECOND_LOOK_S), and in ping intervals of
-#: knet (SECOND_LOOK_PINGS). A link that works again has then had time to answer a ping.
+#: the least time between the check that finds a fault and the check that confirms it: in seconds
+#: (SECOND_LOOK_S), and in ping intervals of knet (SECOND_LOOK_PINGS). A link that works again has then had
+#: time to answer a ping.
 SECOND_LOOK_S = 1
 SECOND_LOOK_PINGS = 1.25
 
@@ -46,8 +47,8 @@ def judge_fault(
     view = seen.view
     unstable = fault.networks.keys() & view.unstable.keys()
     links = _list_down_links(seen, fault, unstable)
-    # Only the master's own tests show that a network is unstable, or is down without having a link. No beacon
-    # reports when that changes.
+    # Only the master's own tests show that a network is unstable, or that a network with no Corosync link is
+    # down. No beacon reports when that changes, so the watch repeats its tests at least every PING_S.
     is_measured = bool(unstable) or not all(view.linked.get(name, True) for name in fault.networks)
     marks = [_mark_link(seen, link) for link in links]
     gap_s = PING_GAP_S if is_measured else SUSPECT_GAP_S
@@ -60,11 +61,12 @@ def judge_fault(
 
     # Find when the fault began (since), and for how long the beacons have recorded it (recorded_s).
     if unstable:
-        # Count from when the nodes were asked, so that the time of the measurement is part of the hold.
+        # Date the fault from when the nodes were asked, and not from their answers, so that the time spent
+        # measuring the loss counts towards the ``hold`` seconds that the fault must last.
         disturbed_s = _measure_disturbance(seen) if fault.kind == "quorum" else 0
         since = asked - min(hold, disturbed_s)
-        # If only hanging writes show the fault, the beacon's record cannot replace a second check: a pause of
-        # one node also causes resent messages and hanging writes.
+        # A fault that a beacon has seen for long enough normally needs no confirming check. If only hanging
+        # writes show it, it does: a pause of one node also causes resent messages and hanging writes.
         recorded_s = 0 if any(view.quality(name).stalls for name in unstable) else disturbed_s
         if all(view.quality(name).is_slight for name in unstable):
             # Slight loss needs a second check too: during a backup, one test may show twice the true loss.
@@ -85,10 +87,11 @@ def judge_fault(
         marks = before.links
     due = max(since + hold, first + least_gap_s)
     suspicion = Suspicion(str(fault.kind), first, marks, now, since, due, [*fault.networks], bool(unstable))
-    # A second check confirms the fault only if the nodes were asked at ``due`` or later, because their
-    # answers show the cluster as it was when they were asked.
+    # ``due`` is the earliest time at which the fault can count as confirmed. Compare it with when the nodes
+    # were asked, and not with now, because their answers show the cluster as it was then.
     is_confirmed_by_check = before is not None and due <= asked
-    # The beacon's record needs a margin, because the beacon notes an answered ping up to a second late.
+    # Without a second check, the downtime that the beacons report must exceed the hold time by a margin,
+    # because a beacon notes an answered ping up to a second late.
     is_confirmed_by_beacons = recorded_s >= hold + least_gap_s + SECOND_LOOK_S
     if is_confirmed_by_check or is_confirmed_by_beacons:
         return suspicion, 0
@@ -101,27 +104,38 @@ def judge_fault(
 
 
 def is_unrefuted(before: Suspicion, seen: WatchedCluster) -> bool:
-    """Return whether to keep an earlier suspicion although this check has not found its fault."""
+    """Return whether to keep an earlier suspicion although this check has not found its fault.
+
+    A suspected fault of the primary network is kept while transfers load that network. Any other is kept
+    while the network is slow and writes hang.
+    """
     networks = set(before.networks)
     if before.kind == "primary":
-        # Keep the suspicion while a transfer explains the loss. Otherwise frequent transfers would keep
-        # restarting the hold time.
+        # Packet loss during a migration or replication does not count as a fault, but does not disprove one
+        # either. Keep the suspected fault, or frequent transfers would keep restarting the time that it must
+        # last.
         return not networks.isdisjoint(list_loaded(seen.view))
-    # Keep the suspicion while the network is slow and writes hang on any node. On a slow network, the test
-    # write ends on a node that drops out of the membership, while the writes of the other nodes still hang.
+    # Keep the suspected fault while the network is slow and writes hang on any node. A node that drops out of
+    # the membership no longer reports a hanging test write, but that is no recovery while the writes of the
+    # other nodes still hang.
     hangs = any(node.write_hangs for node in seen.diagnosis.nodes.values())
     return hangs and not networks.isdisjoint(seen.view.slow)
 
 
 def adopt_outage(hold: float, now: float) -> Suspicion:
-    """Return a suspicion for the outage that has stopped a run, dated so that one check can confirm it."""
+    """Return the record of a suspected fault for the outage that has stopped a run.
+
+    Its start is backdated by ``hold``, the seconds that a fault must last, so that one check can confirm it.
+    """
     return Suspicion("quorum", now - HANGING_S, [], now, now - hold, now)
 
 
 def _list_down_links(seen: WatchedCluster, fault: Fault, unstable: set[str]) -> list[Link]:
     """Return the links whose downtime shows when a fault began.
 
-    Links on unstable networks are left out, except for links between nodes that have no connection left.
+    Links on unstable networks come and go, so their downtime does not date the fault, and they are left out.
+    Links between nodes that have no connection left can still count: that outage began when the last of them
+    failed.
     """
     links = seen.list_links({name: pairs for name, pairs in fault.networks.items() if name not in unstable})
     if fault.kind != "quorum":
@@ -165,7 +179,8 @@ def _mark_link(seen: WatchedCluster, link: Link) -> list:
     """Return a link's identity and counters, which differ at the next check if the link was up in between.
 
     knet is slow to mark a link as up, so the count of answered pings is included: one answer is a change.
-    That count is left out for a link that answers pings, and is kept down only by its pong count.
+    That count is left out for a link that answers pings, but that knet keeps down until it has answered
+    enough (its pong count). The count grows there all the time, so the fault would look new at every check.
     """
     pongs = None if _is_counting(seen, link) else seen.read_ends(link, "pongs")
     return [*link[0], str(link[1]), seen.read_ends(link, "downs"), pongs]

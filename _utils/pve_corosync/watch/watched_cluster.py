@@ -33,7 +33,7 @@ Link = tuple[Pair, int]
 
 @dataclass(frozen=True)
 class Fault:
-    """The networks that are down or unstable, and what that costs."""
+    """The networks that are down or unstable, and whether that affects quorum or the primary network."""
 
     #: ``quorum``: two nodes have no link left, or writes stall. ``primary``: node names, migration or
     #: replication are cut off. ``backup``: any other fault, such as that of a standby link. None if nothing
@@ -97,9 +97,10 @@ class WatchedCluster:
         return self.list_usages([name for name in networks if not self.view.list_blocked_ports(name)])
 
     def find_fault(self, layout: Layout | None, may_choose: bool) -> Fault:
-        """Return the failed networks, and whether they cost quorum, the primary network or only a backup.
+        """Return the failed networks, and whether they cost quorum, the primary network or neither.
 
-        Packet loss that congestion explains does not count as a fault.
+        The last case, such as a failed standby link, has the kind ``backup``. Packet loss that congestion
+        explains does not count as a fault.
 
         :param layout: The active layout, or None if the running links match no layout.
         :param may_choose: Whether the watch chooses the failover layout itself. If so, a network that carries
@@ -195,11 +196,14 @@ class WatchedCluster:
 
 @dataclass(frozen=True)
 class Answers:
-    """What the nodes reported: for the decision, for the next check, and for the run that it starts."""
+    """What the nodes reported at one check of the watch.
+
+    It is used to decide what to do, to schedule the next check, and to start the run that was decided.
+    """
 
     asked: float  #: when the nodes were asked, in epoch seconds
     change_mark: float  #: the value of ``WatchStore.read_change_mark`` when the nodes were asked
-    facts: WatchedCluster  #: the input of the decision
+    facts: WatchedCluster  #: the cluster as ``cycle.decide`` sees it when it chooses the watch's action
     observed: Cluster
     #: like ``observed``, but still with the locks that killed runs have left. A new run must take these over.
     with_dead_locks: Cluster
@@ -232,11 +236,11 @@ def parse_responses(answers: dict) -> tuple[dict, dict]:
 def choose_nodes_to_skip(
     cluster: Cluster, layout: Layout, skip: list[str], looks: Iterable[dict]
 ) -> list[str]:
-    """Return the nodes to skip so that the others can fail over to a layout; none while a node can write.
+    """Return the further nodes to skip so that the others can fail over to a layout.
 
-    The failover search chooses them. The others keep more than half of all votes, which rules out split
-    brain. The list is also empty while a Corosync is briefly busy, or if the failover would have to restart
-    Corosync.
+    ``search_failover`` chooses them. The others keep more than half of all votes, which rules out split
+    brain. The list is empty while any node can write, while a Corosync is briefly busy, or if the failover
+    would have to restart Corosync.
 
     :param skip: The nodes that are skipped anyway.
     :param looks: The nodes' reports of their Corosync daemons, from :func:`parse_responses`.
