@@ -370,8 +370,8 @@ def step(txn: Txn, step: Data, writer: Text = "", phase: Phase = "") -> StepOutc
         ``wait`` (the conditions to wait for), ``deadline_s`` and ``remove`` (link numbers). ``act`` is
         ``local`` (write the local file, reload the partition), ``cluster`` (the writer replaces the cluster
         file, pmxcfs distributes and reloads), ``publish`` (the writer copies the local files' content to the
-        cluster file, nothing reloads) or ``restart``. Three keys are optional. With ``block``, unstable links
-        are blocked if the reload has no effect. With ``trial``, test writes follow the step. ``carrier`` is
+        cluster file, nothing reloads) or ``restart``. With ``block``, unstable links are blocked if the
+        reload has no effect. With ``trial``, test writes follow the step. ``carrier``, if present, is
         ``{node: address}`` of the network that Corosync sends on meanwhile; the step ends early if that
         network fails.
     :param writer: The corosync name of the node that writes the cluster file.
