@@ -23,8 +23,8 @@ SYNC = "saltutil.sync_all"
 #: whether this code runs from the installed Python package. The master can then run it even if its file
 #: server does not serve the code to the minions.
 IS_PACKAGE = __file__.endswith("/saltext/pve_corosync/sls/_utils/pve_corosync/commands.py")
-#: the names of the arguments that make a failover a planned one. They are dropped from the failback, restart
-#: and rollback commands that a report suggests.
+#: the names of the arguments of a planned failover. They are dropped from the failback, restart and rollback
+#: commands that a report suggests.
 PLANNED = ("until", "why")
 #: the runner functions that act on one cluster and accept its name.
 CLUSTER_FUNCTIONS = (

@@ -25,8 +25,8 @@ def list_full(view: NetworkView) -> list[str]:
     """Return the unstable networks whose faults heavy traffic can explain.
 
     If Corosync's network is congested (it loses single pings, but writes work), these are the networks on
-    which Corosync sends whose only fault is a loss below ``SLIGHT_LOSS``. Otherwise they are the networks
-    with moderate loss on which transfers run (:func:`list_loaded`).
+    which Corosync sends that have no worse fault than a flapping link, or a loss below ``SLIGHT_LOSS``.
+    Otherwise they are the networks with moderate loss on which transfers run (:func:`list_loaded`).
     """
     if not is_congested(view):
         return list_loaded(view)

@@ -295,8 +295,7 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
             measured += [ends[number] for number in chosen if number in unstable]
             # If no link is usable but the peer is still a member, its links have only just gone down. A
             # sudden delay can cause that, so check each link for one. Skip the links that need many answered
-            # pings to reconnect (a high ``knet_pong_count``), because Corosync will not send on them for
-            # long.
+            # pings to reconnect (a high ``knet_pong_count``), because they stay down for a long time.
             if not chosen and cluster.node(peer).nodeid in node.members:
                 chosen = [number for number in ends if number not in node.slow_links]
             stalled += [ends[number] for number in chosen if _is_split_by_delay(cluster, ends[number])]

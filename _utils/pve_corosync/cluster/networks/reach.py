@@ -138,8 +138,8 @@ class NetworkView:
     def is_unstable_at(self, network: str, node: str) -> bool:
         """Return whether an unstable network's fault may lie at this node, and not just at one of its peers.
 
-        If some nodes belong to every unstable pair, it lies at those. Otherwise it lies at each node of any
-        pair.
+        If some nodes belong to every unstable pair, only those count. Otherwise each node of an unstable pair
+        counts.
         """
         pairs = self.unstable.get(network, [])
         culprits = set(pairs[0]).intersection(*pairs) if pairs else set()

@@ -49,7 +49,7 @@ def choose_links(node: Node, numbers: list[int]) -> list[int]:
 
 
 def find_detours(before: Node, after: Node) -> dict[str, list[int]]:
-    """Return ``{peer: links}`` on which a node has sent, instead of on its connected link of highest rank.
+    """Return ``{peer: links}`` on which a node has sent, instead of on its best connected link's network.
 
     knet does not use a connected link whose MTU discovery has failed. Only the links' counts of data packets
     show that (kronosnet 1.31, ``libknet/host.c``, _host_dstcache_update_sync).

@@ -172,7 +172,7 @@ def is_interrupted(guard: dict[str, Any], lock: dict[str, Any]) -> bool:
 
 
 def is_rollback_due(guard: dict[str, Any], state: State, lock: dict[str, Any] | None, now: float) -> bool:
-    """Return whether a node must roll back by itself, because no run has since its guarded network failed.
+    """Return whether a node must roll back by itself: its guarded network failed, and no run rolled back.
 
     The node first waits for :data:`RUN_FIRST_S` if its guard blocks the network, and otherwise for
     :data:`STRANDED_S`. It does not roll back if the guard's record has no rollback (``back``), or while a run
