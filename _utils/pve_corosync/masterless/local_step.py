@@ -38,8 +38,8 @@ from pve_corosync.rules.forced_quorum import find_forced_quorum
 #: codes of findings that are not reported for a local step. The operator expects them, having told the node
 #: to proceed without its peers.
 EXPECTED_CODES = ("node-skipped", "skip-no-quorum", "ends-quorum", "quorum-not-expected")
-#: codes of findings that are not reported for a change of this node's local corosync.conf, if they arise only
-#: because that change is planned as if the unstable networks were down.
+#: codes of findings that are not reported for a change of this node's local corosync.conf that leaves an
+#: unstable network. They arise only because that change is planned as if the network were down.
 PRETENDED_CODES = ("no-quorum", "absent-member")
 
 
@@ -51,8 +51,7 @@ class LocalStep:
     findings: list[Finding]
     summary: str
     diffs: dict[str, str]
-    #: the other nodes. Each must change its own local corosync.conf, because the change cannot reach them
-    #: through /etc/pve.
+    #: the nodes that the step cannot reach through /etc/pve. Each must change its own local corosync.conf.
     cut_off: list[str]
     has_spare_link: bool = False  #: a stable link connects this node with every peer
 
@@ -126,8 +125,8 @@ def find_local_escape(request: NodeRequest, observed: Cluster) -> Escape:
     """Return the unstable networks that stall writes to ``/etc/pve/corosync.conf``, if any.
 
     Each node must then change its local corosync.conf, as without quorum. The result's ``suspects`` are the
-    nodes that drop the packets of the unstable links before that change. This node is the only one, because
-    it cannot rely on another node to drop them.
+    nodes that drop the packets of the unstable links before the other nodes do. This node is the only one,
+    because it cannot rely on another node to drop them.
     """
     escape = find_escape(Topology(planner.aimed(request.view(observed))))
     return replace(escape, suspects=[request.node_name]) if escape.disturbed else Escape()

@@ -30,8 +30,8 @@ class NodeRequest(Request):
     findings: list[Finding]
     #: the minion ids to which salt-ssh has sent the same command.
     targets: tuple[str, ...] = ()
-    #: the packets of the unstable links are being dropped, so Corosync uses other links and /etc/pve is
-    #: writable again. The run can then change /etc/pve/corosync.conf instead of each node's local file.
+    #: the nodes drop the packets of the unstable links, so the plan assumes that /etc/pve is writable again.
+    #: Its steps can then change /etc/pve/corosync.conf instead of each node's local file.
     has_blocked_links: bool = False
 
     @property
