@@ -51,7 +51,7 @@ class Shortfall:
     resource: Resource
     before: int
     #: the number of an interface's network cards that have a carrier now. For a guest, HA service, storage or
-    #: network it is 1 if that works, and otherwise 0. None if the resource could not be checked.
+    #: network it is 0, which means that it does not work. None if the resource could not be checked.
     now: int | None
     #: the HA state of a service; or, if the resource could not be checked, the error of that check.
     detail: str = ""
@@ -153,8 +153,8 @@ def _is_for_guest(node: Node, name: str) -> bool:
 def extend_baseline(baseline: Baseline, survey: Survey) -> Baseline:
     """Return a copy of the baseline, extended by the resources that work in the survey.
 
-    The baseline has the guests, storages, interfaces and networks that must work again after a reboot. The
-    survey is their state at one moment.
+    The baseline has the guests, HA services, storages, interfaces and networks that must work again after a
+    reboot. The survey is their state at one moment.
     """
     extended = dict(baseline)
     for resource, amount in survey.amounts.items():
