@@ -199,8 +199,8 @@ def _check_failback(
     """Return a finding if HA would move the recovered guest off its new node, and that may be slow or fail.
 
     The move is slow if a disk has no replica on HA's target, and fails if the target lacks something that the
-    guest needs, such as a storage or a bridge. A move that is known to cost no more than a restart of the
-    guest is not reported.
+    guest needs, such as a storage or a bridge. A move is also reported if such a need could not be checked,
+    but not if it is known to cost no more than a restart of the guest.
 
     :param writers: The nodes with quorum and a writable ``/etc/pve``, among which HA chooses its target.
     :param again: The command that repeats this recovery.
