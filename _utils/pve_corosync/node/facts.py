@@ -394,7 +394,7 @@ def _query_routes(running: dict | None, links: dict) -> list[dict]:
 
 
 def _index_database(quorum: dict | None, running: dict, problems: list[str]) -> dict | None:
-    """Return a digest of each file in ``/etc/pve``, from pmxcfs's database ``config.db``.
+    """Return the index of pmxcfs's ``config.db``: its version, time, and a digest of each file in it.
 
     The split-brain rule compares these digests between the nodes. Return None unless this node is quorate
     without some of its peers. If the database cannot be read, add the error to ``problems`` and return None.

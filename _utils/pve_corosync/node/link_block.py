@@ -29,7 +29,7 @@ TABLE = "inet pve_corosync_{}"
 #: start nft.
 MARK = files.RUN_DIR + "/{}"
 #: seconds for which :func:`abandon` blocks a link on which writes stall. The block ends sooner if this node
-#: finishes a step meanwhile, because every step calls :func:`lift` at its end.
+#: executes a later step meanwhile, because every step calls :func:`lift` after its action.
 ABANDONED_S = 30.0
 NFT = ("nft", "-f", "-")
 NFT_TIMEOUT = 5.0
