@@ -97,8 +97,8 @@ def _await_admission(wanted: dict[str, str], guard: MoveGuard) -> None:
     """Wait until the other nodes have loaded the failover's firewall entries.
 
     :raises files.Failed: ``guard`` still refuses to move the node names after the wait. This node's firewall
-        entries are then removed again if they are not needed: they stay if an earlier failover still has its
-        name on a spare network.
+        entries are then removed again if they are not needed: they stay if this node's name is still where an
+        earlier failover has moved it.
     """
     end = time.monotonic() + ADMISSION_TIMEOUT
     while guard.list_unanswered(wanted) and time.monotonic() < end:

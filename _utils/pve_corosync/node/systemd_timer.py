@@ -120,7 +120,7 @@ FIREWALL = SystemdTimer(
 #: rolls back to the previous layout if a run is abandoned: ``corosync.go_back``.
 #: Its record has ``txn`` (the run's ID), ``layout`` and ``pillar`` (what to restore), ``names`` (whether the
 #: node names move back too), ``quorate`` (whether the node had quorum before the change), ``quiet`` (the
-#: seconds without a step after which the master counts as lost), ``confirm`` (whether the change needs a
+#: seconds without contact after which the run counts as lost), ``confirm`` (whether the change needs a
 #: confirmation) and ``due`` (if set, the time of an unconditional rollback).
 ROLLBACK = SystemdTimer(
     "pve-corosync-back",

@@ -70,8 +70,8 @@ def renew(module_globals: dict) -> None:
 def is_under_way(module_globals: dict) -> bool:
     """Return whether a sync has copied a Salt module, but perhaps not yet the package ``pve_corosync``.
 
-    Salt copies ``_modules`` before ``_utils``, which holds the package. The result is True if the module's
-    files are newer than all files of the package, and less than ``SYNC_S`` seconds old.
+    Salt copies ``_modules`` before ``_utils``, which holds the package. The result is True if a file of the
+    module is newer than all files of the package, and less than ``SYNC_S`` seconds old.
     """
     return _is_core_pending(
         stat_sources(sys.modules[CORE].__path__[0]), _stat_siblings(module_globals["__file__"])
