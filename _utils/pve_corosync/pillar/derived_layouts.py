@@ -49,7 +49,7 @@ class Layouts(dict[str, Layout]):
 
     @property
     def base(self) -> Layout:
-        """The layout from which others are derived: the one that ran before the failover.
+        """The layout from which others are derived: the running one, or during a failover the one before it.
 
         Until the cluster has been observed, the pillar's layout stands in for it.
         """
@@ -86,8 +86,8 @@ class Layouts(dict[str, Layout]):
     def may_derive_later(self, name: str | None) -> bool:
         """Return whether a name looks like a derived layout's, but cannot be derived from the current base.
 
-        The base is the layout from which others are derived: the pillar's layout at first, and the one that
-        ran before the failover once the cluster has been observed. The name may become valid then.
+        The base is the layout from which others are derived. It is the pillar's layout until the cluster has
+        been observed (see :attr:`base`). The name may become valid then.
         """
         return str(name).startswith(PREFIX) and not self.has(str(name))
 

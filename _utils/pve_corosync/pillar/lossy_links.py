@@ -21,8 +21,8 @@ PONG_COUNT = OPTIONS["pong_count"].conf
 #: failing again. Reaching the pong count must therefore take much longer than that
 #: (``libknet/threads_heartbeat.c``).
 TIMERS = to_conf({"ping_interval": 200, "ping_timeout": 500, "pong_count": 100})
-#: the longest ping timeout in ms that still protects against a lossy link. With a ping every 200 ms, it
-#: expires after five lost pings in a row. Partial loss rarely causes longer gaps.
+#: the longest ping timeout in ms with which packet loss still takes a link down. With a ping every 200 ms,
+#: it expires after five lost pings in a row.
 MAX_TIMEOUT = 1100
 
 
