@@ -270,8 +270,9 @@ def list_doubtful(view: reach.NetworkView) -> list[str]:
             return False
         if quality.is_loss_evident(cluster, ends) and not view.topology.list_absent_members():
             # The ICMP echoes prove that this path loses packets, so no UDP exchange is needed. If a member is
-            # absent, the exchange is needed anyway: that member cannot take part in one, so the result
-            # between the other nodes is used to judge the network towards it too.
+            # absent, the exchange is needed anyway: that member cannot take part in one, so the exchange
+            # between the other nodes decides whether lost echoes to the member count
+            # (``absent_members.find_unstable``).
             return False
         measured = quality.measure_path(cluster, ends)
         is_final = any(cluster.node(name).has_exchanged(at) for name in ends for at in ends.values())
