@@ -22,8 +22,8 @@ from pve_corosync.rules.conf_copies import in_file
 from pve_corosync.texts import parse_integer
 
 ENDS_QUORUM = "ends-quorum"
-#: the settings whose manual edit in a local corosync.conf is dropped when a rebuild joins a node. The
-#: operator need not undo such an edit first.
+#: the settings whose manual edit in a local corosync.conf does not keep a rebuild from joining a node.
+#: The operator need not repeat such an edit in /etc/pve/corosync.conf first.
 DROPPED_BY_JOIN = ("expected_votes", "nodelist")
 
 

@@ -161,7 +161,8 @@ class PacketSize:
     def _measure_path(self, ends: dict[str, str]) -> list[int]:
         """Return the limits on the packet size between two nodes, in bytes.
 
-        They are the route's MTU as each end reports it, and the limit that test packets have found, if any.
+        They are the largest test size that each end's route allows, and the limit that test packets have
+        found, if any.
         """
         bursts = quality.list_bursts(self.cluster, ends)
         sizes = [row["mtu"] for row in bursts if row.get("mtu")]

@@ -69,7 +69,7 @@ def _would_block_timer_lift(cluster: Cluster, wrong: WrongAddress) -> bool:
 
     A link must lose these settings when its fallback link is down. So ``wrong``, a pillar address that the
     node contradicts, is then only a warning. But the result is False if the run would also move a node name
-    because of that address, as it would then do more than remove the settings.
+    because of that address.
     """
     layout = cluster.layout
     if wrong.network == layout.primary and cluster.node(wrong.node).published.get(wrong.node) != wrong.actual:
