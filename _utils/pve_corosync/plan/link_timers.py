@@ -107,8 +107,8 @@ def limit_pong_counts(
             # low count can carry the traffic meanwhile, or nothing shows which links work.
             must_wait = False
         elif is_ours:
-            # No working link has a low pong count, so this link loses the strict ping settings. Their high
-            # count would turn a short fault into a long outage.
+            # No link with a low pong count can take over, so this link loses the strict ping settings. Their
+            # high count would turn a short fault into a long outage.
             limited[number] = lossy_links.remove_timers(options[number], own)
             continue
         else:
