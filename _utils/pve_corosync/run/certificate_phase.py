@@ -106,7 +106,7 @@ def _update_nodes(run: Phase, updates: dict[str, bool], answers: dict[str, dict]
     Nodes with an earlier release of this extension reload their services right after the renewal, so they
     renew after the others, whose new certificates are then in place for the reload. Nodes with the oldest
     releases go last and one at a time, because they may sign without the cluster-wide lock. Nodes that get no
-    new certificate only run ``pvecm updatecerts`` for their host key files, in that same last pass.
+    new certificate only run ``pvecm updatecerts``, in that same last pass.
 
     :param updates: ``{node: whether it gets a new certificate}``.
     :param answers: ``{node: result of pve_certs.facts}``, which also shows what the node's release supports.
