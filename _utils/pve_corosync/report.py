@@ -88,8 +88,8 @@ class Confirmation(TypedDict):
 
     seconds: float
     layout: str
-    #: the rollback's target as text: the layout's name. If the run applies an edit of that layout, the text
-    #: says instead that the layout's previous links return.
+    #: the rollback's target as text: the layout's name. If the pillar has other links or settings under
+    #: that name, the text says instead that the layout's previous links return.
     target: str
     command: str
 

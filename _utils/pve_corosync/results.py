@@ -17,7 +17,7 @@ Result = Literal[
     "done",
     "already",  # the command found everything as wanted, and changed nothing
     "withdrawn",  # only in older journals: the watch prepared a link change, and did not need it
-    "ok",  # a command that only reads, such as corosync.status, has succeeded
+    "ok",  # a command that leaves the cluster as it is, such as corosync.status, has succeeded
     "true",  # the exit checklist passed
     "ready",
     "written",  # the report of a run was saved
