@@ -248,6 +248,8 @@ class Rollback:
         At the end of a change that must be confirmed, each node sets its rollback timer to that countdown. A
         node that did not answer gets no warning: its timer is still armed from the start of the run, and acts
         as if the master were lost.
+
+        :param answers: ``{node: return event}`` of ``corosync.finish``, which starts the countdown.
         """
         request = self.run.request
         responded = [name for name in request.nodes if name in answers]
@@ -328,7 +330,7 @@ def decide_rollback(pending: dict | None, now: float, lock: dict | None, quorate
         return "go"
     if not lock or lock["txn"] != pending["txn"]:
         # The run that armed the timer no longer holds this node's lock: it has released the lock, or another
-        # run has taken over. The timer is only for a run that was cut off, so roll nothing back.
+        # run has taken over. So roll nothing back.
         return "done"
     last_renewal = lock["until"] - lock["ttl"]
     if now - last_renewal < pending["quiet"]:

@@ -15,7 +15,7 @@ from pve_corosync.run.run import Run
 from pve_corosync.verification.stalls import report_ended, report_tasks
 
 #: seconds to wait for a node to end its hanging replications. It first observes its transfers, and asks the
-#: nodes at their other ends, to tell which ones hang. It then stops those, and waits until they end.
+#: nodes at their other ends, to tell which ones hang. It then stops those, and waits for ZFS to end them.
 WAIT_S = 90.0
 
 

@@ -195,10 +195,11 @@ class TaskWait:
         return [found("network-relapsed", network=name, layout=request.layout.name) for name in failed]
 
     def _examine_networks(self) -> list[str]:
-        """Return the networks that the move of the node names leads to and that are down; [] if it is urgent.
+        """Return the networks that the move of the node names leads to and that are down.
 
         If a network that the move leaves has failed, the move is urgent from now on. ``kinds`` is then
-        reduced, so that the run waits only for the task that starts the guests after a node's boot.
+        reduced, so that the run waits only for the task that starts the guests after a node's boot. Later
+        calls then return [].
         """
         if not self.is_planned:
             return []
