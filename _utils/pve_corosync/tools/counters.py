@@ -16,7 +16,7 @@ TOTEM_STATES = ("operational", "gather", "commit", "recovery")
 
 @dataclass(frozen=True)
 class Counters:
-    """The statistics of one node's Corosync: ``corosync-cmapctl -m stats``, parsed by ``corosync.cmap()``."""
+    """The statistics of one node's Corosync, as parsed by the function ``cmap`` in ``tools/corosync.py``."""
 
     stats: Mapping[str, Any]
 

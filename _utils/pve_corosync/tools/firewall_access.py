@@ -120,7 +120,7 @@ def find_uncovered(data: bytes, sources: Iterable[str]) -> list[str]:
 
 
 def has_set_of_earlier_release(data: bytes) -> bool:
-    """Return whether the set ``management`` in cluster.fw was made by an earlier release of this project.
+    """Return whether the set ``management`` in cluster.fw counts as made by an earlier release.
 
     That is so if the set has entries besides a failover's temporary ones, and they all bear the mark of this
     project's Salt state for the firewall.

@@ -31,9 +31,10 @@ class UsedAddresses:
 
     node: str
     members: Collection[str] = ()
-    #: ``{address: member}`` that every node sees alike in ``/etc/pve``: in corosync.conf and ``.members``
+    #: the addresses that every node derives alike from ``/etc/pve``: those in corosync.conf and ``.members``,
+    #: and those in the subnets that datacenter.cfg sets for migration and replication
     shared: dict[str, str] = field(default_factory=dict)
-    #: ``{address: member}`` as this node sees them: the link addresses in its running Corosync and in both
+    #: the addresses as this node sees them: the link addresses in its running Corosync and in both
     #: copies of corosync.conf, and the addresses of the members' names
     local: dict[str, str] = field(default_factory=dict)
     ports: Collection[int] = ()  #: the UDP ports of the links
