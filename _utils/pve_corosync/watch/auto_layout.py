@@ -33,7 +33,7 @@ def choose_failover(request: Request, observed: Cluster) -> Failover:
     """Return the failover that status would recommend.
 
     The result has no layout if Corosync would have to be restarted. Nor has it one if heavy traffic, such as
-    a migration, explains the only fault: a failover would just move that traffic to another network.
+    a migration, explains every fault that would call for a failover (``load.is_only_full``).
     """
     diagnosis = diagnose_request(request, observed)
     if load.is_only_full(diagnosis.networks):

@@ -157,7 +157,7 @@ def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> Stat
     if period := state.blocked:
         if period.blocker.kind not in (readiness.OUTAGE, readiness.NO_NETWORK):
             # Add a paragraph on why the watch cannot act, unless the reason is the present outage (OUTAGE) or
-            # the lack of a spare network (NO_NETWORK). The text from status covers these two.
+            # the lack of a spare network (NO_NETWORK). These two would add nothing to the mail.
             paragraphs.append(_format(readiness.report_blocker(period.blocker)))
         topics.append(period.blocker.reason)
         mailed = sorted({*period.mailed, period.blocker.reason})

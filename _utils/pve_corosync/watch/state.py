@@ -52,7 +52,7 @@ class Goal:
     links: bool | None = None  #: whether the link change succeeded; None if that is not known yet
     #: whether this is a failover away from an unstable network; None, for not recorded, counts as False
     unstable: bool | None = None
-    #: the networks whose faults the last try of this run should have ended and that still have them, and
+    #: the networks whose faults the last try of this move should have ended and that still have them, and
     #: ``*`` for a fault that costs quorum or stalls writes. The wait for the next try applies only to these
     #: faults; a new one is handled at once.
     faults: list[str] | None = None

@@ -219,7 +219,7 @@ class WatchStore:
         return files.changed(self._path(LOCK))
 
     def postpone_checks(self, minions: Iterable[str]) -> None:
-        """Schedule the watch's next check in :data:`IDLE_S`, for a cluster whose pillar has no watch."""
+        """Schedule the watch's next check in :data:`IDLE_S`, if the pillar has no watch or is broken."""
         now = time.time()
         self.record_check(minions, now + IDLE_S, now)
 

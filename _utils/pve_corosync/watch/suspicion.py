@@ -111,9 +111,9 @@ def is_unrefuted(before: Suspicion, seen: WatchedCluster) -> bool:
     """
     networks = set(before.networks)
     if before.kind == "primary":
-        # Packet loss during a migration or replication does not count as a fault, but does not disprove one
-        # either. Keep the suspected fault, or frequent transfers would keep restarting the time that it must
-        # last.
+        # Moderate packet loss during a migration, replication or backup does not count as a fault, but does
+        # not disprove one either. Keep the suspected fault, or frequent transfers would keep restarting the
+        # time that it must last.
         return not networks.isdisjoint(list_loaded(seen.view))
     # Keep the suspected fault while the network is slow and writes hang on any node. A node that drops out of
     # the membership no longer reports a hanging test write, but that is no recovery while the writes of the
