@@ -57,7 +57,8 @@ __virtualname__ = "corosync"
 
 #: seconds to wait for another node's run. A run that has died keeps the cluster's lock for 120 s.
 LOCK_WAIT = 300
-#: seconds to wait for quorum after this node has changed its local corosync.conf for a failover.
+#: default seconds to wait for quorum, and then again for a writable /etc/pve, after this node has changed its
+#: local corosync.conf for a failover.
 PATIENCE = 30
 
 __outputter__ = dict.fromkeys(("status", "plan", "apply"), "corosync_table")

@@ -34,10 +34,12 @@ from salt.exceptions import CommandExecutionError, SaltInvocationError
 __virtualname__ = "corosync"
 
 TOOL = "corosync-qdevice-net-certutil"
-#: the names under which corosync-qdevice-net-certutil stores the CA's and the node's certificate.
+#: the name under which corosync-qdevice-net-certutil stores the CA's certificate.
 CA_CERTIFICATE = "QNet CA"
+#: the name under which corosync-qdevice-net-certutil stores the node's certificate.
 NODE_CERTIFICATE = "Cluster Cert"
-#: timeout for generating a key, and for the service to report that it is ready (systemd itself waits 90 s).
+#: seconds for a call of corosync-qdevice-net-certutil, which may generate a key, and for ``systemctl``, which
+#: waits until the service is ready (systemd itself waits 90 s).
 SLOW_TIMEOUT_S = 60.0
 #: a Python program that unregisters the quorum device from Corosync (votequorum.h). corosync-qdevice does
 #: that itself only on a clean exit.
