@@ -29,14 +29,15 @@ PAUSE_S = 0.1
 #: seconds that a command waits for the current run to give up the cluster's lock. A run of an earlier release
 #: first finishes its step, which can take 20 s.
 PREEMPTION_S = 40
-#: how many journals are kept per cluster. A journal that was written in the last RECENT_S seconds is kept
-#: too, because it may still be in use.
+#: how many of a cluster's latest run journals are always kept.
 MAX_JOURNALS = 500
+#: a journal beyond MAX_JOURNALS is deleted only this many seconds after its last write, because it may still
+#: be in use.
 RECENT_S = 86400
 #: how many extra journals are read so that rehearsals do not hide other runs: a month of nightly rehearsals.
 MAX_REHEARSALS = 31
-#: only ``event``, ``time`` and ``at`` of a journal line are validated: journals are long, and a fleet has
-#: many.
+#: the schema of a line in a run's journal. Only ``event``, ``time`` and ``at`` are validated: journals are
+#: long, and a fleet has many.
 _LINE_FORM = response_schemas.fits(
     "a mapping with an event and its time",
     lambda line: (

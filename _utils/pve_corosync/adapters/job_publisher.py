@@ -27,10 +27,11 @@ CONNECT_S = 25.0
 REPEAT_S = 1.0
 #: read-only Salt functions, which are safe to run a second time.
 READS = ("corosync.exit_facts", "corosync.facts", "corosync.outcome", "corosync.watch_facts")
-#: ALIVE_S: seconds without an answer after which minions are asked whether they still work on a call, and
-#: between two such questions. AGAIN_S: seconds after which a minion that said no is asked again, because its
-#: answer to the call may still be in transit.
+#: seconds without an answer after which minions are asked whether they still work on a call, and between two
+#: such questions. The first question comes earlier if the call's wait is short.
 ALIVE_S = 10.0
+#: seconds after which a minion that denied working on a call is asked again, because its answer to the call
+#: may still be in transit.
 AGAIN_S = 3.0
 #: seconds after a call at which the wait for a slow minion ends; Salt's own ``timeout`` applies if it is
 #: longer. HA's watchdog resets a node 60 s after it has lost quorum.
@@ -39,10 +40,12 @@ SLOW_S = 30.0
 POLLED = ("corosync.outcome", "corosync.step")
 #: Salt functions whose caller does not need every answer, so the wait is not extended for a slow minion.
 SAMPLED = ("config.option", "corosync.read_journals", "grains.items")
-#: points for the question whether a minion still works on a call: DENIAL if it says no, SILENCE if it does
-#: not reply. A yes resets the sum. At GONE points, the minion is no longer waited for.
+#: points of doubt that a minion gets for replying that it does not work on a call.
 DENIAL = 2
+#: points of doubt that a minion gets for not replying to the question whether it still works on a call.
 SILENCE = 1
+#: at this many points of doubt, a minion is no longer waited for. A reply that it still works on the call
+#: resets its points.
 GONE = 4
 
 
@@ -60,7 +63,8 @@ class JobPublisher:
     #: returns those of the given minions whose machines are up and reachable. Only an address that belongs to
     #: a single minion counts as evidence.
     reached: Callable[[list[str]], set[str]] = lambda minions: set()
-    #: minions whose machines are up, but which were too slow for an earlier call
+    #: minions whose machines are up, but which were too slow for an earlier call. Later calls give them no
+    #: extra time.
     stuck: set[str] = field(default_factory=set)
     called: set[str] = field(default_factory=set)  #: all minions that were called so far
     jobs: dict[str, PublishedJob] = field(default_factory=dict)  #: all jobs published so far, by job id
@@ -268,8 +272,10 @@ class LivenessCheck:
         self.due = time.monotonic() + first
         self.question: str | None = None
         self.unanswered: set[str] = set()  #: minions that owe a reply to the last ``saltutil.find_job``
-        self.responsive: set[str] = set()  #: minions that replied to the last question, or the one before
-        self.reported_slow = False  #: whether slow minions were reported
+        #: minions that replied to the last ``saltutil.find_job``, or to the one before
+        self.responsive: set[str] = set()
+        #: whether a minion has counted as slow; ``on_silence`` is not called again
+        self.reported_slow = False
         self.doubts: collections.Counter[str] = collections.Counter()
 
     def seconds_left(self) -> float:

@@ -13,8 +13,9 @@ from typing import Any, NamedTuple, Protocol
 
 log = logging.getLogger(__name__)
 
-#: the shortest and the longest wait for an event, in seconds. Salt takes a wait of 0 as unlimited.
+#: the shortest wait for an event, in seconds. Salt takes a wait of 0 as unlimited.
 LEAST_S = 0.01
+#: the longest wait for a single event, in seconds.
 MOST_S = 1.0
 BACKOFF = 1.2
 #: Salt functions whose answers give a machine access to the cluster or its QDevice. Any minion can forge an

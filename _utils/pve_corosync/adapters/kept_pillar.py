@@ -23,8 +23,8 @@ log = logging.getLogger(__name__)
 ReadSentDigest = Callable[[str, float], str | None]
 
 FILE = "pillar.json"
-#: The file with the master's copy of the last good pillar. ``since`` is when the copy was stored. ``digests``
-#: is ``{minion: digest of its pillar at that time}``.
+#: The schema of the file with the master's copy of the last good pillar. ``since`` is when the copy was
+#: stored. ``digests`` is ``{minion: digest of its pillar at that time}``.
 _SCHEMA = {
     "since!": number,
     "digests!": {text: text},

@@ -53,10 +53,12 @@ class ManagedCluster(MasterRunBackend):
         self.skip = list(skip or ())
         known = lookup.cluster(master, self.settings["minions"], cluster, for_state)
         name, self.pillar, self.findings = known
-        #: the errors of the current pillar, if it is invalid and :attr:`pillar` is the last good copy
+        #: the errors of the current pillar, if it is invalid and :attr:`pillar` is the last good copy;
+        #: otherwise empty
         self.pillar_errors = last_good.list_validation_errors(self.findings)
         self.minions = reader.map_minions(self.pillar)
-        self.reported: dict[str, Collection[str]] = {}  #: ``{node: keys of its facts}``
+        #: ``{node: keys of its facts}``; the keys show which optional arguments the node's code accepts
+        self.reported: dict[str, Collection[str]] = {}
         #: ``{node: return event}`` with the facts that the latest call returned, if that was
         #: ``corosync.finish``
         self._returned_facts: dict[str, dict] = {}

@@ -16,8 +16,8 @@ from pve_corosync.node import free_space, stored_records
 from pve_corosync.plan import phases
 
 PLACE = "master-place.json"
-#: seconds for which the result of check_place is cached. A master rarely moves without a reboot, and a node
-#: needs a second to list its guests.
+#: seconds for which ``check_place`` caches whether the master runs inside the cluster. A master rarely moves
+#: without a reboot, and a node needs a second to list its guests.
 PLACE_KEPT_S = 86400
 _PLACE_SCHEMA = {"boot!": text, "nodes!": [text], "time!": number, "place!": {text: text}}
 

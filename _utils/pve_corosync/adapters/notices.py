@@ -42,7 +42,7 @@ class Notices:
     """
 
     def __init__(self) -> None:
-        #: the lines "begun" and "ended" of the current run.
+        #: the journal lines "begun" and "ended" of the current run.
         self.lines: list[dict] = []
 
     def compose(self, data: dict, tag: str) -> str:

@@ -24,8 +24,10 @@ from pve_corosync.pillar.digest import compute_digest
 Loaded = TypeVar("Loaded")
 Result = TypeVar("Result")
 
-#: seconds that the first attempt, and each later attempt, waits for pillars before they count as late.
+#: seconds that the first attempt waits for pillars to compile, before they count as late and the last good
+#: copy is used.
 FIRST_WAIT_S = 2.0
+#: seconds that each further attempt waits for pillars to compile.
 LATER_WAIT_S = 10.0
 #: seconds between two calls of ``has_news`` while a pillar is waited for.
 NEWS_S = 0.5

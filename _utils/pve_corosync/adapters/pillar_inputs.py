@@ -25,8 +25,9 @@ _STORED_FORM = _FORM | {"asked!": response_schemas.number}
 _OPTIONS = {"value": "[ps]*env", "wildcard": True, "omit_grains": True, "omit_pillar": True}
 #: seconds to wait for the first answer when minions are asked for their grains or environments.
 WAIT_S = 5.0
-#: seconds to wait for a further answer: GRACE_S if all minions are needed, SHORT_GRACE_S if one is enough.
+#: seconds to wait for a further minion's grains or environments, if those of all minions are needed.
 GRACE_S = 1.0
+#: seconds to wait for a further minion's grains or environments, if one minion's are enough.
 SHORT_GRACE_S = 0.2
 
 
@@ -58,10 +59,11 @@ class PillarInputs:
         self.state_dir = state_dir
         self.asks_environments = asks_environments
         #: ``{minion: {"saltenv", "pillarenv", "asked"}}``, where ``asked`` is when the master asked the
-        #: minion for these two settings. ``stored`` has the answers of earlier commands. ``reported`` has
-        #: this command's answers, and the stored ones that are newer than the minions' last pillar request.
+        #: minion for these two settings. It has this command's answers, and the stored ones that are newer
+        #: than the minions' last pillar request.
         self.reported: dict[str, dict] = {}
         stored = lookup.get(state_dir, lookup.ENVIRONMENTS) if asks_environments else {}
+        #: the minions' environments as earlier commands have stored them, in the form of ``reported``
         self.stored = {
             name: row for name, row in stored.items() if not response_schemas.checked(row, _STORED_FORM)[1]
         }

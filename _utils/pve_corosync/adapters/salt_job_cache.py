@@ -19,8 +19,9 @@ from pve_corosync.node import files, subprocesses
 UNIT = "pve-corosync-job-cache"
 #: the settings file that the state ``corosync.minion`` writes, relative to the minion's configuration folder.
 OWN_SETTINGS = "minion.d/reconnect.conf"
-#: waits for the minion's restart ($1 exists until then), and deletes the cache ($2). The minion adds to the
-#: cache until that restart, which the state postpones for at most ten minutes.
+#: a shell script that waits for the minion's restart ($1 exists until then), and deletes the minion's job
+#: cache ($2). The minion adds to the cache until that restart, which the state postpones for at most ten
+#: minutes.
 _SCRIPT = 'for _ in $(seq 330); do [ -e "$1" ] || break; sleep 2; done; exec rm -rf --one-file-system "$2"'
 
 

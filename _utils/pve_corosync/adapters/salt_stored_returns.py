@@ -22,7 +22,8 @@ from salt.exceptions import SaltDeserializationError
 log = logging.getLogger(__name__)
 
 RETURN_FILE = "return.p"
-#: with less free space, Salt may publish a job and then fail to store its returns.
+#: with less free space, the disk of the master's job cache counts as full: Salt may publish a job and then
+#: fail to store its returns.
 MIN_FREE_BYTES = 2**20
 
 
