@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-#: Exit codes of the runner functions.
+#: The exit code of a function that has succeeded.
 OK = 0
 FAILED = 1
 USAGE = 2

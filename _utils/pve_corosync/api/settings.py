@@ -33,10 +33,11 @@ SETTINGS = {
     "ha_timeout": 200,  # how long HA may take to be disarmed or stopped, or to be back in service
 }
 
-#: FACTS_S: seconds that the programs on a node may take to report its facts.
-#: FACTS_MARGIN_S: seconds of ``gather_timeout`` that are reserved for Salt, which must start a process for
-#: the call and deliver the response to the master.
+#: the most seconds that the programs on a node may take to report its facts; a short ``gather_timeout``
+#: lowers the limit.
 FACTS_S = 3.0
+#: seconds of ``gather_timeout``, but at most half of it, that are reserved for Salt, which must start a
+#: process for the call and deliver the response to the master.
 FACTS_MARGIN_S = 2.0
 #: how long a node that takes over a dead run's lock waits for a step of that run to end, in seconds.
 TAKE_OVER_S = 60.0
