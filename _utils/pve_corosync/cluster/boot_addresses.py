@@ -53,7 +53,7 @@ class Config:
     hotplug: list[str] = field(default_factory=list)
     #: The interfaces that ifupdown2 has brought up since the last boot; empty if it has no record of them.
     applied: dict[str, Interface] = field(default_factory=dict)
-    #: The error with which ifupdown2 gives up on the file.
+    #: The error with which ifupdown2 gives up on the interfaces file; "" if it accepts the file.
     refusal: str = ""
 
 

@@ -27,7 +27,8 @@ from pve_corosync.findings import CODES
 #: argument ``after`` of a restart of pve-cluster. Both save separate calls: ``facts`` adds the node's facts
 #: to the result, and ``after`` runs ``corosync.primary_gate`` before and after the restart.
 COMBINES_CALLS = "combines_calls"
-#: optional arguments, each with the key in a node's facts that shows that its code accepts the argument.
+#: ``{Salt function: {optional argument: key}}``. A node's code accepts the argument if its facts have the
+#: key.
 OPTIONAL_ARGUMENTS = {
     "corosync.stage": {"back": "code"},
     "corosync.outcome": {"wait": "code"},
@@ -39,7 +40,8 @@ OPTIONAL_ARGUMENTS = {
 }
 #: the ``code`` of a step's outcome if the deadline passed before the step had its effect.
 TIMED_OUT = "timed-out"
-#: the keys that every journal line has.
+#: the keys that every line of a run's journal has. A line with no other key is an action of a rebuild, as
+#: releases up to 4a41133 record it.
 JOURNAL_KEYS = {"event", "time", "at", "jid", "cluster"}
 #: the error of a node during an upgrade (``node.upgrade``). Salt passes on only the text of an exception, so
 #: the text is the code, in every release.

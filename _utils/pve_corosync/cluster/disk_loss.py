@@ -45,8 +45,10 @@ class DiskLoss:
     #: the local disks that the guest's node lacks, or has on a storage that is not enabled for that node
     missing: list[str]
     shared: list[str]  #: the guest's disks on shared storages
-    copies: dict[str, Copies]  #: the guest's disks on each node that has any, the guest's node included
-    unreadable: list[str]  #: the storages of the guest's node that may still hold missing disks
+    #: ``{node: its copies of the guest's disks}`` for each node that has any, the guest's node included
+    copies: dict[str, Copies]
+    #: the storages that may still hold missing disks: the guest's node cannot read them, or may not use them
+    unreadable: list[str]
     #: ``{node: storages that it cannot read}`` of the other nodes that may have an unreported copy. The list
     #: is empty if the node has not answered, has answered with an error, or has too old a release.
     unasked: dict[str, list[str]]
@@ -97,5 +99,5 @@ class DivergedCopies:
 
     own: Copies
     on_target: Copies
-    datasets: list[str]  #: the ZFS datasets of these disks
+    datasets: list[str]  #: the ZFS datasets of the guest's disks that have no common snapshot
     now: float

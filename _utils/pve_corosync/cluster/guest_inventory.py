@@ -30,7 +30,7 @@ class JobRecord(TypedDict):
 
 # The classes with ``total=False`` hold the keys that a node with release 0.8.0 does not report.
 class _Restriction(TypedDict, total=False):
-    rule: str  #: the name of the service's node affinity rule
+    rule: str  #: the name of the service's node affinity rule; "" if it has none, or has an HA group
     is_strict: bool  #: the service's group or rule allows only its preferred nodes
     # A node with release 0.9.0 does not report the keys from ``avoided`` to ``unknown``.
     # ``ha_rules.Affinity`` explains those that have no comment here.
@@ -46,10 +46,10 @@ class ServiceRecord(_Restriction):
     """A guest's HA service."""
 
     name: str  #: HA's ID of the service, such as ``vm:100``
-    requested: str  #: the state in ``resources.cfg``
+    requested: str  #: the state that ``resources.cfg`` requests, with ``enabled`` given as ``started``
     #: the state in the HA manager's status, but ``starting`` until the guest runs; "" if the status lacks it
     state: str
-    origin: str  #: the node that the service has left for maintenance
+    origin: str  #: the node that the service has left for maintenance; "" if there is none
     group: str
     #: ``{node: priority}`` of the nodes that the service's group or rule prefers
     priorities: dict[str, float]
@@ -74,7 +74,7 @@ class GuestRecord(_Needs):
 
 class _Surroundings(TypedDict, total=False):
     shared_pools: dict[str, storage.Pool]
-    in_maintenance: list[str]  #: the nodes to which HA moves nothing
+    in_maintenance: list[str]  #: the nodes in HA's maintenance mode, to which HA moves nothing
     is_balancing: bool  #: HA moves running services by load
     balances_on_start: bool
 

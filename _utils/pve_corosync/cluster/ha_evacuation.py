@@ -12,8 +12,8 @@ from typing import Any
 
 from pve_corosync.cluster.ha_services import MOVING
 
-#: the number of failed migrations of a VM or a container after which waiting for HA is useless. A container
-#: is allowed only one failure, because it is down during each attempt.
+#: ``{service type: number of failed migrations}`` at which waiting for HA is useless. One failure is enough
+#: for a container, because it is down during each attempt.
 MAX_FAILURES = {"vm": 3, "ct": 1}
 #: seconds in maintenance mode without any move, after which the evacuation counts as stalled. The HA manager
 #: makes six rounds in that time, and normally orders the moves in the first round.
@@ -31,7 +31,7 @@ class Evacuation:
     def __init__(self, now: float) -> None:
         self.started_at = now
         self.failing: list[str] = []  #: services whose migration has failed too often
-        self.is_stalled = False  #: services remain, and HA moves none of them
+        self.is_stalled = False  #: services remain on the node, and HA has moved none for STALL_S seconds
         self._attempts: dict[str, set[str]] = defaultdict(set)
         self._last_move = now
 
