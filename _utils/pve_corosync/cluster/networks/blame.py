@@ -16,7 +16,7 @@ class Culprit(enum.Enum):
 
     NETWORK = "network"
     PAUSE = "pause"  #: a node's Corosync has paused
-    NODES = "nodes"  #: there is no sign of a network fault, so the cause is a disk or pmxcfs
+    NODES = "nodes"  #: there is no sign of a network fault, so a disk or pmxcfs is assumed to be the cause
 
 
 @dataclass(frozen=True)

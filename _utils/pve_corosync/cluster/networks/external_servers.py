@@ -12,10 +12,10 @@ from typing import TypedDict
 from pve_corosync import addresses as ip
 from pve_corosync.tools import hosts, storage, system
 
-#: files in ``/etc/pve``. They can contain secrets, so only the node itself reads them, and they are never
-#: sent over ssh.
 STORAGE_CFG = "storage.cfg"
 CEPH_CONF = "ceph.conf"
+#: the files in ``/etc/pve`` that name storage servers and Ceph's networks. They can contain secrets, so only
+#: the node itself reads them, and they are never sent over ssh.
 PVE_FILES = (STORAGE_CFG, CEPH_CONF)
 
 

@@ -13,13 +13,15 @@ from pve_corosync.cluster import pauses
 from pve_corosync.cluster.cluster import Cluster, in_order
 from pve_corosync.cluster.node import Node
 
-#: a link flaps if it has failed this often within ``link_log.WINDOW_S``, and the last time within RECENT_S.
+#: a link flaps from this many failures within ``link_log.WINDOW_S``, if the last was within RECENT_S.
 MIN_FAILURES = 3
+#: seconds after its last failure for which a link can still count as flapping.
 RECENT_S = 45
-#: a single lost ping can take a link down. A flapping link's failures count as real outages, which would
-#: disturb other traffic too, only if they lose OUTAGE_PINGS pings each on average, and OUTAGE_SHARE of the
-#: pings sent since the first loss within ``link_log.WINDOW_S``.
+#: the lost pings per failure, on average, that a flapping link needs for its failures to count as real
+#: outages, which would disturb other traffic too. Even a single lost ping can take a link down.
 OUTAGE_PINGS = 2
+#: the share of its pings that a flapping link must lose, besides OUTAGE_PINGS per failure, for its failures
+#: to count as real outages. Pings count from the first loss within ``link_log.WINDOW_S``.
 OUTAGE_SHARE = 0.2
 
 

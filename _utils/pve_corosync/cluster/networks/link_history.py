@@ -11,7 +11,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.tools.link_log import WINDOW_S
 
 #: if more seconds than this pass between two checks of the beacon, it is not known when pings were answered
-#: in between.
+#: in between. A longer gap also ends a series of lost pings or retransmits.
 GAP_S = 3
 #: ``{key of a link in the facts: key of the same value in the result of corosync_look.look}``.
 LOOK_KEYS = {"connected": "links", "pings": "pings", "pongs": "pongs", "down_count": "downs"}

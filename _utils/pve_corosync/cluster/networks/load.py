@@ -16,8 +16,8 @@ from pve_corosync.cluster.networks.flapping import are_single
 from pve_corosync.cluster.networks.quality import SLIGHT_LOSS
 from pve_corosync.cluster.networks.reach import NetworkView
 
-#: the share of lost packets that load cannot explain, because TCP slows down long before. At this loss, a
-#: transfer can crawl for hours without ever counting as hanging.
+#: from this share of lost packets on, a running transfer no longer excuses an unstable network, because TCP
+#: slows down long before. At this loss, a transfer can crawl for hours without ever counting as hanging.
 HEAVY_LOSS = 0.3
 
 

@@ -26,9 +26,9 @@ class Usage:
     #: data goes over another network.
     names: bool = False
     #: migration data goes over the network, because datacenter.cfg says so or else because the node names are
-    #: there. ``replication`` is the same for replication data.
+    #: there.
     migration: bool = False
-    replication: bool = False
+    replication: bool = False  #: replication data goes over the network
     ceph: bool = False  #: the network is Ceph's public or cluster network, for the cluster's own Ceph
     ceph_storages: set[str] = field(default_factory=set)  #: the storages on the cluster's own Ceph
     #: the storages whose server is on the network, or behind its gateway

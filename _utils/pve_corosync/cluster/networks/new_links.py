@@ -13,8 +13,9 @@ from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.networks.quality import rate_bursts
 from pve_corosync.cluster.node import Burst
 
-#: the fewest unanswered pings that count as a loss. One ping may still be on its way. And a stateful firewall
-#: may drop the first ping, because it admits a peer's packets only after its own node has sent one.
+#: the fewest unanswered pings, on each of a new link's two nodes, that count as a loss. One ping may still be
+#: on its way. And a stateful firewall may drop the first ping, because it admits a peer's packets only after
+#: its own node has sent one.
 MIN_UNANSWERED = 4
 #: seconds between the two readings of the counters that confirm a loss. A link with the fast ping settings
 #: sends five pings meanwhile.

@@ -25,7 +25,8 @@ from pve_corosync.tools.packets import MTU_ROUNDS, SIZES
 #: the share of lost packets from which a path is unstable. Corosync resends a lost token only after 0.7 s,
 #: and a write needs the token to go round several times.
 UNSTABLE_LOSS = 0.04
-#: below this share of lost packets, TCP only slows down, as it does while a backup runs.
+#: below this share of lost packets, a loss counts as slight: Corosync may suffer, but TCP only slows down, as
+#: it does while a backup runs.
 SLIGHT_LOSS = 0.08
 #: the round trip in ms from which a path is unstable. A write needs about three round trips.
 SLOW_MS = 500
@@ -47,7 +48,7 @@ class Quality:
     """The measured quality of a path."""
 
     loss: float = 0.0  #: the share of packets that are lost, as the mean of both directions
-    #: the largest packet size that passes, if the nodes send larger packets and these get lost
+    #: the largest packet size that passes, if the nodes send larger packets and these get lost; else None
     limit: int | None = None
     flaps: int = 0  #: the number of recent failures, if the link keeps failing
     has_outages: bool = False  #: the link's failures were real outages, and not single lost pings

@@ -55,7 +55,8 @@ class NetworkView:
         abandoned = set(self.cluster.layout.abandoned_addresses)
         regained = list_regained_networks(self.cluster)
         self._avoided = {*self.cluster.layout.avoids, *regained}
-        #: the networks that a failover has left, and to which the failback returns.
+        #: the networks that the cluster's ``layout`` leaves, and those that the last run left and on which
+        #: that layout relies again, as in a failback.
         self.left = [
             name
             for name, usage in self.usage.items()

@@ -24,10 +24,10 @@ FAILED_AFTER_S = 5.0
 #: for so many seconds after a daemon's start, the beacon and the watch do not trust its lost pings and down
 #: links. A new daemon has these on any network (measured: for 1 to 2 s).
 FRESH_S = 15
-#: only the pings that were lost within so many seconds count.
+#: only knet's pings of the last so many seconds count toward a link's packet loss.
 PINGS_S = 30.0
-#: a down link that still gets answers counts as failed only if it has lost two of knet's pings within the
-#: last so many seconds. Otherwise knet is just counting pongs before it reconnects the link.
+#: a down link that still gets answers counts as failed only if it has lost at least two of knet's pings
+#: within the last so many seconds. Otherwise knet is just counting pongs before it reconnects the link.
 LATEST_S = 2.5
 #: Corosync counts as resending if so many samples show new retransmits. A single lost packet shows in one
 #: sample, and a new membership in two.

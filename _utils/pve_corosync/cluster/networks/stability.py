@@ -17,7 +17,8 @@ FEW_PINGS = 5
 #: the wait in seconds that is doubled after each failback that did not last, if the pillar sets no wait.
 RELAPSE_BASE_S = 300
 MAX_DOUBLINGS = 10
-#: the smallest jump of the clock, in seconds, that is detected. The nodes' answers may be this old.
+#: a forward jump of the clock by more seconds than this is not counted as stable time. Smaller jumps are not
+#: detected, because the nodes' answers may be this old.
 MIN_STEP_S = 30
 
 
@@ -25,7 +26,7 @@ class _StablePeriod(TypedDict):
     since: float
     #: the links, each with how often it has gone down; None if the check at ``since`` found a fault
     marks: list | None
-    pings: list[list[int]]  #: ``[sent, lost]`` at each end of each link
+    pings: list[list[int]]  #: knet's totals ``[sent, lost]`` at each end of each link, at the time ``since``
 
 
 class StablePeriod(_StablePeriod, total=False):

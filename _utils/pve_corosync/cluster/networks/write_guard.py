@@ -59,9 +59,8 @@ class GuardRule:
         self.address = address
         self.state: State = "waiting"
         self.has_blocked = False
-        #: ``peers`` have a connected link now. ``known_peers`` have had one at any time since the guard
-        #: began.
-        self.peers: set[str] = set()
+        self.peers: set[str] = set()  #: the peers that have a connected link now
+        #: the peers that have had a connected link at any time since the guard began
         self.known_peers: set[str] = set()
         #: the latest samples, from the time when Corosync began to prefer the guarded network.
         self.samples: list[samples.Sample] = []
