@@ -56,10 +56,10 @@ FORM = {
 }
 #: the link options by which ``cluster.layouts.backup_link`` recognizes a backup link.
 BACKUP_MARK = to_conf({"priority": 0})
-#: the value in a record's ``causes`` for a working network that was left on request. Any other cause is a
-#: value of ``reach.NetworkState``.
+#: the value in a layout record's ``causes`` for a working network that was left on request. Any other cause
+#: is a value of ``reach.NetworkState``.
 ASKED = "asked"
-#: the values of a record's ``by`` for automatic runs.
+#: the values of a layout record's ``by`` if the watch or a highstate has moved the cluster.
 WATCH, HIGHSTATE = "watch", "highstate"
 #: the pillar's networks: ``{network: {node: address}}``.
 Networks = Mapping[str, Mapping[str, str]]
@@ -99,32 +99,32 @@ class LayoutRecord:
 
     cluster: str
     layout: str
-    wanted: str  #: the pillar's ``layout`` when the record was written
+    wanted: str  #: the pillar's ``layout``, or the one that a Salt state named, when this record was written
     version: int  #: ``totem.config_version``
     since: float  #: when the layout was reached
     by: str  #: who moved the cluster to this layout; ``run`` is the ID of that run
     run: str
     time: float  #: when this record was written
-    #: the operator's reason for a planned failover; ``until`` is the time at which that failover expires
-    why: str | None = None
-    until: float | None = None
+    why: str | None = None  #: the reason that the operator gave for the failover, if any
+    until: float | None = None  #: when a planned failover expires; None if the operator gave no end
     #: the UTC offset, in seconds, of the time zone of ``until``, the planned failover's expiry
     offset: float | None = None
-    #: ``left`` has ``{network: addresses}`` of the networks that the layout left. ``via`` has the same for
-    #: the spare network of a derived layout. Both, and ``derived``, are None in a record from before release
-    #: 0.5.0.
+    #: ``{network: addresses}`` of the networks that the layout left. None before release 0.5.0.
     left: dict[str, list[str]] | None = None
+    #: ``{network: addresses}`` of a derived layout's spare network; empty without one. None before release
+    #: 0.5.0.
     via: dict[str, list[str]] | None = None
-    derived: bool | None = None
-    #: for a derived layout, ``base`` is the configuration that ran before, and ``causes`` is
-    #: ``{avoided network: why it was left}``. Both are None in a record from before release 0.6.0.
+    derived: bool | None = None  #: the layout is a derived one. None before release 0.5.0.
+    #: the configuration that ran before a derived layout. None for other layouts, and before release 0.6.0.
     base: StoredBase | None = None
+    #: ``{avoided network: why it was left}`` of a derived layout: :data:`ASKED`, or a state such as "down".
+    #: None for other layouts, and before release 0.6.0.
     causes: dict[str, str] | None = None
     #: "chosen" if a failover from a node's console has moved the node names, and otherwise "". Only release
     #: 0.6.0 writes the value "named", and that release may then fail back without being asked.
     console: ConsoleChoice | None = None
-    #: the operator has announced work on a network, by giving the failover a reason while the pillar had
-    #: ``failback: auto``.
+    #: the operator has announced work on a network, by giving the failover ``why`` or ``until`` while the
+    #: pillar had ``failback: auto``. A failover that only leaves failed networks does not count.
     announced: bool | None = None
     #: the run has changed the links, and has not finished its later phases. True only with
     #: ``failback: auto``.
@@ -137,7 +137,8 @@ class LayoutRecord:
     #: the run did not change the links, and Corosync prefers another link than the layout does. The layout
     #: counts as active nevertheless.
     keeps_links: bool | None = None
-    #: the run has stopped before its end, so the record alone does not prove that the layout is active.
+    #: the run has stopped before its end, so this layout record alone does not prove that the layout is
+    #: active.
     halfway: bool | None = None
 
     def list_left(self, networks: Networks) -> list[str]:

@@ -31,9 +31,11 @@ class Position:
 
     #: the pillar's layouts, with the configuration before a failover, from which further layouts are derived
     layouts: Layouts
-    active: list[str]  #: the layouts that the daemons run; several if nothing tells them apart
-    #: the newest of the records in which the nodes that answer store the layout that the last run reached. If
-    #: the pillar has renamed networks since, a derived layout's name is updated to match.
+    #: the layouts that Corosync runs: several if nothing tells them apart, and none if no layout matches
+    active: list[str]
+    #: the newest layout record of the nodes that answer, which names the layout that the last run reached;
+    #: None if they have none. If the pillar has renamed networks since, a derived layout's name is updated to
+    #: match.
     record: LayoutRecord | None
 
     @property
