@@ -15,8 +15,9 @@ from pve_corosync.messages import format_message
 from pve_corosync.tools.section_config import parse_sections, split_list
 
 RESOURCES = "ha/resources.cfg"
-#: the files that restrict HA services to nodes: RULES in Proxmox VE 9, and GROUPS in earlier versions.
+#: the file in ``/etc/pve`` with HA's node and resource affinity rules, from Proxmox VE 9 on.
 RULES = "ha/rules.cfg"
+#: the file in ``/etc/pve`` with HA's groups, which tie services to nodes before Proxmox VE 9.
 GROUPS = "ha/groups.cfg"
 #: HA's priority of a node that a service's group or rule does not prefer.
 UNLISTED = -1
@@ -40,8 +41,9 @@ class Affinity:
     """The settings of HA that decide on which node one service runs."""
 
     group: str
-    rule: str  #: the name of the service's node affinity rule
-    priorities: dict[str, float]  #: ``{node: priority}`` of the nodes that the group or rule prefers
+    rule: str  #: the name of the service's node affinity rule; "" if it has none, or is in a group
+    #: ``{node: priority}`` of the nodes that the group or rule prefers; empty for a negative rule
+    priorities: dict[str, float]
     avoided: list[str]  #: the nodes that a negative node affinity rule names; it prefers all other nodes
     is_strict: bool  #: only the preferred nodes are allowed
     failback: bool

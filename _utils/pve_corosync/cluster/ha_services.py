@@ -27,7 +27,7 @@ MANAGER = "ha/manager_status"
 QUEUE = "ha/crm_commands"
 FILES = (QUEUE, MANAGER, RESOURCES, RULES, GROUPS)
 
-#: the states of a service that is not running or not managed by HA.
+#: the states in which HA neither starts nor moves a service. In ``error``, the guest may still run.
 AT_REST = ("stopped", "error")
 #: the states of a service in transition.
 MOVING = ("migrate", "relocate", "fence", "recovery", "request_stop", "request_start_balance")
@@ -48,8 +48,8 @@ class Service:
     name: str  #: HA's ID of the service, such as ``vm:100``
     state: str  #: the manager's state; ``starting`` until the service is seen running
     node: str
-    target: str  #: the node to which the service is moving
-    origin: str  #: the node that the service has left for maintenance
+    target: str  #: the node to which the service is moving; "" if it is not moving
+    origin: str  #: the node that the service has left for maintenance, or ""
     uid: str  #: the ID of the manager's request to the node; new for each migration attempt
 
 
@@ -58,12 +58,13 @@ class Services:
     """The HA services of the whole cluster."""
 
     rows: tuple[Service, ...]
-    disarmed: str  #: the mode, ``freeze`` or ``ignore``, if HA is disarmed or about to be
+    disarmed: str  #: the mode, ``freeze`` or ``ignore``, if HA is disarmed or about to be; otherwise ""
     active: bool  #: whether a manager is running, judged by the age of its status
-    nodes: Mapping[str, str]  #: ``{node: online, maintenance, unknown, …}``
+    nodes: Mapping[str, str]  #: ``{node: its state in HA}``, such as ``online`` or ``maintenance``
     in_maintenance: frozenset[str]  #: nodes for which an operator requested maintenance mode
     master: str  #: the node of the manager
-    written: float | None  #: when the manager last wrote its status
+    #: when the manager last wrote its status, in seconds since the epoch; None if there is no status
+    written: float | None
     queued: tuple[str, ...]  #: the commands that the manager has not processed yet
     #: the services that may be limited to certain nodes: by a strict rule, a restricted group, or an option
     #: that is not understood

@@ -22,8 +22,8 @@ OWN_MODE = "freeze"
 #: the run has taken HA out of service. Until then, an armed HA may mean that the run has yet to disarm it,
 #: and not that the calls are done.
 RELEASE_S = 900
-#: seconds after which an undo record is ignored. By then, an operator may have armed HA and disarmed it again
-#: unnoticed.
+#: seconds after which the stored calls that put HA back in service (the undo record) are ignored. By then, an
+#: operator may have armed HA and disarmed it again unnoticed.
 TRUSTED_S = 86400
 
 

@@ -44,7 +44,7 @@ class Mismatch:
     node: str
     key: str  #: the pillar key, such as ``corosync:cluster_name``
     value: str
-    actual: str  #: the value that the node reports
+    actual: str  #: what the node reports instead: its cluster's name, node name, minion id or address
 
     @classmethod
     def from_address(cls, wrong: WrongAddress) -> Mismatch:

@@ -22,7 +22,7 @@ DEVICE_ID = 0
 class Loss:
     """The remainder of a membership after a node leaves."""
 
-    #: the members besides the leaving nodes; they have quorum before these leave
+    #: the members besides the leaving nodes; empty if no membership with quorum has a leaving node
     others: tuple[str, ...] = ()
     #: the votes left after the nodes leave, according to the member that would have the fewest above quorum
     votes: int = 0

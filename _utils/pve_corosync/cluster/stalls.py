@@ -15,9 +15,11 @@ from pve_corosync.tools.process_list import ListedProcess
 from pve_corosync.tools.tasks import COPY_VOLUME, identify_worker
 from pve_corosync.tools.transfers import Transfer, identify_transfer
 
-#: a transfer counts as stalled after STALL_S seconds without a packet from the peer, and MIN_RETRIES
-#: unanswered retransmissions.
+#: seconds without a packet from the peer, from which a transfer is examined. It then counts as stalled if
+#: either end retransmits in vain, or if the other end is unreachable or gone.
 STALL_S = 10.0
+#: from this many unanswered retransmissions at either end, a connection that has been silent for STALL_S
+#: counts as stalled.
 MIN_RETRIES = 3
 #: seconds by which two nodes may disagree on the age of a process: ``ps`` rounds down, and clocks drift.
 AGE_MARGIN_S = 2.0
