@@ -34,10 +34,10 @@ from pve_corosync.tools.tasks import MOVE_DISK, START_ALL, read_guest, read_node
 MIGRATION, OTHER_TASK, PACKAGES = "migration", "task", "packages"
 #: the code of the finding on tasks that still run when the wait ends. Passing it in ``force`` skips the wait.
 TASKS_RUNNING = "tasks-running"
-#: seconds between two checks.
+#: seconds between two checks of whether the awaited tasks have ended.
 POLL_S = 3.0
-#: seconds after a failover for which the fault in its layout record still counts, even if no test shows a
-#: fault now. Packet loss comes and goes.
+#: seconds after a failover for which the fault in its layout record still makes the network count as failed,
+#: even if no test shows a fault now. Packet loss comes and goes.
 FAULT_S = 600
 
 
