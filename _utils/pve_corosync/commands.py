@@ -13,7 +13,8 @@ from typing import Any
 
 from pve_corosync import timespec
 
-#: the default layout of ``corosync.failover``.
+#: the name of the usual failover layout. ``corosync.failover`` without a layout prefers it, but may choose
+#: another if it would not end the outage.
 FAILOVER = "degraded"
 #: the call that rejoins one node to the nodes with quorum. Without ``rejoin=True``, the same call on a node
 #: that has already rejoined would change the links of the whole cluster.
@@ -62,7 +63,8 @@ def quote_json(value: Any) -> str:
 class _CommandContext:
     """How the operator has called the current command. The commands in its report are written to match."""
 
-    #: the cluster as the operator named it, since the master may have several.
+    #: the cluster as the operator named it, since the master may have several. If None, the suggested
+    #: commands have no ``cluster=``.
     cluster: str | None = None
     #: the typed command line if it is an orchestration, which takes its arguments as pillar data.
     orchestration: str = ""
