@@ -32,7 +32,8 @@ from pve_corosync.messages import format_message
 class Advice:
     """What a failover has to restore, and the failover that restores it."""
 
-    #: ``traffic`` stands for names, migration and replication; "" if no failover is needed.
+    #: what a failover must restore: ``quorum``, or only the ``traffic`` of node names, migration and
+    #: replication; "" if no failover is needed.
     need: Literal["quorum", "traffic", ""] = ""
     down: tuple[str, ...] = ()  #: the networks that are down and in use
     failover: Failover = Failover()  #: its ``layout`` is "" if no failover is needed, or no failover helps

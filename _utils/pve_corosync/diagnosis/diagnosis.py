@@ -125,7 +125,8 @@ class Diagnosis:
         self.on_node = on_node
         self.edit = edit
         self.config = config  #: if None, the verdict does not say what highstate will do
-        #: the time from which the watch counts the networks as stable; see ``failback_wait.judge_failback``.
+        #: the time from which the watch counts the networks as stable for its failback. None if the caller
+        #: passes none, as when the watch awaits no failback.
         self.watched_since = watched_since
         self.may_derive = may_derive  #: whether a failover may go to a derived layout
         #: the end time and the reason of a planned failover, as text; "" if there is no such failover.

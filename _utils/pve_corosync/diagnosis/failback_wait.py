@@ -12,7 +12,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.texts import lasting
 
-#: seconds after which a failover that has not recorded its end is assumed to have been killed.
+#: seconds for which a node's layout record with ``finishing`` delays an automatic failback. After that, the
+#: failover that has not recorded its end is assumed to have been killed.
 FINISH_S = 600
 
 

@@ -140,7 +140,7 @@ class _Choice:
         unlisted = self.base.networks.keys() - self.usage.keys()
         self.down |= {name for name in unlisted if not lost.isdisjoint(self.base.networks[name].values())}
         self.suspect = self.down | self.networks.unanswered
-        #: the networks that are down, and to which datacenter.cfg sends migration or replication.
+        #: the usage of each network that is down, and to which datacenter.cfg sends migration or replication.
         self.pinned = [
             usage for name, usage in self.usage.items() if name in self.down and self._is_pinned(usage)
         ]

@@ -19,7 +19,8 @@ from pve_corosync.tools.package_versions import OLD_FILE_FIX, is_older
 
 #: keys of ``quorum`` with which one of two nodes keeps quorum without an arbiter.
 TIE_BREAKERS = {"two_node", "auto_tie_breaker"}
-#: Proxmox asks for a round trip below this many ms, for stable operation (pvecm(1), Network Requirements).
+#: a link with a round trip above this many ms is reported as slow. Proxmox asks for less, for stable
+#: operation (pvecm(1), Network Requirements).
 SLOW_MS = 5
 #: a link that has gone down more often than this counts as unstable. Each reboot of a peer counts once.
 MAX_DOWNS = 10

@@ -198,8 +198,8 @@ def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> Command | None:
     if not failover.layout:
         return None
     command = diagnosis.layout_command(failover.layout, skip=failover.skip)
-    # Repeat the typed command only if it leads to the same layout. A failover that was typed without a layout
-    # would choose its layout again.
+    # Repeat the typed command only if the run's layout is named in it or is its default, and if it skips the
+    # same nodes. Otherwise a failover that was typed without a layout would choose its layout again.
     default = commands.FAILOVER if ".failover" in typed else diagnosis.wanted
     is_same_layout = failover.layout == default or failover.layout in typed
     if not (typed and is_same_layout) or set(_read_option(typed, "skip")) != set(failover.skip):
