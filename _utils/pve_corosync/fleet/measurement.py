@@ -17,7 +17,8 @@ from pve_corosync.run.checks import add_exit_facts
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.survey import Purpose, complete_facts
 
-#: the time budget in seconds for measuring all clusters, which are measured one after another.
+#: seconds that the measurements of all clusters may take together, one after another. Once they are spent,
+#: the remaining measurements are omitted.
 BUDGET_S = 10.0
 
 
