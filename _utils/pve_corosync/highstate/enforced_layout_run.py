@@ -32,9 +32,10 @@ class HighstateRun(NodeRun):
         self.by = HIGHSTATE
         self.home = home
         self.rejoin_only = False
-        #: ``pin`` is the record of the failover that this run ends because of ``failback: auto``.
-        #: ``first_version`` is this node's ``config_version`` at the run's first check.
+        #: the layout record of the failover that this run ends because of ``failback: auto``; None if the run
+        #: is no such failback.
         self.pin: LayoutRecord | None = None
+        #: this node's ``config_version`` at the first check of such a failback; 0 until then.
         self.first_version = 0
 
     def stays_out(self) -> bool:

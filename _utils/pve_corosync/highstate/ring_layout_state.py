@@ -13,9 +13,10 @@ from pve_corosync.pillar import last_good
 from pve_corosync.render import state_comments
 from pve_corosync.report import Report
 
-#: codes of warnings that are omitted from the state's ``warnings``. Those of IN_COMMENT are in its comment
-#: instead. Those of OF_NAMES are resolved by the later state that moves the node names.
+#: codes of warnings that appear in the state's comment instead of its ``warnings``.
 IN_COMMENT = (last_good.INVALID, "node-not-in-cluster")
+#: codes of warnings that are omitted from the state's ``warnings``, because the later state that moves the
+#: node names resolves them.
 OF_NAMES = (
     "name-astray",
     "name-not-primary",
