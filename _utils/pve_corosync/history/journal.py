@@ -16,9 +16,11 @@ from pve_corosync.results import BROKEN_OFF, UNDER_WAY, Result
 #: a result in older journals: the watch prepared a link change on the nodes, but did not need to execute it.
 #: Such a phase is ignored if the run has other phases.
 WITHDRAWN = "withdrawn"
-#: names of phases in a journal: the last and the first of a layout change, and that of a QDevice change.
+#: the name in a run's journal of the last phase of a layout change, the exit checklist.
 LAST_PHASE = phases.PHASES["verify"]
+#: the name in a run's journal of the first phase of a layout change, which changes the links.
 LINKS_PHASE = phases.PHASES["apply"]
+#: the name in a run's journal of the phase of a QDevice change.
 DEVICE_PHASE = "quorum device"
 #: the watch changes the strict ping settings of ``leave_lossy_links`` in a separate run, which consists of
 #: this one phase.

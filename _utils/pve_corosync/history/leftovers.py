@@ -7,11 +7,12 @@ from dataclasses import dataclass, field
 
 from pve_corosync.history.journal import DISPLACED, OUTAGE
 
-#: seconds for which a stopped run's job or reboot may continue: a join waits for quorum, and a server takes
-#: minutes to reboot.
+#: seconds after a run's last journal line for which its job or reboot may still be in progress: a join waits
+#: for quorum, and a server takes minutes to reboot.
 LEFTOVER_S = 600
-#: the journal events before a node is told to reboot, and after that node has answered with a new boot ID.
+#: the event in a run's journal before a node is told to reboot.
 REBOOT_BEGINS = "reboot begins"
+#: the event in a run's journal after a rebooted node has answered with a new boot ID.
 REBOOTED = "rebooted"
 
 
