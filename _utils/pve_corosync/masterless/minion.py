@@ -32,7 +32,11 @@ class LocalMinion:
     def build_request(
         self, pillar: dict | None, host: str, layout: str | None = None, **options: Any
     ) -> node_request.NodeRequest:
-        """Return the request of a call on this node; see :func:`.node_request.build_node_request`."""
+        """Validate the pillar and the arguments of a call on this node, and return its request.
+
+        :param host: This node's name in corosync.conf, or else its host name.
+        :param options: Further arguments of :func:`.node_request.build_node_request`, such as ``skip``.
+        """
         minion = self.opts.get("id")
         options |= {"over_ssh": shell.over_ssh(), "read_facts": lambda: self.functions["corosync.facts"]()}
         return node_request.build_node_request(pillar, minion, host, layout, **options)

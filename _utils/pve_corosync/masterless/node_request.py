@@ -28,10 +28,10 @@ class NodeRequest(Request):
     named_layout: str | None
     #: pillar problems that do not block work on this node.
     findings: list[Finding]
-    #: the minion ids to which salt-ssh has sent the same command.
+    #: the minion ids to which salt-ssh has sent the same command; empty without salt-ssh.
     targets: tuple[str, ...] = ()
-    #: the nodes drop the packets of the unstable links, so the plan assumes that /etc/pve is writable again.
-    #: Its steps can then change /etc/pve/corosync.conf instead of each node's local file.
+    #: set once the run has had the nodes drop the packets of the unstable links. The plan then assumes that
+    #: /etc/pve is writable again, and can change /etc/pve/corosync.conf instead of each node's local file.
     has_blocked_links: bool = False
 
     @property

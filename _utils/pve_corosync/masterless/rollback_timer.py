@@ -30,8 +30,9 @@ log = logging.getLogger(__name__)
 
 #: seconds between two checks of whether the rollback is due.
 POLL_S = 1.0
-#: how often the rollback is tried, and the seconds in between.
+#: how often the rollback is tried at most.
 ATTEMPTS = 3
+#: seconds between a failed attempt at the rollback and the next.
 RETRY_PAUSE_S = 5.0
 #: seconds to wait for quorum after the local step.
 QUORUM_TIMEOUT_S = 60
