@@ -16,8 +16,9 @@ from pve_corosync.pillar.layout import QuorumDevice
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import qdevice
 
-#: seconds to install a package with its dependencies, and to connect to the arbiter's port.
+#: seconds to wait for the installation of a package with its dependencies.
 INSTALL_WAIT = 300
+#: seconds after which a node's test connection to the arbiter's port times out.
 CONNECT_S = 5
 QNETD = "corosync-qnetd"
 PORT = 5403

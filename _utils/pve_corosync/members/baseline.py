@@ -25,9 +25,10 @@ STOPPED_ON_REQUEST = ("stopped", "request_stop")
 #: the HA states of a service that is moving to another node. The baseline counts such a service as working,
 #: so it must arrive, and then either run or be stopped by the operator.
 IN_TRANSIT = ("migrate", "relocate")
-#: the names of a VLAN device (``eno1.5``), and of the bridge that Proxmox VE creates for a guest with a VLAN
-#: tag (``vmbr0v5``). The groups are the underlying interface and the tag.
+#: matches the name of a VLAN device (``eno1.5``). The groups are the underlying interface and the tag.
 _VLAN = re.compile(r"(.+)\.(\d+)")
+#: matches the name of the bridge that Proxmox VE creates for a guest with a VLAN tag (``vmbr0v5``). The
+#: groups are the underlying interface and the tag.
 _TAGGED_BRIDGE = re.compile(r"(.+)v(\d+)")
 
 
