@@ -24,14 +24,15 @@ from pve_corosync.messages import format_message
 from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.tools import salt_errors, storage
 
-#: NOTED: the event in the run's journal that stores the *baseline*: the resources (HA services, guests,
-#: storages, interfaces and networks) that work before a node's reboot.
-#: LOST: the finding code that the operator can force, to continue although such a resource does not work
-#: again.
+#: the event in the run's journal that stores the *baseline*: the resources (HA services, guests, storages,
+#: interfaces and networks) that work before a node's reboot.
 NOTED = "baseline"
+#: the finding code that the operator can force, to continue although a resource that worked before a node's
+#: reboot does not work again.
 LOST = "reboot-lost"
-#: seconds for a node's answer, and between two surveys.
+#: seconds to wait for a node's report on its storages, guests or HA services.
 ASK_S = storage.MAX_STATUS_S + 15
+#: seconds between two checks of whether the resources that worked before a reboot work again.
 PAUSE_S = 3.0
 #: seconds that the run still waits for a storage, guest or other resource that worked before the reboot, if
 #: the operator has chosen to go on without it (``force=reboot-lost``).
@@ -56,7 +57,7 @@ class BaselineGuard:
         #: storages, guests and other resources that worked before a reboot and no longer do, and whose loss
         #: the operator has accepted with ``force``
         self.accepted: set[Resource] = set()
-        #: nodes that were rebooted although some of their resources could not be checked
+        #: nodes whose reboot goes ahead although some of their resources could not be checked before it
         self.unchecked: set[str] = set()
         for row in journal:
             if row["event"] == NOTED:

@@ -20,10 +20,12 @@ from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.run.backend import MasterBackend
 
-#: seconds for a node to report the state of Ceph, and between two such queries.
+#: seconds to wait for a node to report the state of Ceph.
 SURVEY_S = 45
+#: seconds between two queries of Ceph's state while the run waits for Ceph.
 PAUSE_S = 3.0
-#: seconds that the run still waits for Ceph to recover if the operator has forced the Ceph finding.
+#: the most seconds that the run waits for Ceph to tolerate the next node's reboot, if the operator has forced
+#: the finding that Ceph does not.
 FORCED_S = 120
 #: the survey of a node without Ceph.
 NO_CEPH = {"configured": False}

@@ -16,10 +16,11 @@ from pve_corosync.members.procedure import Procedure, Stopped, stop_on_findings
 from pve_corosync.messages import format_message
 from pve_corosync.run.ha_guard import HaGuard
 
-#: seconds for HA to move all guests of a node, live and with their disks.
+#: seconds for HA to move all guests off a node, live and with their disks. After that the run stops.
 MOVE_S = 3600
 #: seconds for HA to end a node's maintenance mode. That takes two rounds of the HA manager, and a new manager
-#: may first wait 120 s for its lock.
+#: may first wait 120 s for its lock. A run that undoes its changes also waits this long for the guests to
+#: move back.
 END_S = 180
 #: seconds for a node to read the log of a failed migration.
 ERROR_S = 30

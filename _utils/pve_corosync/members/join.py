@@ -46,7 +46,7 @@ class Join:
     others: list[str]  #: the nodes that are already members
     member: str  #: the member through which the node joins
     key: str | None  #: digest of the cluster's authkey
-    links: dict[int, str]  #: ``{link: address}`` of the node
+    links: dict[int, str]  #: ``{link number: address}`` of the joining node
     #: what to do with the node's old nodelist entry: "" (there is none), ``keep``, or remove it by
     #: ``delnode``, ``local`` or ``publish``; see :func:`choose_entry_action`
     old_entry: str

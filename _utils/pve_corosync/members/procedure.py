@@ -150,14 +150,14 @@ class Procedure(Run):
         return self.query_nodes([node], function, kwarg)[node]
 
     def run_on_nodes(self, nodes: Sequence[str], text: str, function: str, *args: Any) -> None:
-        """Like :meth:`run_on_node`, for several nodes at once; do nothing if there are none."""
+        """Call a function on nodes at once, and add a row to the report; do nothing without nodes."""
         if nodes:
             _require_success(self.do(text, nodes, function, *args))
 
     def run_on_node(
         self, node: str, text: str, function: str, kwarg: dict | None = None, wait: float = WAIT
     ) -> Any:
-        """Like :meth:`query_node`, and add a row to the report."""
+        """Call a function on one node, add the row ``text`` to the report, and return the call's result."""
         return _require_success(self.do(text, [node], function, kwarg, wait, progress=text))[node]
 
     def wait_for(self, node: str, text: str, seconds: float, missing: Callable[[], str]) -> str:

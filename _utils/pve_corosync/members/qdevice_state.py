@@ -97,7 +97,10 @@ def check_members(view: Topology, active_layouts: list[str]) -> list[Finding]:
 
 
 def check_device(view: Topology, layout: Layout, wanted: QuorumDevice) -> list[Finding]:
-    """Return all reasons why this cluster cannot have this device."""
+    """Return the findings on whether this device suits the cluster's votes, name, settings and networks.
+
+    :func:`check_members` and ``Arbiter.check`` can refuse the device too.
+    """
     findings = []
     name = view.layout.cluster_name
     if len(view.votes) % 2:

@@ -113,12 +113,15 @@ class RebootReadiness:
 
     node: str
     checks: tuple[Check, ...]
-    running: int = 0  #: the number of running guests
+    running: int = 0  #: the number of guests that run on the node; 0 if it did not report them
     hosts_master: bool = False
-    manual_steps: tuple[str, ...] = ()  #: the commands, in order, for a reboot with manual HA steps
+    #: the commands, in order, for a reboot with manual HA steps; empty unless HA blocks the reboot and such
+    #: steps help
+    manual_steps: tuple[str, ...] = ()
     needs_evacuation: bool = False  #: whether HA must move its guests off the node first
     due_jobs: tuple[str, ...] = ()  #: late replication jobs that the scheduler may be about to start
-    unchecked: tuple[str, ...] = ()  #: notes on what only ``corosync.reboot`` can verify
+    #: for a reboot by hand, a note that only ``corosync.reboot`` verifies that HA's guests have left the node
+    unchecked: tuple[str, ...] = ()
     #: shared storages whose server is unknown, so that they may depend on this node
     unchecked_storages: tuple[str, ...] = ()
 

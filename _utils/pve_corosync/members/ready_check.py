@@ -17,7 +17,7 @@ class Check:
 
     subject: str
     text: str
-    finding: Finding | None = None  #: the obstacle to the reboot, if any
+    finding: Finding | None = None  #: the obstacle to the reboot; None if the check has passed
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from pve_corosync.members import ha_reboot
 from pve_corosync.members.ready_check import Check, NodeChecks
 from pve_corosync.messages import format_message
 
-#: the schemas of ``pve_guests.list`` and ``ha_manager.at_reboot``.
+#: the schema of the result of ``pve_guests.list``: a node's guests by VMID.
 GUESTS_SCHEMA = {
     response_schemas.text: {
         "kind!": response_schemas.one_of("vm", "ct"),
@@ -24,6 +24,7 @@ GUESTS_SCHEMA = {
         "ids": [response_schemas.text],
     }
 }
+#: the schema of the result of ``ha_manager.at_reboot``.
 HA_SCHEMA = {
     "policy! disarmed": response_schemas.text,
     "maintenance!": response_schemas.flag,
@@ -35,7 +36,8 @@ HA_SCHEMA = {
 MIGRATE = "migrate"
 #: the disarm mode in which the operator may manage HA's guests by hand. The other mode is ``freeze``.
 IGNORE = "ignore"
-#: with more guests than this, one command that moves them all is suggested.
+#: if more guests than this must leave a node, one command that moves them all is suggested, instead of one
+#: for each guest.
 MAX_SINGLE_MIGRATIONS = 4
 
 
@@ -52,7 +54,7 @@ class Stage(Enum):
 @dataclass(frozen=True)
 class Guest:
     vmid: str
-    kind: str  #: vm, ct
+    kind: str  #: ``vm``, or ``ct`` for a container
     name: str
     runs: bool
     onboot: bool  #: whether the guest starts when the node boots
@@ -68,18 +70,19 @@ class Guest:
 class HaOnNode:
     """A node's HA state, from ``ha_manager.at_reboot``."""
 
-    policy: str  #: the shutdown policy
+    policy: str  #: HA's shutdown policy in datacenter.cfg, such as ``migrate``
     maintenance: bool
-    services: Mapping[str, str]  #: ``{"vm:100": state}``
+    services: Mapping[str, str]  #: ``{service, such as vm:100: HA state}`` of the services on the node
     #: ``{service: HA state}`` of the services that HA is still starting on the node or moving to it; None if
     #: the node did not report them
     unsettled: Mapping[str, str] | None
     stuck: Sequence[str] | None  #: services that HA cannot move to any other node
-    disarmed: str | None  #: the mode in which HA is disarmed
+    #: the mode in which HA is disarmed, ``freeze`` or ``ignore``; None if HA is not disarmed
+    disarmed: str | None
     obstacles: Mapping[str, Sequence[str]] | None  #: ``{service: reasons why it cannot migrate}``
     barred: Sequence[str] | None  #: services for which HA may find no node that can take them
     unchecked: Sequence[str] | None  #: services whose migration check Proxmox VE did not answer
-    failed: Sequence[str] | None  #: services in the state ``error``
+    failed: Sequence[str] | None  #: the node's services in HA's state ``error``
     #: the nodes, apart from this one, that are in maintenance mode, so that HA keeps them free of guests
     kept_free: Sequence[str] | None
 
@@ -90,9 +93,9 @@ class GuestChecks(NodeChecks):
 
     guests: list[Guest] | None
     ha: HaOnNode | None
-    replicas: Mapping[str, str]  #: ``{vmid: the node that has its replica}``
+    replicas: Mapping[str, str]  #: ``{vmid: the target node of one of its replication jobs}``
     maintenance: bool  #: whether the run uses maintenance mode to move HA's guests away first
-    disarms: bool  #: whether pve-ha-manager has a command to disarm HA
+    disarms: bool  #: whether HA is armed, and every member's pve-ha-manager has a command to disarm it
     stage: Stage
 
     @property

@@ -41,25 +41,30 @@ from pve_corosync.verification.acceptance import check_layout
 #: seconds for a node to report its reboot facts: up to four PVE programs at once, and ``pvesr status`` alone
 #: took 12 s on a busy node.
 ASK_S = 45
-#: seconds for one poll of whether a node is back, and between two polls.
+#: seconds to wait for a node to report its boot id, as in a poll of whether it is back.
 POLL_S = 5.0
+#: seconds between two polls of whether a rebooting node is back.
 PAUSE_S = 3.0
-#: seconds by which the clocks of master and node may differ.
+#: seconds by which a node's boot may seem to precede an interrupted run's reboot command, and still count as
+#: caused by it. The clocks of master and node may differ.
 CLOCK_SKEW_S = 60
-#: verdict kinds that mean an outage.
+#: the kinds of a status verdict that count as an outage, which stops a rolling reboot.
 NO_QUORUM = ("no-quorum", "cut-off")
 #: seconds that an outage must last before the run stops. A shorter one is tolerated, because links come up
 #: only some seconds after Corosync starts.
 OUTAGE_S = 15
-#: seconds to wait for a booted node to be a member with all links (MEMBER_S), and later for its full
-#: checklist to pass (VERIFY_S).
+#: seconds to wait for a booted node to be a member with all links. After that the run stops.
 MEMBER_S = 180
+#: seconds to wait for the exit checklist to pass after a node's reboot. After that the run stops, unless the
+#: failing items already failed before the reboot.
 VERIFY_S = 120
 #: the value in ``PriorState.wrong`` for a checklist item that failed before the reboot, if the journal does
 #: not say where, as in earlier releases. No failure of that item is then blamed on the reboot.
 ANYWHERE = ["*"]
-#: seconds for the scheduler to start a replication job that is due, and between two checks of that.
+#: seconds to wait for overdue replication jobs to run, if nothing else blocks a node's reboot. After that the
+#: reboot is refused.
 DUE_S = 2 * replicas.SCHEDULER_S
+#: seconds between two readiness checks while only overdue replication jobs block a node's reboot.
 DUE_PAUSE_S = 10.0
 
 

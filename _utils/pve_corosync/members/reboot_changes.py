@@ -18,9 +18,11 @@ from pve_corosync.messages import format_message
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.run import Displaced
 
-#: the journal events that record that this command, and not the operator, has put a node into maintenance
-#: mode, and that the command has ended that mode.
+#: the event in the run's journal that records that this command, and not the operator, puts a node into HA's
+#: maintenance mode.
 MAINTENANCE_BEGINS = "maintenance begins"
+#: the event in the run's journal that records that this command no longer has to end a node's maintenance
+#: mode.
 MAINTENANCE_ENDED = "maintenance ended"
 
 
@@ -34,7 +36,8 @@ class RebootChanges:
         self.run = run
         self.guard = HaGuard(run)
         self.maintenance: set[str] = set()
-        self.noout: dict[str, Sequence[str]] = {}  #: ``{node: OSDs}``
+        #: ``{node: its OSDs}`` from which this command has yet to remove its flag ``noout``
+        self.noout: dict[str, Sequence[str]] = {}
         self.rebooting: set[str] = set()  #: nodes that may have gone down, and have not recovered
         for row in journal:
             # Earlier releases record that they began the maintenance mode only in the key "maintenance" of

@@ -27,11 +27,12 @@ JOBS_SCHEMA = {
         "due": response_schemas.COUNT,
     }
 }
-#: the values of a job's ``due``: its next run is in the future (ON_SCHEDULE); it is pending (DUE); it is
-#: pending, and the replica is too old or missing (OVERDUE). Keep the numbers, because a master with this
-#: project's commit 05c8d87c reads them as the number of missed runs.
+#: a replication job's ``due`` if its next run is in the future. Keep the numbers of ON_SCHEDULE, DUE and
+#: OVERDUE, because a master with this project's commit 05c8d87c reads them as the number of missed runs.
 ON_SCHEDULE = 0
+#: a replication job's ``due`` if a run is pending, and the replica is recent enough.
 DUE = 1
+#: a replication job's ``due`` if a run is pending, and the replica is too old or missing.
 OVERDUE = 2
 #: the interval of Proxmox VE's default schedule, in seconds. A younger replica is never too old.
 DEFAULT_INTERVAL_S = 15 * 60
@@ -83,7 +84,7 @@ def describe_jobs(status: Mapping[str, Mapping[str, Any]], now: float) -> dict[s
 class ReplicaChecks(NodeChecks):
     """The check of one node's replication jobs."""
 
-    jobs: Sequence[Job] | None  #: None if the jobs could not be read
+    jobs: Sequence[Job] | None  #: the node's enabled replication jobs; None if they could not be read
 
     def list_due(self) -> list[str]:
         """Return the jobs that are overdue and have not failed.
