@@ -13,10 +13,10 @@ from pve_corosync.cluster.response_schemas import FLAP_PINGS, LOST_PINGS, number
 from pve_corosync.node import files, stored_records
 
 NOTE = f"{files.RUN_DIR}/watch.json"
-#: two limits, in seconds, on the age of the link history that the beacon stores in NOTE. A history older than
-#: FAULTS_S is used only for how long each link has been up, and not for the links' faults. One older than
-#: UPTIMES_S is ignored.
+#: the link history that the beacon stores is ignored if it is older than this many seconds.
 UPTIMES_S = 75
+#: if the link history that the beacon stores is older than this many seconds, it is used only for how long
+#: each link has been up, and not for the links' faults.
 FAULTS_S = 15
 _FORM = {
     "at!": number,

@@ -23,20 +23,24 @@ from pve_corosync.tools.packets import FIRST_ANSWER_S, PORTS, SIZES
 
 #: bytes of a small packet, with its IP header.
 SMALL = 100
-#: the number of echoes that test whether a peer answers at all, and the seconds between two of them.
+#: the most echoes that test whether a peer answers at all. A peer that answers none is not measured.
 GREETINGS = 12
+#: seconds to wait for a reply to each of the echoes that test whether a peer answers at all.
 GREETING_S = 0.006
-#: the length of a burst, in groups of three small packets and a large one. The full burst follows only if the
-#: quick burst has lost a packet.
+#: the length of the first, quick burst of echoes, in groups of three small packets and a large one.
 QUICK_GROUPS = 10
+#: the length of the full burst of echoes, in groups of three small packets and a large one. It is sent only
+#: if the quick burst has lost a packet.
 FULL_GROUPS = 25
 #: the number of packets of each size in the search for the largest size that passes.
 SIZE_TRIES = 4
-#: seconds between two packets of the full burst, and seconds to wait for the last replies in addition to the
-#: round-trip time.
+#: seconds between two packets of the full burst.
 PAUSE_S = 0.002
+#: seconds to wait for a burst's last replies, in addition to the round-trip time. Each echo also waits at
+#: most this long for room in the send buffer.
 LINGER_S = 0.1
-#: if this many packets at the end get no reply, the path was cut, or a filter limits the rate of echoes.
+#: if a burst's last TAIL packets all get no reply, the measurement is discarded: the path was cut, or a
+#: filter limits the rate of echoes.
 TAIL = 24
 #: Loss counts as random if, in a burst without pauses, a lost packet is followed by two replies this many
 #: times. A rate limit cannot cause that pattern, because it has no time to recover in such a burst.

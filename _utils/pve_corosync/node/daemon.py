@@ -22,9 +22,9 @@ from pve_corosync.tools import corosync, system
 TIMEOUT = FACTS_S
 CHECK_TIMEOUT = 20.0
 RELOAD_TIMEOUT = 30.0
-#: seconds between two attempts at a reload that Corosync has put off (CS_ERR_TRY_AGAIN), and the minimum
-#: timeout of an attempt.
+#: seconds between two attempts at a reload that Corosync has put off (CS_ERR_TRY_AGAIN).
 RETRY_PAUSE_S = 0.1
+#: the minimum timeout, in seconds, of one attempt to reload Corosync.
 MIN_ATTEMPT_S = 0.5
 
 
@@ -124,7 +124,10 @@ def check_config(data: bytes, timeout: float = CHECK_TIMEOUT) -> dict:
 
 
 def reload(timeout: float = RELOAD_TIMEOUT) -> dict:
-    """Make every node of this partition reload its local file. See ``corosync.reload`` for the result."""
+    """Make every node of this partition reload its local corosync.conf.
+
+    Return ``{"accepted", "refused", "running", "text", "seconds"}``, as ``corosync.reload`` describes it.
+    """
     start = time.monotonic()
     end = start + timeout
     while True:

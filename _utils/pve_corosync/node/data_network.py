@@ -39,7 +39,10 @@ def switch_networks(
     *,
     regained: Collection[str] = (),
 ) -> dict:
-    """Update datacenter.cfg for a layout. See ``pve_node.data_network`` for the arguments and the result."""
+    """Switch the migration and replication settings in datacenter.cfg to match a layout.
+
+    See ``pve_node.data_network`` for the arguments and the result.
+    """
     texts = etc_pve_client.read([CONFIG, RECORD, DAMAGED_RECORD], cluster_file.READ_TIMEOUT)
     old = texts[CONFIG] or ""
     record = texts[RECORD]

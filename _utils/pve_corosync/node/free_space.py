@@ -13,14 +13,14 @@ from typing import TypedDict
 LOW_SHARE = 0.1
 #: a file system with this many free bytes is never low on space, however large it is.
 ENOUGH_BYTES = 10 * 2**30
-#: bytes that a change of the links needs at least in each directory.
+#: the free bytes that a change of the links needs in each directory. With fewer, the disk counts as full.
 NEEDED_BYTES = 2**16
 
 
 class LowDisk(TypedDict):
     """A file system that is running out of space or inodes."""
 
-    folder: str  #: its mount point
+    folder: str  #: the mount point of the file system
     lacks: str  #: ``space`` or ``inodes``
     percent: int  #: the percentage of the space or inodes that is still free
 
