@@ -54,7 +54,7 @@ _BEFORE_ARGUMENT = re.compile(
     rf"(?<![\w/-])(?:{'|'.join(PROGRAMS)}|(?:ssh|ping|corosync) -\w+)"
     r"(?: (?!on )[^\s;,()`]+)* (?:[^\s;,]*[/=@:'])?$"
 )
-#: the message files of this package
+#: the imported modules of this package, each with the messages on one subject
 CATALOGS = [importlib.import_module(f"{__name__}.{file.name}") for file in pkgutil.iter_modules(__path__)]
 _MESSAGE = re.compile(r"^(\S+) \|(?: (.+))?(?:\n    -> (.*))?$", re.MULTILINE)
 #: ``{"code" or "code/variant": (text, remedy)}``
@@ -77,7 +77,10 @@ def format_message(key: str, /, **values: Any) -> str:
 
 
 class _MessageFormatter(string.Formatter):
-    """A formatter for lists and plurals; see the module docstring."""
+    """A formatter for a message's fields, such as ``{nodes:and}`` and ``{nodes:is|are}``.
+
+    The module docstring lists all forms.
+    """
 
     def format_field(self, value: Any, spec: str) -> str:
         if "|" in spec:
