@@ -13,7 +13,7 @@ from typing import TypedDict
 LOW_SHARE = 0.1
 #: a file system with this many free bytes is never low on space, however large it is.
 ENOUGH_BYTES = 10 * 2**30
-#: the free bytes that a change of the links needs in each directory. With fewer, the disk counts as full.
+#: bytes that a change of the links needs at least in each directory.
 NEEDED_BYTES = 2**16
 
 
