@@ -77,7 +77,7 @@ class HaOnNode:
     #: the node did not report them
     unsettled: Mapping[str, str] | None
     stuck: Sequence[str] | None  #: services that HA cannot move to any other node
-    #: the mode in which HA is disarmed, ``freeze`` or ``ignore``; None if HA is not disarmed
+    #: ``freeze`` or ``ignore`` if HA is disarmed or about to be; else "" or None
     disarmed: str | None
     obstacles: Mapping[str, Sequence[str]] | None  #: ``{service: reasons why it cannot migrate}``
     barred: Sequence[str] | None  #: services for which HA may find no node that can take them
