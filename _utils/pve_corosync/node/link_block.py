@@ -20,13 +20,14 @@ from pve_corosync.node.wait import wait
 
 log = logging.getLogger(__name__)
 
-#: the names of the two blocks of Corosync's packets. A run's step and the write guard each have their own
-#: nftables table, so that neither lifts the other's block.
+#: the name of the block of Corosync's packets that a run's step sets up. It selects the nftables table.
 OF_STEP = "block"
+#: the name of the write guard's block. It has its own table, so that neither the guard nor a step lifts the
+#: other's block.
 OF_GUARD = "guard"
 TABLE = "inet pve_corosync_{}"
-#: a marker file that exists whenever the block's table may exist. Without the marker, :func:`lift` need not
-#: start nft.
+#: the path of a marker file, with ``{}`` for the block's name. The file exists whenever the block's nftables
+#: table may exist. Without the marker, :func:`lift` need not start nft.
 MARK = files.RUN_DIR + "/{}"
 #: seconds for which :func:`abandon` blocks a link on which writes stall. The block ends sooner if this node
 #: executes a later step meanwhile, because every step calls :func:`lift` after its action.

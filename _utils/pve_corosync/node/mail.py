@@ -18,7 +18,7 @@ log = logging.getLogger(__name__)
 
 #: every mail server has this program (Debian Policy, 11.6).
 SENDMAIL = "/usr/sbin/sendmail"
-#: timeout of sendmail in seconds. It only has to queue the mail.
+#: timeout in seconds of sendmail, which only has to queue the mail, and of waiting for the ``mail`` lock.
 TIMEOUT_S = 10.0
 LAST_MAIL = f"{files.RUN_DIR}/mail.json"
 

@@ -17,9 +17,10 @@ from pve_corosync.tools.section_config import parse_sections
 
 log = logging.getLogger(__name__)
 
-#: seconds for the queries about all guests together, and the number of parallel queries. Each query is a
-#: pvesh process that loads the whole API.
+#: seconds for querying the migration preconditions of all guests together. A guest whose query has not ended
+#: by then gets None.
 BUDGET_S = 25.0
+#: the number of guests that are queried in parallel. Each query is a pvesh process that loads the whole API.
 WORKERS = 4
 TASK_TIMEOUT = 10.0
 LOG_LINES = 5000

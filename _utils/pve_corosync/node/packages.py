@@ -12,9 +12,10 @@ from pve_corosync.node import files, subprocesses
 DATABASE = "/var/lib/dpkg"
 #: the states in which dpkg has nothing left to do for a package (dpkg(1)).
 SETTLED = ("installed", "config-files", "not-installed")
-#: held by apt from its first prompt until it exits, and by dpkg (apt 1.9.11, dpkg 1.19.1).
+#: dpkg's lock files. A lock is held by apt from its first prompt until it exits, and by dpkg (apt 1.9.11,
+#: dpkg 1.19.1).
 LOCKS = (f"{DATABASE}/lock-frontend", f"{DATABASE}/lock")
-#: a file for each inhibitor lock of systemd-logind, with lines ``KEY=value``.
+#: the folder with a file for each inhibitor lock of systemd-logind. The files have lines ``KEY=value``.
 INHIBITORS = "/run/systemd/inhibit"
 #: 64-bit struct flock: type, whence, start, length, pid.
 FLOCK = "hhqqi4x"

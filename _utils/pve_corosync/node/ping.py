@@ -21,14 +21,17 @@ from pve_corosync.cluster.networks.paths import list_addresses_near
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import ssh_ports
 
-#: in seconds: the timeout of ARP or NDP, the pause between two requests, and the timeout of the SSH
-#: connection that follows.
+#: seconds to wait for a peer's answer to ARP or NDP, before its SSH port is tried. A caller can add to it.
 NEIGHBOUR_TIMEOUT_S = 0.3
+#: seconds between two ARP or NDP requests to a peer.
 RETRY_INTERVAL_S = 0.1
+#: timeout in seconds for finding a peer's SSH port, and again for connecting to it. If ARP or NDP cannot be
+#: used, the connection gets their time too.
 SSH_TIMEOUT_S = 0.3
-#: seconds that ``corosync.facts`` waits for pings: ``BRIEF_S`` by default, and ``PROMISING_S`` on a network
-#: that has answered ICMP echoes.
+#: seconds that ``corosync.facts`` waits for pings. A network whose pings take longer gets no result.
 BRIEF_S = 0.1
+#: seconds that ``corosync.facts`` waits for pings on a network that has answered ICMP echoes, in place of
+#: ``BRIEF_S``.
 PROMISING_S = 0.4
 
 ETH_P_ARP = 0x0806

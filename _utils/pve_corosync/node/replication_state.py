@@ -12,7 +12,8 @@ from typing import Any
 from pve_corosync.node import files
 from pve_corosync.tools import ssh
 
-#: ``{VMID: {"local/NODE": {"last_try": seconds, ...}}}`` (pve-guest-common, ``ReplicationState.pm``).
+#: the JSON file with the state of each replication job: ``{VMID: {"local/NODE": {"last_try": seconds,
+#: ...}}}`` (pve-guest-common, ``ReplicationState.pm``).
 JOB_STATES = "/var/lib/pve-manager/pve-replication-state.json"
 #: the folder with the log of each job's latest attempt. Each file is named after its job.
 LOG_FOLDER = "/var/log/pve/replicate"

@@ -19,7 +19,7 @@ from pve_corosync.tools import corosync, pause_record
 #: seconds before each sample of the link statistics that :func:`sampling` takes during a test write. A
 #: healthy write to ``/etc/pve`` ends sooner, and so costs no sample.
 PAUSE_S = 0.6
-#: seconds to wait for the daemon.
+#: the default number of seconds that a sample waits for Corosync to answer.
 TIMEOUT_S = 1.0
 
 

@@ -29,8 +29,8 @@ from pve_corosync.tools.transfers import Transfer, find_snapshot, find_target, i
 #: a replication without traffic for this many seconds may be stalling. It is observed until either data moves
 #: again or the silence reaches ``STALL_S``, from which it can count as stalled.
 SUSPECT_S = 1.0
-#: the remote ports of connections that QEMU or the kernel opens on behalf of a task: for an insecure
-#: migration, and for a backup to SMB, NFS or a Backup Server.
+#: ``{kind of transfer: remote ports}`` of the connections that QEMU or the kernel opens on behalf of a task:
+#: for an insecure migration, and for a backup to SMB, NFS or a Backup Server.
 _TASK_PORTS: dict[str, Collection[int]] = {"migration": range(60000, 60051), "backup": (445, 2049, 8007)}
 
 #: selects the transfers to check, such as ``transfers.find_imports``.

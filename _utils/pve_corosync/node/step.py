@@ -52,14 +52,15 @@ GRACE_S = 15.0
 #: while HA is active, in place of ``GRACE_S``. It is short, because a failover must still fit into the 60 s
 #: of HA's watchdog.
 ARMED_GRACE_S = 2.0
-#: the least seconds that a step waits for its new links to connect, before it blocks the unstable links.
+#: the least seconds that a step waits for its new links to connect after Corosync has taken the reload. If
+#: they do not connect, the step blocks the unstable links.
 CONNECT_S = 1.5
 BUSY_DAEMON_S = 0.5
 #: seconds that a step waits for writes to work again, after it has blocked a link that failed the test
 #: writes. knet needs time to mark that link as down, and the rollback must not take it for a working link.
 RECOVERY_S = 5.0
-#: seconds for freeing the lock on ``/etc/pve/corosync.conf`` that an aborted write has left. pmxcfs may
-#: refuse that for 7 s after an outage.
+#: the most seconds that a step tries to free the lock on ``/etc/pve/corosync.conf`` that an aborted write has
+#: left. pmxcfs may refuse that for 7 s after an outage.
 FREE_LOCK_S = 10.0
 
 

@@ -8,7 +8,8 @@ from collections.abc import Mapping
 from pve_corosync.node import files, subprocesses
 from pve_corosync.tools import storage, zfs
 
-#: Timeout of ``pvesm status`` in seconds. It is long enough if one storage server is down.
+#: Timeout in seconds of commands that query storages, such as ``pvesm status`` and ``zfs``. It is long enough
+#: for ``pvesm status`` if one storage server is down.
 TIMEOUT = 15.0
 LIST_LOGICAL_VOLUMES = ["lvs", "--noheadings", "-o", "lv_name", "--"]
 #: How many snapshot names fit on one command line: a name has at most 255 bytes, and Linux allows at least

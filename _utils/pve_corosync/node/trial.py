@@ -29,7 +29,7 @@ WRITES = 6
 GROWTH = 4
 PAUSE_S = 0.2
 
-#: ``{link: peers}``
+#: ``{link number: the peers to which that link must stay connected during the test writes}``
 Paths = Mapping[int, Iterable[str]]
 
 

@@ -15,14 +15,18 @@ CHECK_TIMEOUT = 3.0
 #: timeout for checking ``/etc/pve`` if the caller does not wait for it to be writable. The result then only
 #: helps to choose the node that writes the next step's file.
 EVIDENCE_TIMEOUT = 1.0
-#: pauses between checks, as (elapsed limit, pause): short while the effect is due, longer once it is late.
-#: Each check starts three or four processes.
+#: the pauses between the checks of :func:`wait`, as ``(until this many seconds have elapsed, pause in
+#: seconds)``: short while the effect is due, longer once it is late. Each check starts three or four
+#: processes.
 PAUSES = ((3.0, 0.1), (10.0, 0.2), (float("inf"), 0.4))
 MAX_DEADLINE = 600.0
 
 
 class WaitResult(TypedDict):
-    """The result of :func:`wait`. Its keys mean the same as in the outcome of a step."""
+    """The result of :func:`wait`: whether all conditions hold, the state last seen, and what is missing.
+
+    Its keys mean the same as in the outcome of a step.
+    """
 
     ok: bool
     seen: ObservedState
@@ -54,7 +58,10 @@ def wait(
     writable: bool = False,
     deadline: float = 20.0,
 ) -> WaitResult:
-    """Wait until all conditions hold at once. See ``corosync.wait`` for the arguments and the result."""
+    """Wait up to ``deadline`` seconds until all given conditions hold at once on this node.
+
+    After a timeout, the result has ``ok`` false. See ``corosync.wait`` for the arguments and the result.
+    """
     try:
         connected = {int(link): list(peers) for link, peers in (connected or {}).items()}
         gone = [int(link) for link in gone]

@@ -24,11 +24,13 @@ from pve_corosync.messages import format_message
 from pve_corosync.node import daemon, files, mail, runs, stored_records, watch_timer
 from pve_corosync.tools import corosync
 
-#: seconds between two alarms.
+#: seconds after which the alarm is repeated, if the watch still does not check this node.
 REPEAT_S = 86400
-#: the longest time in seconds that a sync needs to copy all files.
+#: seconds that a sync is given to copy all files. If the synced package still lacks this file after that, it
+#: counts as downgraded, and the alarm timer removes itself.
 SYNC_S = 60
-#: the record of the last alarm: when it was due, and the id of the node that had to send the mail.
+#: the schema of ``watch_timer.RECORD``: when the last alarm was raised, and the id of the node that had to
+#: send the mail.
 _SCHEMA = {"time! sender!": number}
 
 
