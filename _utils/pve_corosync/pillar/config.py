@@ -20,10 +20,13 @@ class WatchPolicy:
 
     failover: str | None  #: the layout to fail over to, or ``auto``; None if the watch only reports
     home: Literal["ask", "auto"]  #: whether the failback is automatic
-    hold: int  #: seconds that a link must be down before a failover
-    primary_hold: int  #: seconds before a failover if there is quorum, and only the primary network is down
+    #: seconds that a fault which stops writes to ``/etc/pve`` must last before the watch fails over
+    hold: int
+    #: seconds that a fault must last before the watch fails over, if writes work, but the network of the node
+    #: names, migration or replication has failed
+    primary_hold: int
     healthy_for: int  #: seconds that the network must be stable before the failback
-    at_most: int  #: the maximum number of failovers in 24 hours
+    at_most: int  #: how many failovers the watch may start in 24 hours
     boot_grace: int  #: seconds after a node's boot in which the watch waits for networks and nodes to come up
     mail: bool = True  #: whether root gets mails
 
@@ -51,7 +54,9 @@ class ClusterConfig:
     layouts: Layouts
     default_layout: str  #: the pillar's ``layout``: the target of a failback
     failback: Literal["ask", "auto"]  #: with ``auto``, highstate fails back by itself
-    failback_after: int | None  #: seconds that the networks must be stable before highstate fails back
+    #: seconds that the networks must be stable before highstate fails back; None if the pillar does not set
+    #: it. After a failover by the watch, highstate also waits at least as long as the watch would.
+    failback_after: int | None
     skip: tuple[str, ...]  #: nodes that every command skips
     fast_ping: FastPing
     firewall: FirewallPolicy

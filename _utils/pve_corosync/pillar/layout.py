@@ -21,7 +21,7 @@ class Link:
     addresses: dict[str, str]  #: ``{node: IP}``
     #: the link's options, with the keys of corosync.conf
     options: dict[str, str] = field(default_factory=dict)
-    optional: bool = False  #: the link may be down
+    optional: bool = False  #: the link may be down without a warning
     #: the link stays as it runs now, whatever the pillar says. An example is a link that is down, and that a
     #: skipped node may need.
     kept: bool = field(default=False, compare=False)
@@ -34,7 +34,7 @@ class QuorumDevice:
     """The pillar's ``device``."""
 
     host: str  #: the arbiter's IP address
-    minion: str | None  #: the arbiter's minion id
+    minion: str | None  #: the arbiter's minion id; None if the pillar names none
     prefer: str | None  #: the node that keeps quorum in an even split; None for the lowest node ID
 
 
@@ -67,16 +67,16 @@ class Layout:
     #: the nodes' addresses on the networks that the pillar's layout relies on, and this layout abandons
     abandoned_addresses: list[str] = field(default_factory=list)
     keeps_certificates: bool = False  #: the pillar has ``certificates: keep``
-    #: for a derived layout: ``avoids`` has the avoided networks, and ``via`` the spare network that replaces
-    #: them, or "" if none is needed
+    #: the networks that a derived layout avoids; empty for any other layout
     avoids: tuple[str, ...] = ()
+    #: the spare network that replaces the avoided networks in a derived layout; "" if none is needed, or if
+    #: the layout is not derived
     via: str = ""
-    #: the layout from which a derived layout was made
+    #: the layout from which a derived layout was made; None for any other layout
     base: Layout | None = field(default=None, compare=False, repr=False)
-    #: ``home`` is the name of the pillar's layout; comparing it with ``name`` shows whether this layout is a
-    #: failover. ``home_addresses`` are the nodes' addresses on the networks to which a failback returns
-    #: migration and replication
+    #: the name of the pillar's layout; comparing it with ``name`` shows whether this layout is a failover
     home: str = field(default="", compare=False)
+    #: the nodes' addresses on the networks to which a failback may return migration and replication
     home_addresses: list[str] = field(default_factory=list, compare=False, repr=False)
     #: the pillar has ``leave_lossy_links``, so links with a fallback get the strict ping settings; see
     #: ``pillar.lossy_links``.
