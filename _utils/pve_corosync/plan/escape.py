@@ -37,8 +37,8 @@ class Escape:
     To avoid a network means that the planner treats its links as down, so that no step relies on them.
     """
 
-    #: ``{pair of nodes: the addresses of each link}`` that the planner treats as down between these two
-    #: nodes.
+    #: ``{pair of nodes: the links that the planner treats as down between these two nodes}``. Each link is
+    #: given as the nodes' addresses on it.
     paths: dict[Pair, set[Addresses]] = field(default_factory=dict)
     #: ``{network: pairs}`` between which Corosync sends on an unstable network now.
     disturbed: dict[str, list[Pair]] = field(default_factory=dict)

@@ -25,7 +25,9 @@ from pve_corosync.pillar.link_options import to_conf
 from pve_corosync.pillar.lossy_links import PONG_COUNT
 from pve_corosync.plan.escape import list_unstable_addresses
 
-#: Corosync's default ping timeout for two nodes. On a link with a longer round trip, every write hangs.
+#: the least ping timeout in ms that replaces the fast one if a path answers late, or is silent without being
+#: known to be down. It is Corosync's default for two nodes. On a link with a longer round trip, every write
+#: hangs.
 LATE_TIMEOUT_MS = 1500
 
 

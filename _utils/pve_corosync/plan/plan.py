@@ -63,8 +63,8 @@ class Step:
     deadline_s: int = 20
     cost: str = ""
     nodes: list[str] = field(default_factory=list)  #: the participating nodes; empty if all participate
-    writers: list[str] = field(default_factory=list)  #: nodes that can write the cluster file, best first
-    mode: str = ""  #: for a restart: ``rolling`` or ``together``
+    writers: list[str] = field(default_factory=list)  #: nodes that can write to ``/etc/pve``, best first
+    mode: str = ""  #: ``rolling`` or ``together`` for a restart; otherwise ""
     #: digests of the versions of corosync.conf that the step may overwrite
     starts_from: list[str] = field(default_factory=list)
     block: Block | None = None
@@ -107,8 +107,11 @@ class Plan:
     #: the groups of nodes that see each other before the first step
     partitions: list[list[str]] = field(default_factory=list)
     steps: list[Step] = field(default_factory=list)
-    expected_loss_s: float = 0.0  #: seconds that a node may be without quorum
-    complete: bool = False  #: whether the layout is reached at the end
+    #: seconds without quorum that the plan's restart of Corosync may cost a node; 0 if the plan has no
+    #: restart
+    expected_loss_s: float = 0.0
+    #: whether the steps bring the cluster to the layout; False if the plan gets only part of the way
+    complete: bool = False
     #: the link number of the plan's backup link; empty if the plan has none
     backup: list[int] = field(default_factory=list)
     keeps_backup: bool = False  #: whether the backup link is left for a later plan to remove
