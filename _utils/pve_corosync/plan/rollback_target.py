@@ -43,8 +43,8 @@ class RollbackTarget:
 
     config: ClusterConfig
     layout: str
-    #: False if ``config`` is a changed copy, and the operator's pillar has other links or settings under this
-    #: name.
+    #: False if ``config`` is a changed copy, and the operator's pillar has other links or settings under the
+    #: name of the target layout.
     is_in_pillar: bool = True
 
 
