@@ -23,7 +23,8 @@ from pve_corosync.render.wrapping import WIDTH, limit_width
 from pve_corosync.report import Report, normalize_report
 from pve_corosync.texts import clean
 
-#: runner function -> (the report key that its screen requires, the screen)
+#: ``{Salt function: (the report key that its screen requires, the screen)}``. Any other report, and that of a
+#: single phase, is rendered by ``format_operation``.
 SCREENS: dict[str, tuple[str, Callable[[Report], list[Block]]]] = {
     "about": ("version", about_screen.format_about),
     "master_setup": ("done", setup_screen.format_setup),
@@ -42,7 +43,7 @@ SCREENS: dict[str, tuple[str, Callable[[Report], list[Block]]]] = {
     "ready": ("nodes", member_screens.format_readiness),
     "reboot": ("nodes", member_screens.format_readiness),
 }
-#: the patterns that colour a line; the first one that matches wins.
+#: ``{Salt's colour name: regular expression}``. A whole line gets the first colour whose expression it has.
 COLOURS = {
     "LIGHT_RED": r"\bNO [A-Z]{4,}|\bERROR\b|\bFAIL(ED)?\b|\bDOWN\b|CLOSED|READ-ONLY|DISARMED|cannot reach",
     "YELLOW": r"\bWARNING\b|one more failure|, but if |does not answer|DRIFT|WITHOUT|SILENT|BLOCKED",

@@ -6,7 +6,7 @@ from pve_corosync.render.screen_blocks import Block
 from pve_corosync.render.wrapping import wrap_text
 from pve_corosync.report import Report
 
-#: the functions of the runner that a person types, by task.
+#: ``{task: names separated by spaces}`` of the runner's functions that a person types.
 TASKS = {
     "Check": "status verify fleet",
     "Change a link": "plan apply confirm",

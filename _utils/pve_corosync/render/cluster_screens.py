@@ -13,7 +13,7 @@ from pve_corosync.render.tables import format_done_table, format_flag, format_pr
 from pve_corosync.render.wrapping import format_command_lines, wrap_text
 from pve_corosync.report import Report, Verdict, WatchStatus
 
-#: the verdict kinds in which all links are up.
+#: the verdict kinds that imply that all links are up, so that the screen may omit the matrix of links.
 ALL_LINKS_UP = ("healthy", "away", "no-failover", "unverified")
 
 

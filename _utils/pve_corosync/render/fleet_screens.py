@@ -10,10 +10,11 @@ from pve_corosync.render.tables import format_flag, format_table
 from pve_corosync.render.wrapping import format_command_lines, get_width, wrap_text
 from pve_corosync.report import ClusterRow, Report, WatchStatus
 
-#: the maximum widths of names in the fleet table.
+#: the characters to which a longer cluster name is cut on these screens.
 NAME_WIDTH = 16
+#: the characters to which a longer cell in the fleet table's column ``layout`` is cut.
 LAYOUT_WIDTH = 20
-#: the maximum number of clusters that are explained in detail.
+#: the most clusters that get a block of details below the table, or that one sentence lists by name.
 MAX_DETAILED = 5
 #: table labels for verdict kinds; other kinds are shown unchanged.
 KIND_LABELS = {

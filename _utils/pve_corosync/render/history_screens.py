@@ -11,7 +11,7 @@ from pve_corosync.render.tables import format_seconds, format_table
 from pve_corosync.render.wrapping import wrap_text
 from pve_corosync.report import PastRun, Report, Rows
 
-#: display labels for some results; the values themselves must stay, as programs rely on them.
+#: ``{a run's result: display label}`` for some results. The results must stay, as programs rely on them.
 RESULT_LABELS = {
     "already": "no change",
     "reached": "ok",

@@ -25,8 +25,9 @@ class ProgressScreen:
         self._is_terminal = is_terminal
         self._last_write = 0.0
         self._warnings: set[str] = set()
-        #: the title of the current phase, and whether that title has yet to be printed.
+        #: the title of the current phase.
         self._title = ""
+        #: whether ``_title`` has yet to be printed.
         self._is_title_due = False
         #: whether details followed the phase's line, so that its result needs a new line.
         self._has_details = False

@@ -18,10 +18,11 @@ COMMENT_WIDTH = WIDTH - 14
 BRIEF_KEYS = ("cluster", "layout", "jid", "result", "retcode", "phases", "open")
 #: the runner functions whose states never report changes. Replication does not change the configuration.
 READ_ONLY_FUNCTIONS = ("replicate", "verify", "probe")
-#: state comments for a phase that has not run: a test run cannot plan it yet, the run has stopped before it,
-#: or a test run does not check it.
+#: the state comment for a phase that a test run cannot plan yet.
 NOT_PLANNED_YET = "would follow; it is planned when the phases before it are done"
+#: the state comment for a phase that has not run, because the run has failed before it.
 STOPPED = "not carried out, because the run has stopped"
+#: the state comment for a phase that a successful report lacks, because a test run does not check it.
 NOT_CHECKED = "a test run does not ask for it"
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from pve_corosync.render.wrapping import WIDTH, get_width, wrap_text
 from pve_corosync.report import ChecklistItem, DoneRow
 
-#: the minimum width to which a column is shrunk.
+#: a column of this width or less is not shrunk further, even if the table is then too wide for the terminal.
 MIN_COLUMN_WIDTH = 6
 #: display names of some checklist items. The ``item`` values themselves must stay, as programs rely on them.
 CHECK_LABELS = {
