@@ -1,4 +1,4 @@
-"""The rule about links that reconnect slowly after a failure, because they have a high pong count."""
+"""The rule about links that Corosync avoids for packet loss, or regains slowly for their high pong count."""
 
 from __future__ import annotations
 

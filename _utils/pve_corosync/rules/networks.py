@@ -1,4 +1,4 @@
-"""The rule about unstable networks."""
+"""Rules about networks that are unstable, or whose stability could not be measured."""
 
 from __future__ import annotations
 

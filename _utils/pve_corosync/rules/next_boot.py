@@ -31,7 +31,7 @@ from pve_corosync.tools import system
 UNREAD = "unread"
 #: the ``reason`` of a :class:`StartReason` if a reboot would lose an address.
 ADDRESS = "address"
-#: the causes of a lost address that have their own message.
+#: the causes for which a reboot would lose an address that have their own message, ``start-address-CAUSE``.
 CAUSES = ("card", "no-port", "no-slave", "down", "vids", "tag", "prefix", "refused")
 #: finding codes for an authkey that isolates a node, whatever its corosync.conf.
 AUTHKEY_CODES = ("authkey-missing", "authkey-differs")
@@ -47,9 +47,9 @@ class StartReason:
 
     reason: str  #: the reason for programs: a keyword or a finding code
     text: str  #: the reason as text for the operator
-    key: str = ""  #: the corosync.conf key to change
+    key: str = ""  #: the corosync.conf key to change; "" if the reason names none
     remedy: str = ""  #: what the operator must do; "" if applying the layout fixes the problem
-    known: bool = True  #: False if the facts to decide it were not reported
+    known: bool = True  #: False if the node has not reported the facts that the check needs
     #: whether another rule has a finding for this reason, so that ``check_next_start`` adds none
     reported: bool = False
 

@@ -28,7 +28,8 @@ PATH = f"totem.{KNET_MTU}"
 MTU_VERSION = (3, 1, 7)
 #: the most bytes by which a packet exceeds the ``mtu`` in knet's statistics, with any cipher and IPv6.
 MAX_OVERHEAD = 180
-#: knet reports a smaller ``mtu`` than this until its path MTU discovery has ended.
+#: knet reports a smaller ``mtu`` than this until its path MTU discovery has ended, so such a value is
+#: ignored.
 DISCOVERED_MTU = 576
 
 

@@ -10,10 +10,12 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.rules.conf_copies import in_file, place
 from pve_corosync.texts import parse_integer
 
-#: below this many milliseconds, a token timeout is too short for the timers of knet.
+#: a token timeout below this many milliseconds is reported as ``token-short``: too short for the timers of
+#: knet.
 SHORT_TOKEN_MS = 1000
-#: sections that corosync, corosync-qdevice or libnozzle read (coroparse.c, totemconfig.c, logconfig.c,
-#: votequorum.c, qdevices/qdevice-net-instance.c, corosync.conf(5), corosync-qdevice(8))
+#: the dotted paths of the sections of corosync.conf that corosync, corosync-qdevice or libnozzle read
+#: (coroparse.c, totemconfig.c, logconfig.c, votequorum.c,
+#: qdevices/qdevice-net-instance.c, corosync.conf(5), corosync-qdevice(8))
 KNOWN_SECTIONS = """totem totem.interface totem.interface.member logging logging.logger_subsys
     logging.logging_daemon nodelist nodelist.node quorum quorum.device quorum.device.net
     quorum.device.heuristics uidgid system nozzle resources resources.system resources.system.memory_used

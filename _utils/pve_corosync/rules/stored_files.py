@@ -1,4 +1,4 @@
-"""Rules about the files that this project stores, on the nodes and on the master."""
+"""Rules about damaged files of this project, a node's free disk space, and a leftover Ceph ``noout``."""
 
 from __future__ import annotations
 
