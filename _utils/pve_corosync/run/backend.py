@@ -99,15 +99,24 @@ class MasterBackend(RunBackend, Protocol):
         """Build the result of :meth:`gather` from ``{node: return event}`` of a ``corosync.facts`` call."""
 
     def gather_unlocked(self) -> Observation:
-        """Like :meth:`gather`, for callers that do not hold the cluster's lock; dead runs' locks are ignored.
+        """Return the cluster and the findings on its responses, for a caller without the cluster's lock.
 
-        Unlike :meth:`gather`, this method waits until the nodes have read their network configuration.
+        The locks that dead runs have left on the nodes are ignored. Unlike :meth:`gather`, this method waits
+        until the nodes have read their network configuration.
         """
 
     def lock(
         self, *, gives_way: bool = False, has_outage: Callable[[], bool] | None = None
     ) -> AbstractContextManager:
-        """Hold the cluster's lock on this master; see ``adapters.master_backend``."""
+        """Return a context that holds the cluster's lock on this master for a run.
+
+        :param gives_way: Whether the run loses the lock to an operator's command even without an outage, as a
+            preview does. Such a run displaces no other run.
+        :param has_outage: Returns whether there is an outage. If so, the run takes the lock from a run that
+            has not passed this argument. Pass it only for a run that ends an outage, or that stops by itself
+            when one begins.
+        :raises RunError: Another run holds the lock, or has taken it from this run.
+        """
 
     def has_outage(self) -> bool:
         """Return whether a network failure currently keeps nodes from writing to /etc/pve."""

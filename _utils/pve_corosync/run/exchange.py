@@ -21,9 +21,9 @@ from pve_corosync.run.backend import NodeCaller
 from pve_corosync.tools import packets
 from pve_corosync.tools.packets import PORTS
 
-#: ``WINDOW_S``: the seconds that a node waits for its peers' UDP test packets. ``GRACE_S``: the extra seconds
-#: that the master waits for the node's result.
+#: the seconds that a node waits by default for its peers' UDP test packets.
 WINDOW_S = 2.0
+#: the seconds that the master waits for a node's result of the UDP test, beyond the test's own duration.
 GRACE_S = 2.0
 #: the answers needed to trust a round-trip time. With fewer, the peer may just have been busy.
 MIN_ANSWERS = 3

@@ -109,17 +109,19 @@ class FailoverRun:
         self.outcomes: list[PhaseOutcome] = []
         #: the sentence that explains the run's choice of layout; "" if the choice needs no explanation.
         self.choice = ""
-        #: ``txn`` is the ID under which the nodes know the latest link change. Each switch to another layout
-        #: takes a new ID from ``spare_txns``, so the length of that list limits the switches.
+        #: the ID under which the nodes know the latest link change.
         self.txn = backend.jid
+        #: the unused IDs for further link changes. Each switch to another layout takes one, so their number
+        #: limits the switches.
         self.spare_txns = [f"{backend.jid}{suffix}" for suffix in NEXT]
         #: the record that a node's write guard keeps for the latest link change: the network that it guards,
         #: and the layout and pillar to roll back to. The run keeps this copy because the guards end when the
-        #: backup link is removed.
+        #: backup link is removed. It is empty if the run has seen no guard for that link change.
         self.guard: dict[str, Any] = {}
         #: whether a network failure has ended the run. An orchestration's later states then run no phase.
         self.is_abandoned = False
         #: whether the run has waited for the Salt jobs that an interrupted run or phase has left running.
+        #: An outage resets it to False.
         self.has_awaited_jobs = False
 
     def run_all(self) -> Report:

@@ -18,12 +18,13 @@ class PhaseOutcome:
 
     phase: FailoverPhase
     report: Report
-    #: the outage that has made the phase fail.
+    #: the outage that has made a phase after the link change fail; None if none was found, and always for the
+    #: link change itself.
     outage: Outage | None = None
     #: whether the network to which the run is moving, and which the write guards protect, has failed.
     has_relapsed: bool = False
-    #: if the network to which the run is moving has failed: the configuration to roll back to, if the write
-    #: guards have stored one.
+    #: the layout and pillar to roll back to; None unless ``has_relapsed`` is set and the write guards have
+    #: stored them.
     origin: RollbackTarget | None = None
     #: a better layout to switch to, if the run's layout does not help and the run may switch.
     alternative: LayoutChoice | None = None

@@ -24,7 +24,7 @@ class PhaseInput:
     backend: FactCache
     #: the ID under which the nodes know the latest link change.
     txn: str
-    #: further arguments of a link change, see :func:`.apply.apply`.
+    #: keyword arguments of :func:`.apply.apply` for the link change, such as ``command`` and journal fields.
     link_options: dict[str, Any]
     replication_timeout: float | None
     #: the report of the previous phase. It is empty for the first phase of a run, of a rollback, and of each

@@ -44,7 +44,7 @@ class _Query:
             else:
                 self.values[name] = checked
         failures = {name: decode_error(answers[name]) for name in self.errors if name in answers}
-        #: the nodes whose release does not have the function.
+        #: the nodes that lack the queried Salt function, because they have an earlier release.
         self.outdated = [name for name, error in failures.items() if error and error.code == "no-code"]
 
 

@@ -99,10 +99,11 @@ def _choose_usual_layout(diagnosis: Diagnosis, usual: str, down: list[str], is_w
     """Return the choice if no other layout is needed or known to help: normally ``usual``.
 
     If ``usual`` is not defined, and the cluster does not work or a node is unreachable, the choice is the
-    cluster's current layout. The layout is "" if the cluster works, and ``usual`` is the pillar's layout with
-    an edit that is not applied yet.
+    cluster's current layout. The layout is "", which means no run at all, if the cluster works and ``usual``
+    is the pillar's layout with an edit that is not applied yet.
 
-    :param usual: The name of the layout that a failover takes by default, normally ``degraded``.
+    :param usual: The name of the layout to take by default. On a master it is ``degraded``. A node's console
+        passes the layout that highstate enforces, which can be the pillar's layout.
     :param is_working: Whether the cluster has quorum, and no node names, migration or replication on a
         network that is down.
     :raises LayoutError: ``usual`` is not defined, the cluster works, and no node is unreachable.
