@@ -71,8 +71,8 @@ class _ChecklistItem(TypedDict):
 class ChecklistItem(_ChecklistItem, total=False):
     """One check of the exit checklist."""
 
-    unasked: list[str]  #: the nodes that did not respond, if nothing else is wrong
-    unknown: bool  #: the check could not be made; ``seen`` has the reason
+    unasked: list[str]  #: the nodes that did not respond; set only if the check fails for that alone
+    unknown: bool  #: True if the check could not be made; ``seen`` has the reason
     where: list[str]  #: the nodes on which the check fails; for a link, its ends
 
 
@@ -126,7 +126,7 @@ class WatchStatus(TypedDict, total=False):
     policy: dict[str, Any] | None  #: the watch's settings; None if the pillar has no watch
     paused_s: float
     failovers: int  #: the number of the watch's failovers in the last 24 hours
-    last: dict[str, Any] | None  #: the last failover or failback
+    last: dict[str, Any] | None  #: the watch's own last failover or failback
     #: ``{"code", "text", "remedy", "time"}`` of the last decision that the watch has sent as a Salt event
     said: dict[str, Any] | None
     goal: dict[str, Any] | None
@@ -153,11 +153,11 @@ class ClusterRow(BaseVerdict, total=False):
     nodes: int
     quorate: int
     votes: str
-    dead: list[int]  #: the links that are down
+    dead: list[int]  #: the numbers of the links that are down
     in_force: list[str]
     wanted: str | None
     planned: dict[str, Any] | None
-    drift: bool | None  #: the config files differ from each other or from the running config
+    drift: bool | None  #: whether the config files differ from each other or from the running config
     since: float | None
     watch: WatchStatus | None  #: None if unknown
     next: dict[str, Any] | None
@@ -184,7 +184,7 @@ class PastRun(TypedDict, total=False):
     codes: list[str]
     summary: str
     phases: Rows
-    notes: Rows  #: the whole journal, if requested
+    notes: Rows  #: all lines of the run's journal, if requested
     yields_to_outage: bool  #: set while the run holds the lock, if a failover may take the lock from it
 
 
@@ -231,7 +231,7 @@ class Report(TypedDict, total=False):
     #: recommended order
     first: Report | list[str]
     before: list[Finding]  #: findings on the state before the run
-    left: int  #: the number of unfinished steps, if quorum is back anyway
+    left: int  #: the number of unfinished steps; set only if the run has stopped after quorum returned
     #: ``layout``, ``summary``, ``findings``, ``done``, ``steps``, ``path`` and ``result`` of the rollback
     back: dict[str, Any]
     confirm: Confirmation
@@ -251,7 +251,7 @@ class Report(TypedDict, total=False):
     fingerprints: dict[str, list[str]]
     jobs: Rows
     links: dict[Any, Any]
-    ways: Rows  #: the link tests, one for each direction
+    ways: Rows  #: the tests of the links' ports, one row for each direction
     untested: list[str]
     layouts: list[str]  #: the rehearsed layouts
     tested: Tested
@@ -265,8 +265,8 @@ class Report(TypedDict, total=False):
     verdicts: dict[str, Verdict]  #: in the report of setup: ``{cluster: verdict}`` of the unhealthy clusters
     choice: str  #: why a failover that was given no layout chose this layout instead of the usual one
     phases: list[PhaseRow]
-    failed: str  #: the phase that failed
-    open: list[str]  #: the remaining phases
+    failed: str  #: the name of the first phase that failed
+    open: list[str]  #: the names of the phases that have yet to run
     again: str  #: the command that resumes the run
     #: the command that finishes an orchestration; for a fleet, the one that fails over all clusters in need
     command: str
