@@ -1,7 +1,7 @@
 """Waits for the Salt jobs and reboots that a stopped run has left in progress on the nodes.
 
-The journals show whether there may be any such work, and the nodes then report what is still running. The
-steps that restore quorum never wait for it.
+The journals of earlier runs show whether there may be any such work, and the nodes then report what is still
+running. The steps that restore quorum never wait for it.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ AWAITED_PREFIXES = ("corosync", "ha_manager.", "pmxcfs.", "pve", "pkg.install")
 #: jobs that a run does not wait for, although they match ``AWAITED_PREFIXES``. A replication can start at any
 #: moment anyway, and ``primary_gate`` and ``go_back`` are themselves only waiting for a run.
 HARMLESS_JOBS = ("pvesr.run", "pvesr.run_all", "corosync.primary_gate", "corosync.go_back")
-#: the call that returns a node's boot ID.
+#: the function and keyword arguments of the call whose answer has a node's boot ID under ``boot``.
 BOOT_ID_CALL = ("corosync.ready_facts", {"brief": True})
 #: seconds to wait for a reboot to begin. If the node still answers with its old boot ID then, the wait ends.
 BEGINS_S = 60

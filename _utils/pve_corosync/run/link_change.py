@@ -26,7 +26,8 @@ from pve_corosync.run.layout_run import select_lasting_warnings
 from pve_corosync.run.progress_backend import ProgressBackend
 from pve_corosync.run.survey import complete_facts
 
-#: the keys of a report that say why a run has failed, and what to do.
+#: the report keys that say why a run has failed, and what to do. If the removal of the backup link fails,
+#: they are copied from its report to that of ``corosync.move_primary``.
 FAILURE_KEYS = ("retcode", "findings", "verdict", "back", "next")
 
 

@@ -27,14 +27,15 @@ class ProgressBackend:
         backend.warn = screen.show_warning
         #: the value of ``backend.elapsed()`` when the current phase began.
         self.phase_start = 0.0
-        #: whether the latest line written to the journal is the end of a phase.
+        #: whether the latest line written to the run's journal is the end of a phase.
         self.has_phase_ended = False
         self.is_first_phase = True
-        #: the layout to which the current phase is rolling back.
+        #: the layout to which the current phase is rolling back; empty if it is not rolling back.
         self.rollback_layout = ""
         #: whether no node had quorum when the latest plan was made.
         self.quorum_lost = False
         #: seconds from the start of the command until quorum returned, and until /etc/pve was writable.
+        #: Each is 0 until then, and stays 0 if quorum was never lost.
         self.quorum_after_s = self.writable_after_s = 0.0
 
     def __getattr__(self, name: str) -> Any:

@@ -51,7 +51,8 @@ from pve_corosync.run.layout_run import LayoutRun, make_not_ready_finding
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.verification import quorum_history, step_effects
 
-#: a node considers the master lost only this many seconds after the master's time limit for a step.
+#: seconds added to the master's longest wait for a step. A node that gets no new step for the sum considers
+#: the master lost.
 RESERVE_S = 10.0
 
 AnyRequest = TypeVar("AnyRequest", bound=Request)

@@ -15,7 +15,8 @@ from pve_corosync.pillar import link_options
 from pve_corosync.plan.protection import find_free_number
 from pve_corosync.run import exchange
 
-#: calls a function with keyword arguments on minions, and returns ``{minion: its answer}``.
+#: a callback that takes minion ids, the name of a Salt function and its keyword arguments, and returns
+#: ``{minion: its answer}``.
 MinionCall = Callable[[list[str], str, dict[str, Any]], dict[str, Any]]
 #: seconds to wait for the nodes' results when they test the spare networks.
 WAIT_S = exchange.WINDOW_S + exchange.GRACE_S

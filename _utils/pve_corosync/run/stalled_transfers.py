@@ -1,4 +1,4 @@
-"""Asks the nodes which transfers hang on a network, and has them end the hanging replications.
+"""Asks the nodes which transfers hang on a network, and has them end hanging replications and imports.
 
 A *transfer* is a running replication, migration or backup, or the ``pvesm import`` that receives a disk.
 """

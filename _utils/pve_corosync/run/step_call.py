@@ -21,9 +21,10 @@ from pve_corosync.render import progress
 from pve_corosync.run.backend import RunBackend
 from pve_corosync.verification import step_effects
 
-#: seconds without a response after which the call may have been lost, and polling begins. A step takes up
-#: to 2.4 s, and a restart of Corosync 5 to 8 s.
+#: seconds without a node's response to a step, after which the call may have been lost, and the master begins
+#: to poll the node. A step takes up to 2.4 s.
 SILENCE_S = 4.0
+#: replaces ``SILENCE_S`` for a restart of Corosync, which takes 5 to 8 s.
 RESTART_SILENCE_S = 10.0
 #: seconds that a polled node waits for its step to end, before it answers that the step is still running.
 POLL_WAIT_S = 3.0

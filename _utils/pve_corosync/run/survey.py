@@ -18,7 +18,8 @@ from pve_corosync.run import exchange
 from pve_corosync.run.backend import NodeCaller
 from pve_corosync.tools import salt_errors
 
-#: seconds to wait for the nodes' answers. A node's pings time out much sooner.
+#: seconds to wait for the nodes' ping results; a node's pings time out much sooner. The wait for a test write
+#: is this plus ``writes.HANGING_S``.
 WAIT_S = 3.0
 
 

@@ -24,11 +24,11 @@ from pve_corosync.run.run import Run
 from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.run.write_guards import check_guards
 
-#: seconds between two checks in a masterless run, which must start Salt on each peer for every check. The run
-#: holds no lock while it waits.
+#: seconds between two checks for running tasks in a masterless run, which must start Salt on each peer for
+#: every check. The run holds no lock while it waits.
 PEERS_POLL_S = 15.0
-#: seconds that a network fault must last before it ends a wait. A package upgrade restarts Corosync, whose
-#: links are then down for 2 s.
+#: seconds after which a network fault is checked again. Only a fault that is still there ends the wait for
+#: running tasks. A package upgrade restarts Corosync, whose links are then down for 2 s.
 CONFIRM_S = 3.0
 
 
