@@ -62,7 +62,7 @@ class Archive:
         self.folder = folder
         self.path = f"{folder}/{ARCHIVE}"
         self.data = self._read_whole()
-        #: ``{relative path: (CRC, size, its place in the data)}``
+        #: ``{path in the archive: (CRC, uncompressed size, the slice of data with the compressed file)}``
         self.entries: dict[str, tuple[int, int, slice]] = {}
         end = 0
         while self.data.startswith(_HEADER_MARK, end):

@@ -25,9 +25,10 @@ from pve_corosync.node import files
 from pve_corosync.setup.archive_importer import ARCHIVE
 from pve_corosync.setup.packing import pack_package
 
-#: ``{relative path: content}``
+#: the files below a folder, as ``{relative path: content}``.
 Tree = dict[str, bytes]
-#: the kinds of Salt modules that a master loads.
+#: the kinds of this project's Salt modules that setup installs for the master itself. Each is a folder below
+#: ``extension_modules``.
 MASTER_KINDS = ("utils", "modules", "output", "runners", "states")
 #: the path of the Python package among this project's files on the master's file server (the served copy).
 PACKAGE = "states/_utils/pve_corosync/"

@@ -49,7 +49,8 @@ class MasterChange(BaseBackend):
         self.offline: list[str] = []  #: the minions that the target matches, but that do not answer
         self.done: list[DoneRow] = []  #: the changes that were made; in a preview, those that would be made
         self.findings: list[Finding] = []
-        #: ``{cluster: verdict of status}`` of the clusters that are not healthy
+        #: ``{cluster: verdict of status}`` of the clusters that setup's check finds unhealthy. The verdict
+        #: ``pillar-changed`` is left out.
         self.verdicts: dict[str, Verdict] = {}
         self.step = format_message("setup/survey")
         self.reported_at = 0.0

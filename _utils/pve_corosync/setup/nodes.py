@@ -51,8 +51,8 @@ class NodeSurvey:
     quorate_ring: str | None = None  #: the ring id of its membership, if that has quorum
     saltenv: str | None = None
     pillarenv: str | None = None
-    pillar: Any = None  #: the key ``corosync`` that a highstate would get now
-    top: dict[str, list[str]] = field(default_factory=dict)  #: ``{environment: its states}``
+    pillar: Any = None  #: the value of the pillar key ``corosync`` that a highstate would get now
+    top: dict[str, list[str]] = field(default_factory=dict)  #: ``{environment: states assigned to the node}``
 
     @property
     def states(self) -> set[str]:

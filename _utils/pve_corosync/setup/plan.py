@@ -43,11 +43,12 @@ class MasterSurvey:
     target: str
     nodes: list[NodeSurvey]
     offline: list[str]  #: the minions of the target that did not answer
-    keys: dict[str, bool]  #: ``{minion: whether its key is accepted}``; read only if a member is absent
+    #: ``{minion: whether the master has accepted its key}``; empty unless a cluster member has not answered
+    keys: dict[str, bool]
     present: Deployment
     wanted: Deployment
-    is_loaded: bool  #: the master has started since the present deployment was written
-    is_synced: bool  #: every node has this release's code
+    is_loaded: bool  #: salt-master has started since this project's files on it were last written
+    is_synced: bool  #: every node that answered has this release's code
     shared: list[SharedNames]
     #: the nodes' pillar environments by name. The value is None if the master lacks that environment.
     pillar_environments: dict[str, Environment | None]
@@ -72,9 +73,9 @@ class SetupPlan:
     syncs: bool
     pillars: list[NewPillar] = field(default_factory=list)
     tops: dict[Path, Top] = field(default_factory=dict)
-    #: the minions to which the new top files assign a pillar (``given_pillar``), and states
-    #: (``given_states``).
+    #: the minions to which a top file that setup writes assigns a pillar
     given_pillar: list[str] = field(default_factory=list)
+    #: the minions to which a top file that setup writes assigns this project's states
     given_states: list[str] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
     lacks_pillar: bool = False  #: whether the administrator must edit a file before some node gets its pillar

@@ -17,10 +17,12 @@ from pve_corosync.cluster.responses import shorten_error
 from pve_corosync.node import files, subprocesses
 from pve_corosync.tools.salt_errors import matches_no_minion
 
-#: seconds to wait for a minion: for a quick question (ANSWER_S), and for a sync or a state (JOB_S).
+#: seconds to wait for a minion's answer to a quick question, and for ``systemctl is-active``.
 ANSWER_S = 10
+#: seconds to wait for a minion's sync or state. The Salt command itself may run twice as long.
 JOB_S = 300
-#: seconds in which minions reconnect to a restarted master, or load new code.
+#: seconds for which a call is repeated at most, while minions reconnect to a restarted master or load new
+#: code.
 SETTLE_S = 180
 PAUSE_S = 1
 #: the options that make Salt print each return as one line of JSON, whatever the master's output settings

@@ -1,4 +1,4 @@
-"""Finds where setup may create pillar and top files among the administrator's, and records its files."""
+"""Finds where setup may create pillar and top files among the administrator's, and records each one."""
 
 from __future__ import annotations
 
@@ -30,7 +30,8 @@ class Environment:
     root: Path | None = None
     #: the environment's top file, or the path at which to create it; None if it is not on this machine
     top: Path | None = None
-    #: the content of that top file, ``{}`` for a new one; None if setup may not write it
+    #: the content of the environment's top file if setup has created it and nobody has edited it; ``{}`` if
+    #: setup may create it; None if setup may not write it
     own_top: Top | None = None
     #: ``{SLS name: value of its key corosync}`` of the pillar files named ``corosync*``. The value is None if
     #: the file is not plain YAML, or lacks the key.
