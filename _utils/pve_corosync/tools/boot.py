@@ -7,13 +7,15 @@ from typing import Any
 
 #: the files whose contents, joined in this order, are the input of :func:`parse_uptime`.
 UPTIME_FILES = ("/proc/uptime", "/proc/1/stat")
-#: the unit of the times in ``/proc/PID/stat`` (USER_HZ).
+#: clock ticks per second (USER_HZ). ``/proc/PID/stat`` gives its times in ticks.
 TICKS_PER_S = 100
-#: two readings of the boot time may differ by this many seconds although nobody has set the clock.
+#: two readings of the boot time may differ by this many seconds although nobody has set the clock. A larger
+#: difference counts as a step of the clock, and shifts a lock's expiry.
 MIN_STEP_S = 2
 
-#: Corosync's log messages at its start, and at its exit for an old file (``exec/main.c``, ``exec/cmap.c``).
+#: Corosync's log message at its start (``exec/main.c``).
 _STARTED = "Corosync Cluster Engine .*starting up"
+#: Corosync's log message when it exits because its corosync.conf is outdated (``exec/cmap.c``).
 _OUTDATED = "Received config version .* is different than my config version"
 LOG_COMMAND = ("journalctl", "-b", "-t", "corosync", "-o", "cat", f"--grep={_STARTED}|{_OUTDATED}")
 

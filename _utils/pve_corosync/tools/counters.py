@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 COMMAND = ("corosync-cmapctl", "-m", "stats", "stats.knet.", "stats.srp.")
-#: the states of Totem in which it counts a lost token.
+#: the states of Corosync's Totem protocol. Each has its own counter, ``stats.srp.STATE_token_lost``.
 TOTEM_STATES = ("operational", "gather", "commit", "recovery")
 
 

@@ -20,7 +20,8 @@ from pve_corosync import addresses as ip
 from pve_corosync.tools import firewall
 from pve_corosync.tools.firewall import MANAGEMENT_PORTS, MANAGEMENT_SET
 
-#: ``{line without its comment: {node: address}}``. A node needs the line until its name is at that address.
+#: the lines that a failover has added to cluster.fw, as ``{line without its comment: {node: address}}``. A
+#: node needs the line until its name is back at that address.
 Entries = dict[str, dict[str, str]]
 
 ALIAS = "local_network"
@@ -36,7 +37,7 @@ class NameMove:
     """A move of the node names, as one node sees it."""
 
     node: str
-    current: dict[str, str]  #: ``{node: address}`` that pmxcfs publishes
+    current: dict[str, str]  #: ``{node: the address of its name}``, as pmxcfs publishes it now
     wanted: dict[str, str]
     subnet: str | None  #: the subnet of this node's current address; None if unknown, or a single address
 

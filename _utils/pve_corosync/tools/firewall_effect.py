@@ -18,7 +18,7 @@ class Restriction(TypedDict):
     """A rule of this project that drops a service for all but some sources."""
 
     service: str  #: ``corosync`` or ``ssh``
-    sources: list[str]  #: addresses and CIDRs
+    sources: list[str]  #: the addresses and CIDRs that the rule does not drop
 
 
 def list_restrictions(listing: str, cluster_fw: bytes) -> list[Restriction]:

@@ -18,7 +18,7 @@ from pve_corosync.pillar.layout import WrongAddress
 from pve_corosync.tools import firewall
 from pve_corosync.tools.firewall_additions import Rules
 
-#: ``{network: {node: address}}``
+#: the nodes' addresses in the firewall's rules, as ``{network name: {node name: address}}``.
 Networks = dict[str, dict[str, str]]
 
 IN_USE = "in-use"
@@ -31,11 +31,12 @@ class UsedAddresses:
 
     node: str
     members: Collection[str] = ()
-    #: the addresses that every node derives alike from ``/etc/pve``: those in corosync.conf and ``.members``,
-    #: and those in the subnets that datacenter.cfg sets for migration and replication
+    #: ``{address: member name}`` of the addresses that every node derives alike from ``/etc/pve``: those in
+    #: corosync.conf, those of the online nodes in ``.members``, and those in the subnets that datacenter.cfg
+    #: sets for migration and replication
     shared: dict[str, str] = field(default_factory=dict)
-    #: the addresses as this node sees them: the link addresses in its running Corosync and in both
-    #: copies of corosync.conf, and the addresses of the members' names
+    #: ``{address: member name}`` as this node sees them: the link addresses in its running Corosync and in
+    #: both copies of corosync.conf, and the addresses of the members' names
     local: dict[str, str] = field(default_factory=dict)
     ports: Collection[int] = ()  #: the UDP ports of the links
     #: whether addresses that seem unused may be removed from the rules. False while further addresses may be

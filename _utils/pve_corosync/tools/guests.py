@@ -15,8 +15,8 @@ from pve_corosync.tools.storage import drop_base
 #: ``{folder below /etc/pve/nodes/NODE: the prefix of its guests' IDs in HA}``, as in ``vm:100``.
 KINDS = {"qemu-server": "vm", "lxc": "ct"}
 PROGRAMS = {"qemu-server": "qm", "lxc": "pct"}
-#: the locks that may remain in a guest's config after its node has failed. HA's recovery removes the same
-#: locks (Manager.pm).
+#: the locks in a guest's config that count as mere leftovers once its node has failed. HA's recovery removes
+#: the same locks (Manager.pm).
 LEFTOVER_LOCKS = "backup mounted migrate clone rollback snapshot snapshot-delete suspending suspended".split()
 #: matches a row of ``qm list``: VMID NAME STATUS MEM(MB) BOOTDISK(GB) PID. A guest without a name is shown as
 #: "VM 100".

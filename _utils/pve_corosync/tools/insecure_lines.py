@@ -32,7 +32,7 @@ class NamePlaces:
     published: Mapping[str, str]  #: ``{node: address}`` in ``/etc/pve/.members``
     wanted: Mapping[str, str]
     layout: str
-    home: str  #: the pillar's layout
+    home: str  #: the name of the pillar's layout, the one for normal operation
     left: Collection[str]  #: the addresses on the networks that the layout leaves
     listed: Collection[str] = ()  #: all addresses of the pillar
 

@@ -42,11 +42,11 @@ _YES = (["yes"], ["on"], ["1"])
 class Interface:
     """All stanzas of one interface, reduced to the settings that affect its addresses."""
 
-    #: The static addresses, without prefix.
+    #: All static addresses, each with its prefix length removed.
     addresses: list[str] = field(default_factory=list)
-    #: The static addresses that have neither prefix nor netmask.
+    #: Those of ``addresses`` for which the file gives neither a prefix length nor a netmask.
     bare: list[str] = field(default_factory=list)
-    #: The IP versions that have a dynamic method.
+    #: The IP versions (4, 6) whose address comes from a server or a router, as with DHCP.
     dynamic: list[int] = field(default_factory=list)
     #: The interface's Open vSwitch ports, which ifupdown2's dependency graph lacks.
     ovs_ports: list[str] = field(default_factory=list)

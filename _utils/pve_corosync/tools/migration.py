@@ -13,17 +13,18 @@ from typing import Any
 
 from pve_corosync.tools.storage import is_shared
 
-#: for each kind of guest, ``PATHS`` has its name in the API's paths, and ``TASKS`` its migration's task type.
+#: ``{kind of guest: its name in the paths of Proxmox VE's API}``
 PATHS = {"vm": "qemu", "ct": "lxc"}
+#: ``{kind of guest: the type of the task that migrates it}``
 TASKS = {"vm": "qmigrate", "ct": "vzmigrate"}
 
 #: the types of local storage from which a container migrates with its snapshots.
 SNAPSHOT_TYPES = ("zfspool", "btrfs")
 
 _CLOUD_INIT = re.compile(r"vm-\d+-cloudinit")
-#: ``_LINKED_CLONE`` matches a volume whose name includes its base volume. ``_OWNER`` captures the VMID of the
-#: guest that owns a volume. Both follow ``parse_volname``.
+#: matches a linked clone's volume, whose name includes its base volume (as in ``parse_volname``).
 _LINKED_CLONE = re.compile(r"[^:]+:(?:\d+/)?base(?:vol)?-\d+-[^/]+/")
+#: captures the VMID of the guest that owns a volume (as in ``parse_volname``).
 _OWNER = re.compile(r"[^:]+:(?:(\d+)/[^/]+|(?:vm|subvol)-(\d+)-[^/]+)")
 _ERROR = re.compile(r"(?:ERROR: |(?=can't ))(.+)")
 _LOCKED = re.compile(r"\b(?:VM|CT) is locked \((\S+)\)")

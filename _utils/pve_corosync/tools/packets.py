@@ -30,28 +30,32 @@ PORTS = range(5413, 5445)
 PING_EVERY = 0.1
 MTU_EVERY = 0.3
 MTU_ROUNDS = 3
-#: ``BURST`` is the number of packets that measure the loss. Up to ``BATCH`` of them may be in flight without
-#: a pause between them.
+#: the number of packets that are sent to each peer to measure the loss (the burst).
 BURST = 100
+#: once this many packets of the burst await their echo, each further one is sent only after a pause. With
+#: fewer, the next one is sent at once.
 BATCH = 2
-#: the pause before each further packet of the burst is ``PAUSE`` seconds plus ``PAUSE_SHARE`` of the round
-#: trip time. A slow queue prolongs the round trip, and thus the pause.
+#: the fixed part, in seconds, of the pause between two packets of the burst that measures the loss.
 PAUSE = 0.0035
+#: the share of the shortest round trip that is added to ``PAUSE``. A slow queue prolongs the round trip, and
+#: thus the pause.
 PAUSE_SHARE = 0.04
 #: the burst waits while this many echoes are overdue. A busy peer would later send all overdue echoes in a
 #: row, which could overflow a switch's queue and count as loss.
 OVERDUE = 4
-#: the maximum seconds that a node listens and probes. The nodes share no clock and start when the master's
-#: call arrives, so this is much longer than the exchange, which ends once all nodes have their results.
+#: the default limit, in seconds, for which a node listens and probes. The nodes share no clock and start when
+#: the master's call arrives, so this is much longer than the exchange, which ends once all nodes have their
+#: results.
 WINDOW = 4.0
 #: the seconds to wait for a peer's first answer; a longer round trip counts as no answer. ``WINDOW`` leaves
 #: time for several answers that are this slow.
 FIRST_ANSWER_S = 3.0
 #: seconds to keep replying and probing after completion, in case the last ``DONE`` flag was lost.
-#: ``BRIEF_LINGER`` applies instead if no packet of the bursts was lost.
 LINGER = 0.15
+#: replaces ``LINGER`` if every packet that this node sent to measure the loss was answered.
 BRIEF_LINGER = 0.01
-#: IP packet sizes that are common on real links; the interface's own MTU is tried as well.
+#: the IP packet sizes in bytes that the MTU test tries, which are common on real links. It tries the
+#: interface's own MTU as well, and no size above that.
 SIZES: tuple[int, ...] = (9000, 8950, 8000, 4000, 2000, 1500, 1492, 1480, 1476, 1460, 1450, 1440, 1430, 1420)
 SIZES += (1412, 1400, 1390, 1380, 1360, 1340, 1320, 1300, 1280, 1200, 1100, 1000, 800, 576)
 
@@ -66,8 +70,8 @@ class Packet(NamedTuple):
 
     kind: int
     flags: int
-    counted: int  #: 1 in a packet of the burst
-    size: int  #: the size sent (probe) or received (echo)
+    counted: int  #: 1 if the packet counts in the measurement of the loss (the burst), else 0
+    size: int  #: the IP size in bytes: as sent in a probe (0 if unpadded); as received, in its echo
     mark: bytes  #: tells this run's packets from those of other runs (:func:`make_token`)
     clock: int  #: when the probe was sent, in nanoseconds on its sender's clock; the echo repeats it
 
@@ -91,7 +95,7 @@ class Peer:
     arrived: bool = False  #: the peer's packets arrive at this node
     answered: bool = False  #: this node's packets arrive at the peer, and the echoes return
     mtu: int = 0  #: the largest packet size that has arrived at the peer
-    rounds: int = 0  #: the number of MTU probe rounds
+    rounds: int = 0  #: how many rounds of MTU probes were sent to the peer so far
     done: bool = False  #: the peer has finished measuring this node, and said so with the flag ``DONE``
     round_trips: list[float] = field(default_factory=list)  #: round-trip times in microseconds
     sent: int = 0  #: the number of burst packets sent to the peer
@@ -155,8 +159,9 @@ class Session:
 
     def __init__(self, run: str, peers: Iterable[str], mtu: int, version: int = 4):
         self.mark = make_token(run)
-        #: ``headers``: the bytes of the IP and UDP headers. ``mtu_sizes``: the sizes to try, largest first.
+        #: the size in bytes of the IP and UDP headers together.
         self.headers = (20 if version == 4 else 40) + 8
+        #: the IP packet sizes that the MTU test tries, largest first.
         self.mtu_sizes = sorted({size for size in SIZES if size < mtu} | {mtu}, reverse=True)
         self.peers = {name: Peer() for name in peers}
         self.next_ping = self.next_mtu = 0
