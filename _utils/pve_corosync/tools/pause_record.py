@@ -12,7 +12,7 @@ from typing import Any, TypedDict
 
 from pve_corosync.tools.link_log import WINDOW_S
 
-#: the number of pauses in the stats map.
+#: the most pauses that Corosync's stats map holds. The parsers return no more, also from the log.
 KEPT = 10
 #: a pause may end up to this many seconds after the caller has read the clock. A pause that ends later is
 #: ignored, because the clock must have been set back since.

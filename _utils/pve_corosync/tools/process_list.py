@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-#: root's processes, with their PID namespace, their age and their whole command line.
+#: the command that lists root's processes, with their PID, PID namespace, age and whole command line.
 COMMAND = ["ps", "-ww", "-U", "0", "-o", "pid=,pidns=,etimes=,args="]
 
 _ROW = re.compile(r"^ *(\d+) +(\d+|-) +(\d+) (.*)$", re.MULTILINE)
@@ -14,7 +14,7 @@ _ROW = re.compile(r"^ *(\d+) +(\d+|-) +(\d+) (.*)$", re.MULTILINE)
 @dataclass(frozen=True)
 class ListedProcess:
     pid: int
-    age: int  #: in seconds
+    age: int  #: seconds since the process started
     command: str
 
 

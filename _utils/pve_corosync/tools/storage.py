@@ -1,6 +1,6 @@
-"""Parsers for the servers in ``storage.cfg``, the networks in ``ceph.conf``, and ``pvesm``.
+"""Parsers for ``storage.cfg``, the networks in ``ceph.conf``, ``/proc/mounts`` and the output of ``pvesm``.
 
-Both files can contain passwords and keys. The parsers return neither.
+Both configuration files can contain passwords and keys. The parsers return neither.
 
 Sources: pve-storage 0c56bad, ``options`` of each plugin in PVE/Storage, PVE/CephConfig.pm and
 PVE/CLI/pvesm.pm.
@@ -65,7 +65,9 @@ class Storage:
 
 
 class _PoolOptions(TypedDict, total=False):
-    mountpoint: str  #: the path that must be mounted for the storage to be usable
+    #: the path that must be mounted for a directory storage to be usable, from its ``is_mountpoint``; absent
+    #: if that option is off. It is not the mount point of a ZFS pool.
+    mountpoint: str
     images: str  #: the subfolder of guests' disks, if it is not ``images``
     has_base: bool  #: for shared LVM: whether it lies on a base storage, which Proxmox VE connects
 
@@ -85,8 +87,10 @@ class _Receive(TypedDict, total=False):
 class Volume(_Receive):
     """A volume on one node."""
 
-    synced: int | None  #: the time of its last replication
-    is_written: bool  #: whether the volume was written to since its last replication
+    #: the epoch time of the volume's last replication; None if none is known, as on a storage other than ZFS
+    synced: int | None
+    #: whether ZFS shows writes to the volume since its last replication; other storages are not examined
+    is_written: bool
 
 
 def parse_storages(text: str, node: str) -> dict[str, Storage]:

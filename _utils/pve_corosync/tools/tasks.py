@@ -36,7 +36,7 @@ class Task:
 
     upid: str
     type: str
-    id: str  #: the VMID, if the task works on one guest
+    id: str  #: what the task works on: the VMID if that is one guest, else another name or ""
     started: int
     ended: int | None = None
 

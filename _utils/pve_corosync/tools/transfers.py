@@ -31,10 +31,10 @@ class Transfer(TypedDict):
 
     kind: Kind
     pid: int
-    guest: str  #: the VMID; a backup of several guests has none
-    job: str  #: the replication job, such as ``100-0``
-    volume: str  #: the volume that is being received
-    task: str  #: the UPID of a migration or a backup
+    guest: str  #: the VMID; "" for a backup of several guests
+    job: str  #: the replication job, such as ``100-0``; "" for a transfer that belongs to no such job
+    volume: str  #: the volume that is being received; "" unless ``kind`` is ``receive``
+    task: str  #: the UPID if ``kind`` is ``migration`` or ``backup``; else ""
 
 
 def identify_transfer(pid: int, argv: Sequence[str]) -> Transfer | None:
