@@ -23,7 +23,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
 from pve_corosync.plan.plan import Step
 
-#: the finding codes that a node may report as its reason for refusing or failing a step.
+#: the codes that are passed on to the finding if a node gives one as its reason for refusing or failing a
+#: step. Any other code is replaced by a general one.
 NODE_CODES = ("file-edited", WRITES_STALLED)
 
 
