@@ -34,7 +34,7 @@ from pve_corosync.watch.store import Mail, WatchStore
 
 log = logging.getLogger(__name__)
 
-#: seconds for a node to hand a mail to its mail server.
+#: seconds for which the master waits for a node's answer to a call about mail, such as sending one.
 SEND_S = 25
 #: seconds within which a node drops a second mail on the same move, outage or repair: two masters may send
 #: it.

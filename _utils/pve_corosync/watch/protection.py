@@ -19,9 +19,9 @@ from pve_corosync.report import Protection, Report
 from pve_corosync.rules.votes import advise_faster_membership
 from pve_corosync.watch.timer_price import check_unattended_timers
 
-#: the usual seconds that the watch takes from its decision to the reload of Corosync (DECISION_S), and from
-#: the reload to the first successful write (RECONNECT_S).
+#: the usual seconds from the watch's decision to fail over to the reload of Corosync, for estimates.
 DECISION_S = 2
+#: the usual seconds from a failover's reload of Corosync to the first successful write, for estimates.
 RECONNECT_S = 2
 #: the levels of protection. Without a redundant link, an operator (MANUAL) or the watch (WATCH) must fail
 #: over. With one, Corosync switches links by itself (SECOND_LINK), and may also withstand packet loss on the

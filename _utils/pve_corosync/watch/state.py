@@ -32,7 +32,8 @@ class Suspicion:
     #: counts as both ends report them. If they differ at the next check, the link has worked in between.
     links: list[list]
     seen: float  #: when a check last detected the fault
-    since: float  #: when the links went down
+    #: when the fault began, as far as the beacons know; at most ``hold`` seconds before a check found it
+    since: float
     due: float  #: the earliest time at which a second check can confirm the fault
     networks: list[str | None] = field(default_factory=list)  #: the networks that have the fault
     is_unstable: bool = False  #: whether one of ``networks`` was unstable at the last check
@@ -49,7 +50,8 @@ class Goal:
     next: float  #: when the next try of the failover or failback is due
     skip: list[str] = field(default_factory=list)
     tries: int = 0
-    links: bool | None = None  #: whether the link change succeeded; None if that is not known yet
+    #: whether the links were changed to ``layout``; None until the first try has ended
+    links: bool | None = None
     #: whether this is a failover away from an unstable network; None, for not recorded, counts as False
     unstable: bool | None = None
     #: the networks whose faults the last try of this move should have ended and that still have them, and
@@ -70,16 +72,19 @@ class TimerState:
     #: watch has seen the strict settings.
     own: dict[str, dict[str, str]] = field(default_factory=dict)
     suspect: Suspicion | None = None  #: the suspected failure of a fallback link
-    stable: StablePeriod | None = None  #: since when a repaired fallback link has been stable
+    #: the fault-free period of the repaired fallback links; None unless the strict settings wait to be
+    #: restored
+    stable: StablePeriod | None = None
     #: the times at which the watch has restored the strict settings in the last 24 hours
     restored: list[float] = field(default_factory=list)
-    due: float | None = None  #: when the ping settings need another check
-    #: the next four fields describe a change of the settings that has not succeeded yet: the code of its
-    #: decision, whether it was tried in an outage, the number of tries, and when the next try is due.
+    #: when the ping settings need another check; None if they need none of their own
+    due: float | None = None
+    #: the decision code of the last try to remove or restore the strict settings; "" once it has succeeded
     tried: str = ""
+    #: whether some nodes had no link to each other at the last try to change the ping settings
     in_outage: bool = False
-    tries: int = 0
-    next: float = 0.0
+    tries: int = 0  #: the tries of a change of the ping settings that has not succeeded yet
+    next: float = 0.0  #: the earliest time at which a failed change of the ping settings is tried again
 
 
 @dataclass(frozen=True)
@@ -148,14 +153,24 @@ class State:
 
     suspect: Suspicion | None = None
     goal: Goal | None = None
-    away: dict[str, Any] | None = None  #: ``{"since", "layout"}`` of a failover that awaits failback
-    healthy: StablePeriod | None = None  #: since when the networks that the failback needs have been stable
-    told: float | None = None  #: when the watch has reported that the operator can fail back
-    lost: float | None = None  #: when the fault began that keeps a node from writing
-    last: dict[str, Any] | None = None  #: ``{"do", "layout", "ok", "time"}`` of the last action
-    #: the times of the recent failovers, for ``at_most``
+    #: the failover that the watch may fail back from: its own, or a planned one whose time is over. None
+    #: otherwise, as after a failover that an operator has typed. The keys are ``since``, ``layout`` and, once
+    #: a check has seen the nodes' record of the failover, the id ``run``.
+    away: dict[str, Any] | None = None
+    #: the fault-free period of the networks that the watch's failback needs; None while one of them has a
+    #: fault, or if the watch has no failover to fail back from
+    healthy: StablePeriod | None = None
+    #: when the watch, with ``home: ask``, first found that the operator can fail back; None until then, and
+    #: after a new fault or the failback
+    told: float | None = None
+    #: when the fault began that keeps a node from writing; None if there is none, or load explains it
+    lost: float | None = None
+    #: ``{"do", "layout", "ok", "time"}`` of the watch's last try of a failover or failback; None before the
+    #: first, or after the watch has waited for the run of another master
+    last: dict[str, Any] | None = None
+    #: the times of the watch's own failovers in the last 24 hours, for the limit ``at_most``
     failovers: list[float] = field(default_factory=list)
-    #: the times of the recent failovers away from an unstable network
+    #: the times in ``failovers`` at which the watch left an unstable network
     unstable: list[float] = field(default_factory=list)
     paused_until: float = 0.0
     #: ``{"code", "text", "remedy", "time"}`` of the last Salt event in which the watch reported a check's
@@ -171,7 +186,8 @@ class State:
     outage: SeenOutage | None = None
     rejoin: RejoinState = field(default_factory=RejoinState)
     blocked: BlockedPeriod | None = None
-    senders: list[str] = field(default_factory=list)  #: the minions to ask to send a mail, the best first
+    #: the minions to ask to send a mail, the best first; empty if the pillar turns mails or failovers off
+    senders: list[str] = field(default_factory=list)
     #: paragraphs for the mail on the pending move (``goal``), collected over its tries
     move_notes: list[str] = field(default_factory=list)
     mail: MailState = field(default_factory=MailState)

@@ -34,7 +34,7 @@ NOTES = "watch"
 MAILS = "watch-mails"
 MAIL_LOCK = "watch-mails.lock"
 
-#: seconds after which an unchanged decision is reported again.
+#: seconds after which a check fires another Salt event for a decision with the same code and remedy.
 REPEAT_AFTER_S = 300
 #: seconds until the next check of a cluster that is not watched, or whose pillar is broken.
 IDLE_S = 600

@@ -25,7 +25,7 @@ from pve_corosync.watch.state import HOUR_S, State
 #: seconds without a beacon event after which a node counts as silent. Five events in a row are missing by
 #: then.
 BEACON_TIMEOUT_S = 300
-#: seconds after which the hourly check is overdue.
+#: seconds since the watch's last check, which should be hourly, after which ``watch-unchecked`` is reported.
 CHECK_TIMEOUT_S = HOUR_S + 2 * BEACON_TIMEOUT_S
 
 

@@ -24,15 +24,17 @@ from pve_corosync.watch.watched_cluster import Fault, Link, WatchedCluster
 #: seconds after which a suspicion expires unless a check has seen the fault again. While something is wrong,
 #: the beacon sends an event every 10 s.
 SUSPECT_GAP_S = 30
-#: for a suspected network that is unstable or has no link: the seconds between two checks (PING_S), and after
-#: which the suspicion expires (PING_GAP_S). PING_GAP_S is long, to bridge the gap between two processes of
-#: the watch.
+#: the most seconds between two checks while a fault is being confirmed on a network that is unstable or has
+#: no Corosync link. No beacon reports when such a fault ends.
 PING_S = 5
+#: replaces SUSPECT_GAP_S for a network that is unstable or has no Corosync link: the seconds after which its
+#: suspected fault expires unless a check has seen it again. It is long, to bridge the gap between two
+#: processes of the watch.
 PING_GAP_S = 150
-#: the least time between the check that finds a fault and the check that confirms it: in seconds
-#: (SECOND_LOOK_S), and in ping intervals of knet (SECOND_LOOK_PINGS). A link that works again has then had
-#: time to answer a ping.
+#: the least seconds between the check that finds a fault and the check that confirms it.
 SECOND_LOOK_S = 1
+#: the least time between the check that finds a fault and the check that confirms it, in ping intervals of
+#: knet. A link that works again has then had time to answer a ping.
 SECOND_LOOK_PINGS = 1.25
 
 

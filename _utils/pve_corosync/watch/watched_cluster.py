@@ -47,17 +47,22 @@ class WatchedCluster:
     """A cluster at one check of the watch."""
 
     diagnosis: Diagnosis
-    layout: str | None  #: the active layout
-    #: ``{node: what corosync_look.look returned}``, with the seconds since then in ``ago``.
+    layout: str | None  #: the name of the active layout; None if the cluster matches no layout
+    #: ``{node: what corosync_look.look returned}``, with the age of that report in seconds under ``ago``.
+    #: Nodes without a valid answer are missing.
     looks: dict[str, dict[str, Any]] = field(default_factory=dict)
     held: Collection[str] = ()  #: the nodes on which a run holds the lock
     locked: bool = False  #: whether a run of this master is under way
     #: whether a failover in an outage may take the lock from a run that is under way
     may_displace: bool = False
     skipped: tuple[str, ...] = ()  #: the nodes that the watch goes on without
-    planned: dict[str, Any] | None = None  #: ``{"layout", "until", "why"}`` of a planned failover
+    #: ``{"layout", "until", "why"}`` of the planned failover that the nodes have recorded, even if its time
+    #: is over; else None
+    planned: dict[str, Any] | None = None
     pin: LayoutRecord | None = None  #: the nodes' record of the current failover; None if there is none
-    chosen_layout: str | None = None  #: the layout that suits the outage, if the watch may choose
+    #: the layout that status would recommend for a failover; None if there is none, or the watch may not
+    #: choose the layout
+    chosen_layout: str | None = None
 
     @property
     def view(self) -> NetworkView:
