@@ -27,7 +27,7 @@ MANAGER = "ha/manager_status"
 QUEUE = "ha/crm_commands"
 FILES = (QUEUE, MANAGER, RESOURCES, RULES, GROUPS)
 
-#: the states in which HA neither starts nor moves a service. In ``error``, the guest may still run.
+#: the states of a service that HA keeps stopped, or no longer manages. In ``error``, the guest may still run.
 AT_REST = ("stopped", "error")
 #: the states of a service in transition.
 MOVING = ("migrate", "relocate", "fence", "recovery", "request_stop", "request_start_balance")

@@ -13,7 +13,7 @@ from pve_corosync.cluster.node import Node
 #: the round trip in ms below which a network counts as near. Proxmox asks for less than this (pvecm(1)).
 NEAR_MS = 5
 #: above this round trip in ms, status shows a link's delay, and a spare network ranks lower if a near network
-#: is left. Proxmox doubts that a longer round trip works (pvecm(1)).
+#: has not failed. Proxmox doubts that a longer round trip works (pvecm(1)).
 FAR_MS = 10
 #: from this round trip in ms on, a ping may time out before its answer arrives.
 LATE_MS = 250
