@@ -150,7 +150,7 @@ class Procedure(Run):
         return self.query_nodes([node], function, kwarg)[node]
 
     def run_on_nodes(self, nodes: Sequence[str], text: str, function: str, *args: Any) -> None:
-        """Call a function on nodes at once, and add a row to the report; do nothing without nodes."""
+        """Call a function on several nodes at once, and add a report row; do nothing without nodes."""
         if nodes:
             _require_success(self.do(text, nodes, function, *args))
 

@@ -53,7 +53,8 @@ NO_QUORUM = ("no-quorum", "cut-off")
 #: seconds that an outage must last before the run stops. A shorter one is tolerated, because links come up
 #: only some seconds after Corosync starts.
 OUTAGE_S = 15
-#: seconds to wait for a booted node to be a member with all links. After that the run stops.
+#: seconds to wait for a booted node to be a member with all links. After that the run stops, unless the
+#: failing checks already failed before the reboot.
 MEMBER_S = 180
 #: seconds to wait for the exit checklist to pass after a node's reboot. After that the run stops, unless the
 #: failing items already failed before the reboot.
