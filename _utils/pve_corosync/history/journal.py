@@ -47,7 +47,7 @@ DISPLACED = "displaced"
 #: the longest gap in seconds after which a run still counts as a retry of the previous run. The watch retries
 #: after 10 minutes at most.
 MAX_RETRY_GAP_S = 660
-#: seconds after which repeating an operation on a node, such as a reboot, starts anew instead of resuming the
+#: seconds after which repeating a reboot or a guest's recovery starts anew instead of resuming the
 #: unfinished run. The limit does not apply to layout changes.
 RESUME_WINDOW_S = 4 * 3600
 

@@ -8,7 +8,8 @@ from dataclasses import dataclass, field
 from pve_corosync.history.journal import DISPLACED, OUTAGE
 
 #: seconds after a run's last journal line for which its job or reboot may still be in progress: a join waits
-#: for quorum, and a server takes minutes to reboot.
+#: for quorum, and a server takes minutes to reboot. It is also the timeout of a later run's wait for
+#: such a job or reboot.
 LEFTOVER_S = 600
 #: the event in a run's journal before a node is told to reboot.
 REBOOT_BEGINS = "reboot begins"
