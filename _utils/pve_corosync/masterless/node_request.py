@@ -30,8 +30,8 @@ class NodeRequest(Request):
     findings: list[Finding]
     #: the minion ids to which salt-ssh has sent the same command; empty without salt-ssh.
     targets: tuple[str, ...] = ()
-    #: set once the run has had the nodes drop the packets of the unstable links. The plan then assumes that
-    #: /etc/pve is writable again, and can change /etc/pve/corosync.conf instead of each node's local file.
+    #: whether the nodes drop the packets of the unstable links. The plan then assumes that /etc/pve is
+    #: writable again, and can change /etc/pve/corosync.conf instead of each node's local file.
     has_blocked_links: bool = False
 
     @property
