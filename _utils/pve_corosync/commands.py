@@ -14,7 +14,7 @@ from typing import Any
 from pve_corosync import timespec
 
 #: the name of the usual failover layout. ``corosync.failover`` without a layout prefers it, but may choose
-#: another if it would not end the outage.
+#: another, as when this layout would not end the outage.
 FAILOVER = "degraded"
 #: the call that rejoins one node to the nodes with quorum. Without ``rejoin=True``, the same call on a node
 #: that has already rejoined would change the links of the whole cluster.
