@@ -22,8 +22,8 @@ class WatchPolicy:
     home: Literal["ask", "auto"]  #: whether the failback is automatic
     #: seconds that a fault which stops writes to ``/etc/pve`` must last before the watch fails over
     hold: int
-    #: seconds that a fault must last before the watch fails over, if writes work, but the network of the node
-    #: names, migration or replication has failed
+    #: seconds that a fault must last before the watch fails over, if writes work, but the primary network has
+    #: failed. If the watch chooses the layout, any network of node names, migration or replication counts.
     primary_hold: int
     healthy_for: int  #: seconds that the network must be stable before the failback
     at_most: int  #: how many failovers the watch may start in 24 hours
