@@ -101,8 +101,8 @@ class MasterBackend(RunBackend, Protocol):
     def gather_unlocked(self) -> Observation:
         """Return the cluster and the findings on its responses, for a caller without the cluster's lock.
 
-        The locks that dead runs have left on the nodes are ignored. Unlike :meth:`gather`, this method waits
-        until the nodes have read their network configuration.
+        The locks that dead runs have left on the nodes are omitted from the facts, and reported as findings.
+        Unlike :meth:`gather`, this method waits until the nodes have read their network configuration.
         """
 
     def lock(
