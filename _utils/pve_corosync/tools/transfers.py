@@ -31,10 +31,10 @@ class Transfer(TypedDict):
 
     kind: Kind
     pid: int
-    guest: str  #: the VMID; "" for a backup of several guests
+    guest: str  #: the VMID; "" for a backup of several guests, and for a migration's tunnel
     job: str  #: the replication job, such as ``100-0``; "" for a transfer that belongs to no such job
     volume: str  #: the volume that is being received; "" unless ``kind`` is ``receive``
-    task: str  #: the UPID if ``kind`` is ``migration`` or ``backup``; else ""
+    task: str  #: the UPID of a migration or a backup; "" for other kinds, and for a migration's tunnel
 
 
 def identify_transfer(pid: int, argv: Sequence[str]) -> Transfer | None:
