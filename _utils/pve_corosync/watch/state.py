@@ -50,7 +50,7 @@ class Goal:
     next: float  #: when the next try of the failover or failback is due
     skip: list[str] = field(default_factory=list)
     tries: int = 0
-    #: whether the links were changed to ``layout``; None until the first try has ended
+    #: whether the links were changed to ``layout``; None if that is not known yet
     links: bool | None = None
     #: whether this is a failover away from an unstable network; None, for not recorded, counts as False
     unstable: bool | None = None
@@ -77,7 +77,7 @@ class TimerState:
     stable: StablePeriod | None = None
     #: the times at which the watch has restored the strict settings in the last 24 hours
     restored: list[float] = field(default_factory=list)
-    #: when the ping settings need another check; None if they need none of their own
+    #: when the ping settings need another check; None if the watch's other checks suffice
     due: float | None = None
     #: the decision code of the last try to remove or restore the strict settings; "" once it has succeeded
     tried: str = ""

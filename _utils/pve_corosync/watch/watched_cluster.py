@@ -60,7 +60,7 @@ class WatchedCluster:
     #: is over; else None
     planned: dict[str, Any] | None = None
     pin: LayoutRecord | None = None  #: the nodes' record of the current failover; None if there is none
-    #: the layout that status would recommend for a failover; None if there is none, or the watch may not
+    #: the layout that the watch has chosen for a failover; None if no layout suits, or the watch may not
     #: choose the layout
     chosen_layout: str | None = None
 
