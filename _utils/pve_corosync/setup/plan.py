@@ -48,7 +48,7 @@ class MasterSurvey:
     present: Deployment
     wanted: Deployment
     is_loaded: bool  #: salt-master has started since this project's files on it were last written
-    is_synced: bool  #: every node that answered has this release's code
+    is_synced: bool  #: the master serves this release already, and every node that answered runs it
     shared: list[SharedNames]
     #: the nodes' pillar environments by name. The value is None if the master lacks that environment.
     pillar_environments: dict[str, Environment | None]

@@ -1,4 +1,4 @@
-"""Finds where setup may create pillar and top files among the administrator's, and records each one."""
+"""Finds where setup may add pillar and top files to the administrator's, and records the added files."""
 
 from __future__ import annotations
 
