@@ -73,7 +73,9 @@ def metrics(path: Path | None = None) -> str:
             watch = {"armed": bool(config.watch.failover), "looked": runs.watch_looked()}
             watch["blocked"] = runs.is_watch_blocked()
     except reader.LayoutError:
-        known = {}  # corosync.status reports an invalid pillar; the metrics only omit its layouts
+        # The pillar is invalid, which corosync.status reports. Omit the metrics that need the pillar, such
+        # as those of its layouts, its networks and the watch.
+        known = {}
     facts = __salt__["corosync.facts"](periodic=True)
     if wanted:
         facts = node_view.add_pings(facts, known[wanted], __salt__["corosync.ping"])

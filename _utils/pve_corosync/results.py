@@ -20,7 +20,7 @@ Result = Literal[
     "ok",  # a command that leaves the cluster as it is, such as corosync.status, has succeeded
     "true",  # the exit checklist passed
     "ready",
-    "written",  # the report of a run was saved
+    "written",  # corosync.report has saved a run's report to the file that ``out=`` names
     "off",  # the pillar has no watch
     "planned",
     "test",

@@ -217,7 +217,11 @@ class GuestChecks(NodeChecks):
             yield from list(self._list_objections(ha)) or [self._describe_move(ha, managed, names)]
 
     def _list_objections(self, ha: HaOnNode) -> Iterator[Check]:
-        """Yield a failed check for each reason why HA may be unable to move all its guests off the node."""
+        """Yield failed checks for the reasons why HA may be unable to move all its guests off the node.
+
+        If a guest can move to no other node, only that reason is reported. Reasons that leave a doubt, such
+        as an unanswered migration check, count only outside a reboot run.
+        """
         if ha.stuck:
             others = [name for name in ha.kept_free or () if name in self.cluster.with_quorum]
             variant = "no-target" if others else "stuck"

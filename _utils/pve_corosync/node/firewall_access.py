@@ -246,7 +246,11 @@ def _read_state() -> tuple[bytes, dict[str, str | None]]:
 
 
 def _detect_local_network() -> str | None:
-    """Return the subnet that the firewall accepts for this node's name, if a route still leads to it."""
+    """Return the subnet that ``pve-firewall localnet`` detects for the address of this node's name.
+
+    The firewall accepts SSH and the web interface from that subnet, unless the alias ``local_network`` is
+    set. The result is None if the command finds no route to the subnet, as when the interface is down.
+    """
     return firewall_access.parse_local_network(
         subprocesses.run(["pve-firewall", "localnet"], timeout=5.0).out
     )

@@ -75,9 +75,11 @@ class Escape:
 def find_escape(topology: Topology) -> Escape:
     """Return the unstable networks that a plan to the topology's layout must avoid.
 
-    A network that is unstable between some nodes is avoided between all, because a measurement can miss a
-    pair. As an exception, while writes get through, two nodes keep relying on it if it is their only
-    connection and was not found unstable between them.
+    A failing network is avoided between all nodes for which the layout prefers another network, because a
+    measurement can miss a pair. As an exception, while writes get through, two nodes keep relying on it if it
+    is their only connection and was not found unstable between them.
+
+    If a network is only slow, the plan may rely on its connected links.
     """
     if not quality.has_losses(topology.cluster):
         return Escape()

@@ -177,9 +177,9 @@ def _list_down_timed_links(cluster: Cluster) -> list[int]:
 
 
 def _check_ports(cluster: Cluster) -> Iterator[Finding]:
-    """Yield a warning for each link whose port this project's firewall rules have opened or protected.
+    """Yield a warning for each link that stays after the removal, but loses this project's firewall rules.
 
-    The link stays after the removal, but the rules do not.
+    Link 0 on a private network gets no warning.
     """
     running = {
         number for node in cluster.answered.values() if node.manages_firewall for number in node.running

@@ -131,13 +131,16 @@ def has_set_of_earlier_release(data: bytes) -> bool:
 
 
 def find_lasting_subnet(data: bytes, addresses: Collection[str], own: str | None) -> str | None:
-    """Return the node names' usual subnet, for this project's rules to list in the set ``management``.
+    """Return the node names' usual subnet, which the firewall state must add to the IP set ``management``.
 
-    The subnet is needed only in a set that an earlier release has made: once the set exists, proxmox-firewall
-    before 1.2.0 no longer admits that subnet by itself. The result is None for any other set, or if no such
-    subnet is known. All nodes come to the same answer. During a failover, the answer is never the spare
-    network's subnet.
+    Once that set exists, proxmox-firewall before 1.2.0 no longer admits the subnet by itself. So if this
+    project has made the set, as earlier releases did, it must list the subnet there. The result is None if
+    there is no such set, if the administrator has entries in it, or if the subnet is not known.
 
+    All nodes come to the same answer. During a failover, the answer is the subnet from before the failover if
+    cluster.fw records it, and otherwise None.
+
+    :param data: The content of cluster.fw.
     :param addresses: The addresses that the node names resolve to.
     :param own: The subnet of the address that this node's name resolves to.
     """

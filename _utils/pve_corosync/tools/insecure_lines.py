@@ -65,6 +65,8 @@ class NamePlaces:
     def stay_away(self, row: dict) -> bool:
         """Return whether the pillar has permanently moved the names off the network that the failover left.
 
+        If so, :func:`follow_names` forgets the line's original ``insecure`` value instead of restoring it.
+
         :param row: The saved original of a datacenter.cfg line, with the names' ``addresses`` before the
             failover.
         """

@@ -120,8 +120,10 @@ class LayoutRecord:
     #: ``{avoided network: why it was left}`` of a derived layout: :data:`ASKED`, or a state such as "down".
     #: None for other layouts, and before release 0.6.0.
     causes: dict[str, str] | None = None
-    #: "chosen" if a failover from a node's console has moved the node names, and otherwise "". Only release
-    #: 0.6.0 writes the value "named", and that release may then fail back without being asked.
+    #: "chosen" if a failover from a node's console has moved the node names, and otherwise "". None before
+    #: release 0.6.0. That release writes "named" instead if the operator named the layout; the current code
+    #: treats both values alike. Never write "named": after the repair, 0.6.0 would take a ``corosync.apply
+    #: degraded=True`` without a layout for a failback.
     console: ConsoleChoice | None = None
     #: the operator has announced work on a network, by giving the failover ``why`` or ``until`` while the
     #: pillar had ``failback: auto``. A failover that only leaves failed networks does not count.
