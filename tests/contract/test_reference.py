@@ -20,7 +20,7 @@ HOOKS = {"mod_watch", "mod_init", "mod_aggregate"}
 def public_functions(kind):
     """Return the names of all public functions of a kind, read from its files."""
     found = set()
-    for path in (REPO / f"_{kind}").glob("*.py"):
+    for path in [*REPO.glob(f"_{kind}/*.py"), *REPO.glob(f"saltext/*/{kind}/*.py")]:
         for node in ast.parse(path.read_text()).body:
             if isinstance(node, ast.FunctionDef) and not node.name.startswith("_"):
                 found.add(node.name.rstrip("_"))
