@@ -55,7 +55,6 @@ class StepMonitor:
         number = self._find_link(step)
         if number is None:
             return None
-        first_reading_at = self.backend.elapsed()
         observed, findings = self._gather()
         if not self._has_begun(step, observed):
             return None
@@ -69,8 +68,7 @@ class StepMonitor:
             needs_second_reading = not all(map(new_links.is_silent, suspected.values()))
             if needs_second_reading:
                 first = observed
-                # Over a lossy link, gathering the facts alone often takes as long as the interval.
-                self.backend.sleep(max(0.0, first_reading_at + new_links.CONFIRM_S - self.backend.elapsed()))
+                self.backend.sleep(new_links.CONFIRM_S)
                 observed, findings = self._gather()
                 lost = new_links.confirm_lost_pings(first, observed, number, addresses, suspected)
             self._journal_pings(step, number, observed, suspected, lost)
