@@ -31,5 +31,6 @@ def test_highstate_undoes_neither_lowered_votes_nor_local_mode(lab):
     lab.exec("pve2", ["systemctl", "stop", "pve-cluster"], check=True)
     lab.exec("pve2", ["systemd-run", "--collect", "--property=Type=forking", "pmxcfs", "-l"], check=True)
     wait_for(lambda: lab.writable("pve2"), 30, what="the local pmxcfs to take writes")
-    assert "systemctl start pve-cluster" in apply_links_and_names(lab, "pve2")
+    comment = apply_links_and_names(lab, "pve2")
+    assert "pmxcfs -l" in comment and REJOIN in comment
     assert not is_active(lab, "pve2", "corosync") and not is_active(lab, "pve2", "pve-cluster")
