@@ -43,7 +43,8 @@ def test_highstate_on_a_node_that_was_off_keeps_the_failover(booted):
 
     # the guard holds even if a state names the layout
     (row,) = lab.call("pve3", "state.single", "pve_node.primary", "names", "layout=nominal")["pve3"].values()
-    assert row["result"] is False and "force=primary-dead" in row["comment"], row
+    assert row["result"] is False and "network=10.67.0.0/24" in row["comment"], row
+    assert "force=" not in row["comment"]
     assert lab.read("pve3", DATACENTER) == MOVED
 
     lab.heal()
