@@ -171,14 +171,16 @@ def _find_missed(diagnosis: Diagnosis) -> dict[str, list[Pair]]:
 def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a failed network that is in use or that the failback needs, and advise its repair.
 
-    Return None if only the failback needs the network, and another error blocks the failback too.
+    Return None if only the failback needs the network, and another error blocks the failback too. Also return
+    None if the pillar has given the network up, and only an unreachable node blocks the failback.
     """
     missed = _find_missed(diagnosis)
     down = _find_awaited(diagnosis) | missed
     if not down or (not missed and _has_other_obstacle(diagnosis)):
         return None
     repair = _advise_repair(diagnosis, down)
-    if repair.after_repair and diagnosis.offline and not failover_choice.has_traffic_on(diagnosis, down):
+    names_failback = repair and repair.after_repair
+    if names_failback and diagnosis.offline and not failover_choice.has_traffic_on(diagnosis, down):
         # Let another rule report the offline node first, because the failback would be refused without that
         # node.
         return None
@@ -205,11 +207,13 @@ def diagnose_counting_link(diagnosis: Diagnosis) -> Conclusion | None:
     return diagnosis.conclude(COUNTING, "counting", **item["data"])
 
 
-def _advise_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> Conclusion:
+def _advise_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> Conclusion | None:
     notes = _describe_unanswered(diagnosis)
     if not (diagnosis.active_layout or list_replaced_networks(diagnosis.topology.cluster)):
         return Conclusion(KIND, _describe_repair(diagnosis, down), notes=notes)
     if _are_given_up(diagnosis, down):
+        if diagnosis.unreachable:
+            return None
         fields = _describe_failure(diagnosis, down) | {"layout": diagnosis.wanted}
         command = diagnosis.layout_command(diagnosis.wanted)
         return diagnosis.conclude(KIND, "dead-link/given-up", command, notes, **fields)
@@ -218,7 +222,7 @@ def _advise_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> Conclus
 
 
 def _are_given_up(diagnosis: Diagnosis, down: Collection[str]) -> bool:
-    """Return whether the failback can run now, because it does not need the networks in ``down``.
+    """Return whether the failback need not wait for the repair of the networks in ``down``.
 
     The pillar's layout must not use these networks, nothing else may use them, and no error may block the
     failback.
@@ -226,7 +230,7 @@ def _are_given_up(diagnosis: Diagnosis, down: Collection[str]) -> bool:
     home = diagnosis.observed.toward(diagnosis.layouts[diagnosis.wanted], diagnosis.skip)
     needed = home.layout.used_networks.union(list_regained_networks(home))
     usage = diagnosis.networks.usage
-    if diagnosis.planned_text or diagnosis.unreachable or not needed.isdisjoint(down):
+    if diagnosis.planned_text or not needed.isdisjoint(down):
         return False
     if any(usage[name].has_movable_users or usage[name].has_fixed_users for name in down if name in usage):
         return False

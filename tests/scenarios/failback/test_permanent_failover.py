@@ -128,6 +128,17 @@ def test_a_node_that_is_off_comes_before_the_end_of_the_failover(fail_over):
     assert world.follow(world.ask_status()["command"])["retcode"] == 0
 
 
+def test_a_stopped_minion_comes_first_and_status_waits_for_no_repair(fail_over):
+    world = fail_over(count=3)
+    world.pillar["layouts"]["nominal"] = ON_PUBLIC
+    world.sim.silent.add("pve3")
+    world.settle()
+    verdict = world.ask_status()
+    assert verdict["kind"] == "silent" and not verdict.get("after_repair")
+    world.sim.silent.discard("pve3")
+    assert world.follow(world.ask_status()["command"])["retcode"] == 0
+
+
 def test_the_watch_sends_no_mail_afterwards(fail_over):
     world = fail_over("protect")
     line = Timeline(world)
