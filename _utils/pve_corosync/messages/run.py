@@ -256,7 +256,7 @@ step-begins/some | step {number}/{count} {act} on {nodes}: {text} (waits for {wa
 round-of-step | {text} ({phase})
 write-file | write the new file, without a reload
 lost-pings | link {link} between {nodes:and} has lost {lost} of {sent} pings (first reading: {lost_before} of {sent_before})
-lost-pings/unconfirmed | link {link} between {nodes:and} had lost {lost_before} of {sent_before} pings, but a second reading ({lost} of {sent}) shows no lasting loss
+lost-pings/unconfirmed | link {link} between {nodes:and} had lost {lost_before} of {sent_before} pings, but a second reading ({lost} of {sent}) does not confirm a lasting loss
 step-done-late | step {number} is done after all
 going-back | {cause}: rolling back to {target}
 going-back/plan | rollback to {layout}: {plan}
