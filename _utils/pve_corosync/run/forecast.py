@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import certificates
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.shared_link import is_replication_held
 from pve_corosync.cluster.task_wait import describe_tasks
 from pve_corosync.findings import Finding, errors, found, ordered
@@ -15,7 +16,12 @@ from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.failover_report import summarize_phase
 from pve_corosync.run.layout_choice import choose_tested_layout
-from pve_corosync.run.name_phase import describe_data_move, describe_name_move, move_primary
+from pve_corosync.run.name_phase import (
+    choose_data_writer,
+    describe_data_move,
+    describe_name_move,
+    move_primary,
+)
 from pve_corosync.run.replication_phase import list_jobs
 from pve_corosync.run.run import Run
 from pve_corosync.run.task_wait import find_work
@@ -83,7 +89,7 @@ def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str,
     )
     if jobs := {row["job"] for node in cluster.members.values() for row in node.transfers if row["job"]}:
         services += format_message("forecast/stalled", jobs=sorted(jobs))
-    primary_text, findings = _forecast_primary(run, restarted)
+    primary_text, findings = _forecast_primary(run, observed, restarted)
     if work := find_work(run.request, backend, observed):
         primary_text = f"{format_message('await-tasks', what=describe_tasks(work))}; {primary_text}"
     texts = {
@@ -96,7 +102,7 @@ def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str,
     return {phases.PHASES[do]: text for do, text in texts.items()}, findings
 
 
-def _forecast_primary(run: Run, restarted: list[str]) -> tuple[str, list[Finding]]:
+def _forecast_primary(run: Run, observed: Cluster, restarted: list[str]) -> tuple[str, list[Finding]]:
     request = run.request
     layout = request.layout
     call = describe_name_move(request) | {"test": True}
@@ -108,7 +114,7 @@ def _forecast_primary(run: Run, restarted: list[str]) -> tuple[str, list[Finding
     if restarted:
         parts.append(format_message("forecast/restart", nodes=restarted))
     call = describe_data_move(request) | {"test": True}
-    data, unread = run.ask(request.nodes[:1], "pve_node.data_network", call)
+    data, unread = run.ask(choose_data_writer(request, observed), "pve_node.data_network", call)
     if any(row["diff"] for row in data.values()):
         parts.append(format_message("forecast/datacenter"))
     findings = phases.check_access(names)

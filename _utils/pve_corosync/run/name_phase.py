@@ -191,6 +191,16 @@ def describe_data_move(request: Request) -> dict[str, Any]:
     } | _describe_override(request)
 
 
+def choose_data_writer(request: Request, observed: Cluster) -> list[str]:
+    """Return a list with the one node that changes datacenter.cfg; an empty list if the run has no node.
+
+    The node should be able to write ``/etc/pve``, and run a release that can make a migration secure.
+    """
+    writers = [name for name in request.nodes if observed.node(name).writable] or request.nodes
+    writers = [name for name in writers if observed.node(name).secures_migration] or writers
+    return [*writers[:1]]
+
+
 def _describe_override(request: Request) -> dict[str, Any]:
     return {"force": [move_guard.OVERRIDE]} if move_guard.OVERRIDE in request.force else {}
 
@@ -201,13 +211,9 @@ def _data_network(run: Phase, observed: Cluster, changes: Changes, test: bool = 
     Return the text for the run's summary, and whether the call succeeded. The file's diff is added to
     ``changes``.
     """
-    request = run.request
-    writers = [name for name in request.nodes if observed.node(name).writable] or request.nodes
-    writers = [name for name in writers if observed.node(name).secures_migration] or writers
-    call = describe_data_move(request)
-    good, bad = run.do(
-        format_message("data-network"), writers[:1], "pve_node.data_network", call | {"test": test}
-    )
+    writer = choose_data_writer(run.request, observed)
+    call = describe_data_move(run.request) | {"test": test}
+    good, bad = run.do(format_message("data-network"), writer, "pve_node.data_network", call)
     if test or not any(row["diff"] for row in good.values()):
         run.mark_unchanged()
     suffix = "/test" if test else ""
