@@ -165,8 +165,19 @@ def test_one_upgraded_node_is_enough_to_secure_the_line(open_cluster):
     world = open_cluster()
     run_earlier_release(world, ["pve1", "pve2"])
     set_down(world, "private")
+    (preview,) = world.type("salt-run corosync.failover test=True")
+    assert "datacenter.cfg" in str(preview["changes"]["later"])
     assert world.run("corosync.failover")["retcode"] == 0
     assert (list_name_networks(world), world.nodes.datacenter_cfg) == ({"public"}, SECURE)
+
+
+def test_a_failover_warns_if_the_only_upgraded_node_has_no_etc_pve(design_world):
+    world = design_world("guide/3/generated")
+    world.nodes.datacenter_cfg = INSECURE
+    run_earlier_release(world, ["pve1", "pve2"])
+    world.sim.daemons["pve3"].mounted = False
+    set_down(world, "private")
+    assert "migration-clear" in list_codes(world.type("salt-run corosync.failover test=True")[0])
 
 
 def test_no_name_moves_if_the_line_cannot_be_changed(open_cluster):

@@ -71,6 +71,17 @@ def test_a_swapped_server_needs_one_edit_and_then_only_the_screens(nodes, pillar
         assert premises.list_links() == [RING, "public"][:links] and not terminal.harm
 
 
+def test_the_warning_on_the_old_address_names_a_command_that_works_during_a_failover():
+    with open_premises("3", "protect", has_ha=False, state="down") as premises:
+        world = premises.world
+        premises.swap_server("pve2", "public", NEW["public"])
+        world.pillar["nodes"]["pve2"]["addresses"]["public"] = NEW["public"]
+        world.settle()
+        (item,) = [item for item in world.run("corosync.status")["findings"] if item["code"] == "name-astray"]
+        assert world.follow(item["command"])["retcode"] == 0
+        assert "name-astray" not in [item["code"] for item in world.run("corosync.status")["findings"]]
+
+
 def test_the_warning_on_the_old_address_names_the_command_of_the_verdict():
     with open_premises("3", "protect", has_ha=False, state="sound") as premises:
         world = premises.world
