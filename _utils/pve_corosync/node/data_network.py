@@ -54,7 +54,8 @@ def switch_networks(
         damaged = RECORD
     subnets = {key: row for key, row in replaced.items() if datacenter.get_subnet(row)}
     secured = {key: row for key, row in replaced.items() if key not in subnets}
-    encrypted, is_before_names = old, False
+    encrypted = old
+    is_before_names = False
     stays_secure: list[str] = []
     if secured or datacenter.insecure(datacenter.settings(old)):
         places = _locate_names(layout, home, left, networks, names, test)

@@ -114,7 +114,8 @@ def follow_names(
             value = row["value"]
         elif names.stay_away(row):
             value = secure if names.is_failover else value
-            given_up += [key] if datacenter.parse_value(value) == datacenter.parse_value(secure) else []
+            if datacenter.parse_value(value) == datacenter.parse_value(secure):
+                given_up.append(key)
         else:
             value = secure
             rows[key] = row

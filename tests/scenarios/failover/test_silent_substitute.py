@@ -9,8 +9,6 @@ import pytest
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.messages import format_message
 
-pytest.importorskip("salt")
-
 from tests.support.incidents.rules import BrokenRule, list_quorate
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.watch_duty import WATCH
