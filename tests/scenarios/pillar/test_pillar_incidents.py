@@ -26,6 +26,9 @@ MENDED = {
         SSH is restricted; highstate; slip 55 in corosync:nodes:NAME:addresses; highstate; private fails;
         the watch checks; private returns; the pillar is corrected; highstate; operator; renumber private;
         highstate; the pillar is reverted; the watch checks""",
+    "a probe fails for a typing error, which is corrected during a failover": """rented/3/bare:
+        highstate; slip 432 in corosync:nodes:NAME:addresses; probe; public fails; the watch checks;
+        public returns; the pillar is corrected; highstate; operator""",
 }
 
 

@@ -1,0 +1,37 @@
+"""A failed probe leads the verdict until status can see that its cause is gone."""
+
+import pytest
+
+from tests.support.fakes.imitated_master import list_codes
+
+PROBE = "salt-run corosync.probe degraded"
+
+
+@pytest.mark.parametrize("typo", ["203.0.113.99", "192.0.2.99"])
+def test_a_wrong_address_is_forgotten_once_the_pillar_is_corrected(plain_world, typo):
+    world = plain_world()
+    addresses = world.pillar["nodes"]["pve2"]["addresses"]
+    right = addresses["public"]
+    addresses["public"] = typo
+    (report,) = world.type(PROBE)
+    assert report["retcode"] == 1 and "address-absent" in list_codes(report)
+    assert world.ask_status()["kind"] != "healthy"
+
+    addresses["public"] = right
+
+    verdict = world.ask_status()
+    assert (verdict["kind"], verdict["next"]["ok"], verdict["next"]["tested"]) == ("healthy", True, None)
+
+
+def test_a_silent_network_counts_until_the_probe_is_repeated(plain_world):
+    world = plain_world()
+    world.sim.gone.add(("public", "pve2"))
+    (report,) = world.type(PROBE)
+    assert report["retcode"] == 1 and "port-filtered" in list_codes(report)
+
+    world.sim.gone.clear()
+
+    verdict = world.ask_status()
+    assert (verdict["kind"], verdict["command"]) == ("no-failover", PROBE)
+    world.type(PROBE)
+    assert world.ask_status()["kind"] == "healthy"
