@@ -86,11 +86,11 @@ def refuse_setup(lab):
 
 
 def set_up(lab):
-    """Type setup and the commands that it prints."""
+    """Type setup and the commands that it prints, with their continuation lines."""
     done = try_line(lab, SETUP)
     assert done.returncode == 0 and "setup-edit" not in done.stdout
     highstate, *_ = printed = re.findall(
-        r"(?m)(?:^ *|: )(salt(?:-run)? (?:'|corosync\.probe).*)$", done.stdout
+        r"(?m)(?:^ *|: )(salt(?:-run)? (?:'|corosync\.probe)(?:.*\\\n)*.*)$", done.stdout
     )
     done = try_line(lab, highstate)
     screens = re.split(r"(?m)^(?=pve\d\S*:$)", done.stdout)[1:]
