@@ -1,6 +1,7 @@
 """
 Tell the master of every change of links, quorum, members and versions, within a second, and of links that
-lose packets or keep failing. A disk's import that has fallen silent is reported within half a minute.
+lose packets or keep failing. A disk's import that has fallen silent is reported within half a minute, and a
+slow token within two minutes.
 
 Each look costs the node a few milliseconds (``corosync_look.look``). An event goes out on each change,
 again every ``again`` seconds while something is wrong, and every ``alive`` seconds in any case, so that a
@@ -52,6 +53,10 @@ UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 DURATION = re.compile(r"([0-9]{1,6}) ?([smhd])")
 #: a version of the local file that is not the daemon's is normal while a change is carried out.
 VERSION_GRACE_S = 30
+#: a steady delay takes no link down and loses no ping, so only the token's round shows it. A write to
+#: /etc/pve takes up to two rounds. The limit is half of the round at which writes count as hanging, because
+#: Corosync averages over 100 rounds (``corosync_totem_stats_updater`` in its ``exec/main.c``).
+SLOW_TOKEN_MS = 1000
 
 #: what a look tells for the history alone; an event has no use of it.
 COUNTS = ("downs", "pings", "pongs", "retransmits", "dead_for", "disturbed_for", "flapping")
@@ -218,6 +223,8 @@ def _wrong(look: dict, now: float) -> list[str]:
         texts.append("no quorum")
     texts += [f"{name} is not a member" for name in look["nodes"] if name not in look["members"]]
     texts += [f"link {link} to {node} is dead" for (node, link), up in sorted(_links(look).items()) if not up]
+    if (look.get("token_round_ms") or 0) >= SLOW_TOKEN_MS:
+        texts.append("the token is slow")
     if look["local"] == look["version"]:
         _SEEN.pop("drift", None)
     elif now - _SEEN.setdefault("drift", now) >= VERSION_GRACE_S:

@@ -76,6 +76,7 @@ def look(patience: Any = PATIENCE_S, counts: Any = False) -> dict[str, Any]:
     link that is not known is left out. ``silent`` has ``{number: seconds}`` of numbers
     with a dead link: so long pings had gone unanswered at least when the daemon called it dead, which is
     knet's timeout less its interval; ``interval`` likewise that interval, in which at least one ping is sent.
+    ``token_round_ms`` is the mean time that the token has needed for its last 100 rounds.
     With counts ``retransmits`` is the number of messages that this node sent again. More keys come from the
     beacon's note, and are empty without a beacon: ``dead_for`` has ``{node: {number: seconds}}``, and so does
     ``disturbed_for``, the time for which pings have been lost or messages resent without a pause.
@@ -274,6 +275,7 @@ class Holder:
             "version": version,
             "local": self._local(),
             "links": self._per_link(stats, own, "connected", bool),
+            "token_round_ms": _get(stats, "stats.srp.mtt_rx_token"),
         }
         answer["silent"], answer["interval"] = self._timers(icmap, answer["links"])
         if counts:

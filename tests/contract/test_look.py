@@ -129,6 +129,7 @@ def test_a_look_says_what_the_daemon_knows(cluster, pve1, pve2, driver):
     assert found["members"] == ["pve1", "pve2"] and found["links"] == {"pve2": {"0": True}}
     assert found["version"] == found["local"] == 1
     assert 0 < found["age"] < 3600
+    assert isinstance(found["token_round_ms"], int)
     downs = found["downs"]["pve2"]["0"]
     assert found["silent"] == {} and found["pongs"]["pve2"]["0"] > 0
 

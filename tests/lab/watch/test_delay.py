@@ -58,6 +58,27 @@ def test_the_watch_leaves_a_slow_ring_and_returns_only_after_the_delay(booted_th
         assert waited_s > HEALTHY_S and gap_s < limit_s
 
 
+@pytest.mark.waits
+def test_the_watch_notices_a_steady_delay_that_loses_no_ping(booted_three):
+    """The delay grows while no beacon runs, so that no ping in flight can look lost and cause the check."""
+    with brought(booted_three) as lab:
+        forgotten(lab, failover="auto", hold=5, boot_grace=0)
+        await_first_check(lab)
+        for node in lab.nodes:
+            lab.exec(node, ["systemctl", "stop", "salt-minion"], check=True)
+        with StabilityMonitor(lab) as monitor:
+            begun = time.time()
+            for round_trip_ms in (500, 1000, 1400):
+                lab.delay("vrack", round_trip_ms)
+                time.sleep(3)
+            for node in lab.nodes:
+                lab.exec(node, ["systemctl", "start", "salt-minion"], check=True)
+            acted(lab, "failover")
+            gap_s = max(monitor.find_longest_gap(node, begun) for node in lab.nodes)
+        print(f"failed over after {time.time() - begun:.0f} s; {gap_s:.1f} s without a write")
+        assert gap_s < 20
+
+
 def test_a_failover_over_a_distant_network_passes_and_reports_no_loss(lab):
     lab.wait_minions()
     lab.delay("public", 120)

@@ -92,6 +92,25 @@ def test_a_healthy_node_is_quiet_but_for_a_sign_of_life(minion):
     assert [event["tag"] for event in events] == ["alive", "alive"]
 
 
+@pytest.mark.parametrize("token_round_ms", [None, 36, 685, 999])
+def test_a_token_that_is_quick_or_idle_or_unknown_is_no_fault(minion, token_round_ms):
+    """An idle cluster of three nodes holds its token for 685 ms in each round."""
+    minion.tick()
+    assert minion.tick(WELL | {"token_round_ms": token_round_ms}, seconds=30) == []
+
+
+def test_a_slow_token_is_wrong_although_all_links_are_up(minion):
+    minion.tick()
+    events = minion.tick(WELL | {"token_round_ms": 1022})
+    events += minion.tick(WELL | {"token_round_ms": 2100}, seconds=10)
+    events += minion.tick(WELL | {"token_round_ms": 36})
+    assert [(event["tag"], event["wrong"]) for event in events] == [
+        ("change", ["the token is slow"]),
+        ("still", ["the token is slow"]),
+        ("change", []),
+    ]
+
+
 def test_a_stopped_or_hung_daemon_is_wrong_and_a_busy_one_is_nothing(minion):
     minion.tick()
     assert minion.tick({"state": "busy", "for": 0.3}, seconds=3) == []
