@@ -124,21 +124,11 @@ def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextO
     blockers = [reason.finding for reason in failover.skip_reasons.values() if reason.finding]
     up = set(diagnosis.list_networks(failover.layout)) <= set(diagnosis.list_up_networks())
     test = find_last_test(diagnosis.past_runs, diagnosis.layouts[failover.layout])
-    if test and _is_outdated(test, up):
+    if up and test and "port-filtered" in test["codes"]:
+        # The journal's last probe of the predicted layout found Corosync's port filtered. Ignore that result
+        # as outdated, because links on all of that layout's networks are up now.
         test = None
     return NextOutage(network, tuple(lost), failover, tuple(blockers), test, up)
-
-
-def _is_outdated(test: dict[str, Any], up: bool) -> bool:
-    """Return whether the present facts refute the error that the last test of a failover's layout has found.
-
-    :param up: Whether links are up on all networks of that layout, which refutes a filtered port.
-    """
-    if "port-filtered" in test["codes"]:
-        return up
-    # The layout has just been chosen by the addresses that the nodes have now. So the address that the test
-    # missed has been added, or the pillar has been corrected.
-    return not test["ok"] and "address-absent" in test["codes"]
 
 
 def _select_layouts(diagnosis: Diagnosis, failed: str) -> dict[str, Layout]:

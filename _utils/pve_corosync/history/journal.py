@@ -27,6 +27,8 @@ DEVICE_PHASE = "quorum device"
 TIMERS_PHASE = "link timers"
 #: the watch rejoins a node that it had skipped in a separate run, which consists of this one phase.
 REJOIN_PHASE = "rejoin"
+#: what can fail a probe's test of the links, and is not known to status without that test.
+MEASURED_FAULTS = ("network-unstable", "port-busy", "port-filtered", "probe-silent")
 #: operations on members, each with a single phase. The journal's first line has the operation as a key, with
 #: the node names or the VMID as its value.
 MEMBER_OPERATIONS = ("rebuild", "remove", "reboot", "recover")
@@ -150,7 +152,7 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
     ``codes`` are the codes of the test's findings. A rehearsal by ``corosync.probe`` is a test, and so is a
     successful change to the layout. A passed test no longer counts if the layout has other addresses or ports
     now. A failed test counts until the layout is tested again. It is ignored from the start if a network of
-    the pillar's layout was down during the test.
+    the pillar's layout was down during the test, or if it only missed an address.
 
     :param past: The runs as :func:`summarize_run` returns them, the newest first.
     """
@@ -159,13 +161,23 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
             ok = LINK_TESTS.get((phase["phase"], phase.get("result", "")))
             if (phase.get("layout") or run["layout"]) != layout.name or ok is None or phase.get("active"):
                 continue
-            if phase.get("inconclusive"):
+            if phase.get("inconclusive") or (not ok and _lacked_only_an_address(phase)):
                 continue
             if ok and phase.get("fingerprint") != layout.fingerprint:
                 return None
             details = {"summary": phase.get("summary") or "", "codes": phase.get("codes") or []}
             return details | {"at": run["begun_at"], "ok": ok}
     return None
+
+
+def _lacked_only_an_address(phase: dict[str, Any]) -> bool:
+    """Return whether a test missed an address on a node, and measured no fault.
+
+    Such a test tells status nothing: status checks the addresses itself, and the pillar may be corrected by
+    now.
+    """
+    codes = set(phase.get("codes") or ())
+    return "address-absent" in codes and codes.isdisjoint(MEASURED_FAULTS)
 
 
 def is_continuation(lines: list[dict], previous: list[dict]) -> bool:

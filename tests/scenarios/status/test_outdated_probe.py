@@ -35,3 +35,29 @@ def test_a_silent_network_counts_until_the_probe_is_repeated(plain_world):
     assert (verdict["kind"], verdict["command"]) == ("no-failover", PROBE)
     world.type(PROBE)
     assert world.ask_status()["kind"] == "healthy"
+
+
+def test_another_error_of_the_same_probe_still_counts(plain_world):
+    world = plain_world(["pve1", "pve2", "pve3"])
+    probe_links = world.nodes.pve_probe_links
+
+    def probe_with_a_busy_port(name, *args, **kwargs):
+        answer = probe_links(name, *args, **kwargs)
+        if name == "pve3" and "0 public" in answer["links"]:
+            answer["links"]["0 public"] = {"busy": "otherd", "peers": {}, "seconds": 0.0}
+        return answer
+
+    world.nodes.pve_probe_links = probe_with_a_busy_port
+    addresses = world.pillar["nodes"]["pve2"]["addresses"]
+    right = addresses["public"]
+    addresses["public"] = "192.0.2.99"
+    (report,) = world.type(PROBE)
+    assert set(list_codes(report)) == {"address-absent", "port-busy"}
+
+    addresses["public"] = right
+
+    assert world.ask_status()["kind"] == "no-failover"
+
+    world.nodes.pve_probe_links = probe_links
+    world.type(PROBE)
+    assert world.ask_status()["kind"] == "healthy"
