@@ -27,8 +27,9 @@ DEVICE_PHASE = "quorum device"
 TIMERS_PHASE = "link timers"
 #: the watch rejoins a node that it had skipped in a separate run, which consists of this one phase.
 REJOIN_PHASE = "rejoin"
-#: what can fail a probe's test of the links, and is not known to status without that test.
-MEASURED_FAULTS = ("network-unstable", "port-busy", "port-filtered", "probe-silent")
+#: the faults that a probe's test of the links measures. ``probe-silent`` is none of them: it says that a node
+#: has tested nothing, as one does that lacks its address.
+MEASURED_FAULTS = ("network-unstable", "port-busy", "port-filtered")
 #: operations on members, each with a single phase. The journal's first line has the operation as a key, with
 #: the node names or the VMID as its value.
 MEMBER_OPERATIONS = ("rebuild", "remove", "reboot", "recover")
@@ -152,7 +153,7 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
     ``codes`` are the codes of the test's findings. A rehearsal by ``corosync.probe`` is a test, and so is a
     successful change to the layout. A passed test no longer counts if the layout has other addresses or ports
     now. A failed test counts until the layout is tested again. It is ignored from the start if a network of
-    the pillar's layout was down during the test, or if it only missed an address.
+    the pillar's layout was down during the test. A test that only missed an address gives None.
 
     :param past: The runs as :func:`summarize_run` returns them, the newest first.
     """
@@ -161,8 +162,10 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
             ok = LINK_TESTS.get((phase["phase"], phase.get("result", "")))
             if (phase.get("layout") or run["layout"]) != layout.name or ok is None or phase.get("active"):
                 continue
-            if phase.get("inconclusive") or (not ok and _lacked_only_an_address(phase)):
+            if phase.get("inconclusive"):
                 continue
+            if not ok and _lacked_only_an_address(phase):
+                return None
             if ok and phase.get("fingerprint") != layout.fingerprint:
                 return None
             details = {"summary": phase.get("summary") or "", "codes": phase.get("codes") or []}

@@ -1,5 +1,7 @@
 """A failed probe leads the verdict until status can see that its cause is gone."""
 
+import copy
+
 import pytest
 
 from tests.support.fakes.imitated_master import list_codes
@@ -61,3 +63,32 @@ def test_another_error_of_the_same_probe_still_counts(plain_world):
     world.nodes.pve_probe_links = probe_links
     world.type(PROBE)
     assert world.ask_status()["kind"] == "healthy"
+
+
+def test_a_wrong_subnet_is_forgotten_although_no_node_could_test_its_port(plain_world):
+    world = plain_world(["pve1", "pve2", "pve3"])
+    right = copy.deepcopy(world.pillar["nodes"])
+    for number, node in enumerate(world.pillar["nodes"].values(), 50):
+        node["addresses"]["public"] = f"203.0.113.{number}"
+    (report,) = world.type(PROBE)
+    assert set(list_codes(report)) >= {"address-absent", "probe-silent"}
+
+    world.pillar["nodes"] = right
+
+    assert world.ask_status()["kind"] == "healthy"
+
+
+def test_a_forgotten_probe_does_not_revive_an_older_success(plain_world):
+    """A failed probe may lie between the two, and status reads only the newest probe of a layout."""
+    world = plain_world()
+    world.type("salt-run corosync.apply degraded")
+    world.type("salt-run corosync.apply nominal")
+    assert world.ask_status()["next"]["tested"]
+    addresses = world.pillar["nodes"]["pve2"]["addresses"]
+    right = addresses["public"]
+    addresses["public"] = "192.0.2.99"
+    world.type(PROBE)
+
+    addresses["public"] = right
+
+    assert world.ask_status()["next"]["tested"] is None
