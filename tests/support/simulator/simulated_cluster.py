@@ -630,6 +630,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     def corosync_disarm_back(self, name):
         record = self.ready.get(name)
         self.ready[name] = None
+        self.release_guard(name)
         return record and record["layout"]
 
     def corosync_keep_undo(self, name, txn, entries):

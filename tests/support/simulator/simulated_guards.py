@@ -96,6 +96,13 @@ class GuardFunctions:
             self.sleep(1)  # a guard whose network was left ends before the next call
         return {"armed": is_armed}
 
+    def release_guard(self, name):
+        """End a node's guard and lift its block, as ``corosync.disarm_back`` does."""
+        if node := self.guards.pop(name, None):
+            with node.enter():
+                write_guard.release()
+            self._apply_blocks()
+
     def sleep(self, seconds):
         """Move the clock; the guards take a sample at each full second."""
         self.on_wait(())
