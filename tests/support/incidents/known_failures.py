@@ -135,4 +135,10 @@ KNOWN_FAILURES = {
         "The failed step leaves no record, so its priorities look like a pillar edit. The verdict is right.",
         faults=("the pillar skips pve3", "lan fails", "cable fails after change 1"),
     ),
+    "the network fails again in a failback from an edited degraded": KnownFailure(
+        """guide/3/bare: the pillar is protected; the pillar wants degraded; highstate;
+        the pillar wants nominal; renumber public unapplied; private fails after change 5; failback""",
+        "return: not restored on pve1: /etc/hosts, .members",
+        "The rollback is refused, so the guards' block outlasts the repair. Only a note names disarm_back.",
+    ),
 }
