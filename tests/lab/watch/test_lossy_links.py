@@ -12,6 +12,7 @@ from lab.seed import MORE_PILLAR
 from lab.stability import StabilityMonitor
 from tests.lab.support.links import version
 from tests.lab.support.phases import codes, heal, run
+from tests.lab.support.watching import await_first_check
 
 pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
 
@@ -123,7 +124,7 @@ def test_the_watch_leaves_a_short_fault_and_a_pause_alone(lab):
     write_pillar(lab, watch={"failover": "auto", "hold": 2, "primary_hold": 5, "boot_grace": 0})
     lab.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)
     lab.salt("-t", "200", "pve*", "state.apply", "corosync.watch", timeout=300, check=True)
-    assert succeed(lab, "corosync.watch_look")["result"] == "watch-healthy"
+    await_first_check(lab)
     before = version(lab, "pve1")
     for disturb in (lambda: interrupt(lab, "vrack", 2), lambda: pause(lab, "pve2", 1)):
         disturb()
