@@ -53,7 +53,7 @@ UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 DURATION = re.compile(r"([0-9]{1,6}) ?([smhd])")
 #: a version of the local file that is not the daemon's is normal while a change is carried out.
 VERSION_GRACE_S = 30
-#: a steady delay takes no link down and loses no ping, so only the token's round shows it. A write to
+#: a steady delay may take no link down and lose no ping, but it shows in the token's round. A write to
 #: /etc/pve takes up to two rounds. The limit is half of the round at which writes count as hanging, because
 #: Corosync averages over 100 rounds (``corosync_totem_stats_updater`` in its ``exec/main.c``).
 SLOW_TOKEN_MS = 1000

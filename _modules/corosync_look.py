@@ -76,7 +76,8 @@ def look(patience: Any = PATIENCE_S, counts: Any = False) -> dict[str, Any]:
     link that is not known is left out. ``silent`` has ``{number: seconds}`` of numbers
     with a dead link: so long pings had gone unanswered at least when the daemon called it dead, which is
     knet's timeout less its interval; ``interval`` likewise that interval, in which at least one ping is sent.
-    ``token_round_ms`` is the mean time that the token has needed for its last 100 rounds.
+    ``token_round_ms`` is the mean time of the token's last 100 rounds, including the time that an idle
+    cluster holds it.
     With counts ``retransmits`` is the number of messages that this node sent again. More keys come from the
     beacon's note, and are empty without a beacon: ``dead_for`` has ``{node: {number: seconds}}``, and so does
     ``disturbed_for``, the time for which pings have been lost or messages resent without a pause.
