@@ -497,14 +497,9 @@ class Lab:
         self._all(lambda machine: machine.wait_booted(), off)
         # status names the last run if it failed
         self.exec(MASTER, ["find", "/var/cache/salt/master", "-path", "*/pve-corosync/*.jsonl", "-delete"])
-        if force or state or any(self._all(lambda machine: self._reset(machine, "check"), self.nodes)):
+        if force or state or any(self._all(self._needs_reset, self.nodes)):
             for step in ("stop", "start"):
-                codes = self._all(lambda machine, step=step: self._reset(machine, step, state), self.nodes)
-                if any(codes):
-                    raise LabError(
-                        f"lab-reset {step} failed in {self.name}: exit codes {codes} of "
-                        f"{', '.join(self.nodes)}"
-                    )
+                self._all(lambda machine, step=step: self._reset(machine, step, state), self.nodes)
             self._all(lambda machine: self._wait_healthy(machine.name), self.nodes)
         if deaf:  # a minion's connection that was cut for long takes its time to notice that it works again
             self._all(lambda machine: machine.exec(["lab-reset", "minion"]), self.nodes)
@@ -513,8 +508,15 @@ class Lab:
         if deaf or off:
             self.wait_minions()
 
-    def _reset(self, machine, step, state=None):
-        return machine.exec(["lab-reset", step, state or ""], timeout=120).returncode
+    def _needs_reset(self, machine):
+        return machine.exec(["lab-reset", "check"], timeout=120).returncode != 0
+
+    def _reset(self, machine, step, state):
+        """Run a step of lab-reset. Its error quotes the node's log, which goes away with the lab."""
+        done = machine.exec(["lab-reset", step, state or ""], timeout=120)
+        if done.returncode:
+            log = machine.exec(["journalctl", "--lines=60", "--output=short-precise"]).stdout
+            raise LabError(f"lab-reset {step} failed on {machine.name} of {self.name}:\n{done.stderr}{log}")
 
     # -- helpers -------------------------------------------------------------------------------------------
 
