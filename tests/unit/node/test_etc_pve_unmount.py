@@ -1,0 +1,71 @@
+"""pve-cluster stops while a change is under way. Any entry in the bare mount point would block its start."""
+
+import os
+import time
+
+import pytest
+from pve_corosync.node import etc_pve, etc_pve_lock
+
+LOCK = "firewall-cluster"
+
+
+@pytest.fixture
+def base(tmp_path):
+    folder = tmp_path / "pve"
+    (folder / "priv/lock").mkdir(parents=True)
+    (folder / "local").symlink_to("nodes/pve1")
+    return folder
+
+
+def unmount_after(monkeypatch, base, module, name):
+    """Leave an empty mount point once a function has returned for the first time."""
+    function = getattr(module, name)
+
+    def call_and_unmount(*arguments, **options):
+        result = function(*arguments, **options)
+        monkeypatch.setattr(module, name, function)
+        base.rename(base.with_name("unmounted"))
+        base.mkdir()
+        return result
+
+    monkeypatch.setattr(module, name, call_and_unmount)
+
+
+def replace(base, data=b"new", expected=None):
+    lock_file = str(base.with_name("pvecm.lock"))
+    return etc_pve.replace("firewall/cluster.fw", data, expected, LOCK, str(base), lock_file)
+
+
+def assert_refused_without_a_trace(base, change):
+    with pytest.raises(OSError, match="not mounted"):
+        change()
+    assert os.listdir(base) == []
+
+
+def test_a_stop_during_the_wait_for_another_nodes_lock(base, monkeypatch):
+    (base / "priv/lock" / LOCK).mkdir()
+    monkeypatch.setattr(etc_pve_lock, "PAUSE_S", 0)
+    monkeypatch.setattr(os, "utime", lambda _path, _times: None)
+    unmount_after(monkeypatch, base, time, "sleep")
+    assert_refused_without_a_trace(base, lambda: replace(base))
+
+
+def test_a_stop_during_the_wait_for_the_lock_of_pvecm(base, monkeypatch):
+    unmount_after(monkeypatch, base, etc_pve_lock, "flock")
+    assert_refused_without_a_trace(base, lambda: replace(base))
+
+
+@pytest.mark.parametrize(("data", "expected"), [(b"new", None), (None, b"old")], ids=["create", "remove"])
+def test_a_stop_under_the_lock_is_not_taken_for_a_missing_file(base, monkeypatch, data, expected):
+    unmount_after(monkeypatch, base, etc_pve_lock, "_taken")
+    assert_refused_without_a_trace(base, lambda: replace(base, data, expected))
+
+
+def test_a_stop_at_the_start_of_a_test_write(base, monkeypatch):
+    unmount_after(monkeypatch, base, etc_pve, "state")
+    assert_refused_without_a_trace(base, lambda: etc_pve.prove(str(base)))
+
+
+def test_a_stop_before_the_lock_of_the_cluster_is_taken(base, monkeypatch):
+    unmount_after(monkeypatch, base, etc_pve_lock, "_age")
+    assert_refused_without_a_trace(base, lambda: etc_pve_lock.take({}, str(base)))
