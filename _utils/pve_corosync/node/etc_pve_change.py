@@ -65,14 +65,14 @@ def require_mounted(base: str) -> None:
         raise OSError(errno.ENOTCONN, "not mounted", base)
 
 
-def make_lock_parents(base: str) -> None:
-    """Create ``priv`` and ``priv/lock`` if they are missing; raise OSError if pmxcfs is not mounted."""
-    for parent in (os.path.join(base, "priv"), os.path.join(base, "priv/lock")):
-        # Call mkdir only for a missing folder, because pmxcfs sends a mkdir to the cluster as a message.
-        if not os.path.isdir(parent):
-            # The folder is also missing if pve-cluster has stopped since the caller's own check.
-            require_mounted(base)
-            mkdir(parent)
+def make_parents(base: str, path: str) -> None:
+    """Create the missing folders above a path in ``/etc/pve``, but never in the bare mount point."""
+    parent = os.path.dirname(path)
+    # Call mkdir only for a missing folder, because pmxcfs sends a mkdir to the cluster as a message.
+    if not os.path.isdir(parent):
+        # The folder is also missing if pve-cluster has stopped since the caller's own check.
+        require_mounted(base)
+        os.makedirs(parent, exist_ok=True)
 
 
 def mkdir(path: str) -> bool:

@@ -44,7 +44,7 @@ def test_a_pmxcfs_that_died_is_not_called_unmounted(base, monkeypatch):
     monkeypatch.setattr(os, "lstat", dead)
     told = etc_pve.read_files(["corosync.conf"], str(base))
     assert (told["mounted"], told["writable"]) == (False, False)
-    assert told["said"] == "ENOTCONN: pmxcfs died: see systemctl status pve-cluster"
+    assert told["said"] == "ENOTCONN: pmxcfs died or was stopped: see systemctl status pve-cluster"
     with pytest.raises(etc_pve.Refused, match="pmxcfs died"):
         replace(base)
     assert pve.why_not(told).startswith("/etc/pve gives no answer (ENOTCONN: pmxcfs died")

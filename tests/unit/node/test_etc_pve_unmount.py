@@ -1,5 +1,6 @@
 """pve-cluster stops while a change is under way. Any entry in the bare mount point would block its start."""
 
+import glob
 import os
 import time
 
@@ -17,6 +18,11 @@ def base(tmp_path):
     return folder
 
 
+def unmount(base):
+    base.rename(base.with_name("unmounted"))
+    base.mkdir()
+
+
 def unmount_after(monkeypatch, base, module, name):
     """Leave an empty mount point once a function has returned for the first time."""
     function = getattr(module, name)
@@ -24,8 +30,7 @@ def unmount_after(monkeypatch, base, module, name):
     def call_and_unmount(*arguments, **options):
         result = function(*arguments, **options)
         monkeypatch.setattr(module, name, function)
-        base.rename(base.with_name("unmounted"))
-        base.mkdir()
+        unmount(base)
         return result
 
     monkeypatch.setattr(module, name, call_and_unmount)
@@ -57,8 +62,31 @@ def test_a_stop_during_the_wait_for_the_lock_of_pvecm(base, monkeypatch):
 
 @pytest.mark.parametrize(("data", "expected"), [(b"new", None), (None, b"old")], ids=["create", "remove"])
 def test_a_stop_under_the_lock_is_not_taken_for_a_missing_file(base, monkeypatch, data, expected):
-    unmount_after(monkeypatch, base, etc_pve_lock, "_taken")
+    read = etc_pve._read
+
+    def unmount_and_read(path):
+        unmount(base)
+        return read(path)
+
+    monkeypatch.setattr(etc_pve, "_read", unmount_and_read)
     assert_refused_without_a_trace(base, lambda: replace(base, data, expected))
+
+
+def test_a_stop_before_the_folder_of_a_new_file_is_made(base, monkeypatch):
+    unmount_after(monkeypatch, base, etc_pve, "require_mounted")
+    assert_refused_without_a_trace(base, lambda: replace(base))
+
+
+def test_a_stop_before_the_temporary_file_is_written(base, monkeypatch):
+    unmount_after(monkeypatch, base, glob, "glob")
+    assert_refused_without_a_trace(base, lambda: etc_pve.replace("user.cfg", b"new", None, LOCK, str(base)))
+
+
+def test_a_stop_after_the_rename_blames_no_other_writer(base, monkeypatch):
+    unmount_after(monkeypatch, base, os, "rename")
+    assert replace(base)["changed"]
+    assert (base.with_name("unmounted") / "firewall/cluster.fw").read_bytes() == b"new"
+    assert os.listdir(base) == []
 
 
 def test_a_stop_at_the_start_of_a_test_write(base, monkeypatch):
