@@ -72,7 +72,8 @@ def make_parents(base: str, path: str) -> None:
     if not os.path.isdir(parent):
         # The folder is also missing if pve-cluster has stopped since the caller's own check.
         require_mounted(base)
-        os.makedirs(parent, exist_ok=True)
+        make_parents(base, parent)
+        mkdir(parent)
 
 
 def mkdir(path: str) -> bool:

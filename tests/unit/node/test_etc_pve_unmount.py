@@ -5,7 +5,7 @@ import os
 import time
 
 import pytest
-from pve_corosync.node import etc_pve, etc_pve_lock
+from pve_corosync.node import etc_pve, etc_pve_change, etc_pve_lock
 
 LOCK = "firewall-cluster"
 
@@ -97,3 +97,9 @@ def test_a_stop_at_the_start_of_a_test_write(base, monkeypatch):
 def test_a_stop_before_the_lock_of_the_cluster_is_taken(base, monkeypatch):
     unmount_after(monkeypatch, base, etc_pve_lock, "_age")
     assert_refused_without_a_trace(base, lambda: etc_pve_lock.take({}, str(base)))
+
+
+def test_a_stop_before_the_folder_of_the_locks_is_made(base, monkeypatch):
+    (base / "priv/lock").rmdir()
+    unmount_after(monkeypatch, base, etc_pve_change, "require_mounted")
+    assert_refused_without_a_trace(base, lambda: etc_pve.prove(str(base)))
