@@ -12,7 +12,7 @@ IN_MEMORY = (
     *("cd66e302", "b4405287", "5f9b8cdd", "de1d39f4"),
     *("9af5cad5", "5c256c0a", "edbb690e", "f288ae98", "e3d8b12a"),
     *("e0095b53", "6e979758", "9ce340a1", "b0a412d9", "7ea02e5b", "d35676fc", "16b393c2"),
-    "0a10e829",
+    *("0a10e829", "caf790a4"),
 )
 #: from this release on, no commit may take anything out of the record.
 LAST = "05c8d87c"
