@@ -124,13 +124,7 @@ def format_probe_table(results: Iterable[dict]) -> list[str]:
         links.setdefault((test["link"], test["port"]), []).append(test)
     rows = []
     for (key, port), tests in links.items():
-        closed = [f"{test['from']}->{test['to']}" for test in tests if test["arrives"] is False]
-        untested = [f"{test['from']}->{test['to']}" for test in tests if test["arrives"] is None]
-        directions = f"CLOSED {', '.join(closed)}" if closed else "open both ways"
-        if len(closed) == len(tests):
-            directions = "CLOSED both ways"
-        if untested:
-            directions = f"not tested {', '.join(untested)}"
+        directions = _describe_directions(tests)
         latency = max((test["latency_us"] for test in tests if test["latency_us"] is not None), default=None)
         mtu = min((test["mtu"] for test in tests if test["mtu"]), default="-")
         latency_text = "-" if latency is None else f"{latency / 1000:.1f} ms"
@@ -140,6 +134,16 @@ def format_probe_table(results: Iterable[dict]) -> list[str]:
             (number, network, port, directions, latency_text, f"{max(losses)} %" if losses else "-", mtu)
         )
     return format_table(("link", "network", "UDP", "directions", "latency", "loss", "MTU"), rows)
+
+
+def _describe_directions(tests: Sequence[dict]) -> str:
+    """Return the table cell that names the closed directions of a link, and then the untested ones."""
+    closed = [f"{test['from']}->{test['to']}" for test in tests if test["arrives"] is False]
+    untested = [f"{test['from']}->{test['to']}" for test in tests if test["arrives"] is None]
+    if len(closed) == len(tests):
+        return "CLOSED both ways"
+    groups = ("CLOSED", closed), ("not tested", untested)
+    return "; ".join(f"{label} {', '.join(pairs)}" for label, pairs in groups if pairs) or "open both ways"
 
 
 def label_check(row: ChecklistItem) -> str:
