@@ -224,7 +224,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         """Whether a node answers: its minion the master, its sshd another node, on any network."""
         if not self.own:
             return name not in self.sim.silent
-        networks = self.request.layout.networks
+        networks = {*self.request.layout.networks} - self.sim.no_sshd - self.sim.no_login
         there = name in self.sim.daemons and not self.sim.daemons[name].off
         return name == self.own or there and any(self.passes_ssh(net, self.own, name) for net in networks)
 
@@ -458,11 +458,12 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
 
     def ssh(self, name, addresses):
         """Why each other node cannot be reached at its address."""
-        nets = {peer: self.sim.nets.get(address) for peer, address in addresses.items() if peer != name}
-        good = {
-            peer for peer, net in nets.items() if self.passes_ssh(net, name, peer) and peer not in self.no_ssh
-        }
-        return {peer: "" if peer in good else "Connection timed out" for peer in nets}
+        errors = {}
+        for peer, address in addresses.items():
+            if peer != name:
+                is_reached = self.passes_ssh(self.sim.nets.get(address), name, peer)
+                errors[peer] = self.sim.log_in(name, address, is_reached and peer not in self.no_ssh)
+        return errors
 
     def corosync_step(self, name, txn, step, writer, phase):
         key = (name, step["number"], phase)

@@ -24,6 +24,7 @@ UNIT_LINK = f"/etc/systemd/system/multi-user.target.wants/{UNIT}"
 #: what nft has loaded since the boot. A boot empties this folder, and the unit then loads TABLE_FILE.
 LOADED = "/run/pve-corosync/kernel/table"
 SSH_PORT = 22
+WEB_PORT = 8006
 MASTER = "203.0.113.100"
 PUBLISH_PORT = "4505"
 
@@ -86,13 +87,13 @@ def _list_pve_rules(cluster_fw, host_fw, own_address):
 
 
 @functools.lru_cache(maxsize=1024)
-def _passes_pve_rules(pve_files, protocol, source, destination):
-    """Return whether pve-firewall accepts an echo ("icmp") or a connection to the SSH port ("tcp")."""
+def _passes_pve_rules(pve_files, protocol, source, destination, port):
+    """Return whether pve-firewall accepts an echo ("icmp") or a connection to a port ("tcp")."""
     rules = _list_pve_rules(*pve_files)
     if protocol == "icmp":
         for_echoes = [rule for rule in rules if rule.protocol in ("", "icmp")]
         rules = [dataclasses.replace(rule, protocol="") for rule in for_echoes]
-    return ruleset.is_accepted(rules, "IN", source, destination, SSH_PORT)
+    return ruleset.is_accepted(rules, "IN", source, destination, port)
 
 
 @functools.lru_cache
@@ -110,9 +111,37 @@ class Firewalls:
     exposed: frozenset = frozenset()
     #: networks on which the hoster's firewall drops SSH. No rule on a node opens them.
     no_ssh: frozenset = frozenset()
+    #: networks on which the SSH port refuses connections, as with ``ListenAddress`` or a ban of fail2ban.
+    no_sshd: frozenset = frozenset()
+    #: networks on which sshd answers, but refuses root's login, as with ``PermitRootLogin no``.
+    no_login: frozenset = frozenset()
+    #: networks on which another firewall, such as ufw, drops what other nodes send to port 8006.
+    no_web: frozenset = frozenset()
+    #: networks on which pveproxy does not listen, as with ``LISTEN_IP``. That stops the node itself, too.
+    no_pveproxy: frozenset = frozenset()
     #: whether pve-firewall passes echoes, and SSH until it has the rules of the firewall state. A ``Site``
     #: begins so, to have a cluster.fw for its failovers to edit. Setting ``cluster_fw`` ends it.
     is_firewall_lenient = False
+
+    @functools.cached_property
+    def refused_logins(self):
+        """``(source node, target address)`` of each login that sshd has refused, which a ban tool counts."""
+        return []
+
+    def log_in(self, one, address, is_reached):
+        """Return what ssh says to a node that logs in at an address; "" if that works.
+
+        :param is_reached: whether the node's packets arrive at the SSH port.
+        """
+        net = self.nets.get(address)
+        if not is_reached:
+            return f"ssh: connect to host {address} port {SSH_PORT}: Connection timed out"
+        if net in self.no_sshd:
+            return f"ssh: connect to host {address} port {SSH_PORT}: Connection refused"
+        if net in self.no_login:
+            self.refused_logins.append((one, address))
+            return f"root@{address}: Permission denied (publickey,password)."
+        return ""
 
     def report_firewall(self, name):
         """Return the facts ``restrictions`` and ``has_open_ports`` of a node, if it has them."""
@@ -147,9 +176,20 @@ class Firewalls:
         """Return whether a node accepts SSH from an address; by default, at the address of its name."""
         if not _passes_table(self._read_table_text(name), "tcp", source, SSH_PORT):
             return False
+        return self._admits_tcp(source, name, destination or self.daemons[name].published, SSH_PORT)
+
+    def _admits_tcp(self, source, name, destination, port):
         if self.is_firewall_lenient and not self.has_cluster_fw_rules(name):
             return True
-        return self._passes_pve_firewall("tcp", source, name, destination or self.daemons[name].published)
+        return self._passes_pve_firewall("tcp", source, name, destination, port)
+
+    def find_web_error(self, net, one, two):
+        """Return why the first node gets no TLS handshake on port 8006 of the second; "" if it gets one."""
+        if one != two:
+            is_open = self._admits_tcp(self.address(net, one), two, self.address(net, two), WEB_PORT)
+            if not is_open or net in self.no_web or not self.alive(net, one, two) or self.daemons[two].off:
+                return "timed out"
+        return "Connection refused" if net in self.no_pveproxy else ""
 
     def admits_echo(self, net, one, two):
         """Return whether the second node receives the echo requests of the first one on a network."""
@@ -159,9 +199,9 @@ class Firewalls:
             return True
         return self._passes_pve_firewall("icmp", self.address(net, one), two, self.address(net, two))
 
-    def _passes_pve_firewall(self, protocol, source, name, destination):
+    def _passes_pve_firewall(self, protocol, source, name, destination, port=SSH_PORT):
         pve_files = self._read_pve_files(name)
-        return not pve_files[0] or _passes_pve_rules(pve_files, protocol, source, destination)
+        return not pve_files[0] or _passes_pve_rules(pve_files, protocol, source, destination, port)
 
     def _read_pve_files(self, name):
         """Return a node's cluster.fw, its host.fw, and the address of its name."""

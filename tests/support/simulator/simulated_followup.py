@@ -191,12 +191,13 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
     def corosync_exit_facts(self, name, primary):
         daemon, ssh = self.sim.daemons[name], {}
         for peer, address in self.published().items():
+            if peer == name:
+                continue
             network = self.sim.nets[address]
             way = {"from": self.sim.address(network, name), "to": address}
             alive = self.passes_ssh(network, name, peer) and not self.sim.daemons[peer].off
-            row = {"ok": True, "connection": way, "error": ""}
-            ssh[peer] = row if alive else {"ok": False, "connection": None, "error": "timed out"}
-        del ssh[name]
+            error = self.sim.log_in(name, address, alive)
+            ssh[peer] = {"ok": not error, "connection": None if error else way, "error": error}
         facts = exit_facts("pve1") | {"node": name, "ssh": ssh, "certificates": self.pve_certs_facts(name)}
         facts |= {"resolved": {peer: [address] for peer, address in daemon.hosts.items()}}
         facts |= {"jobs": self.jobs.get(name, {})} | self.corosync_time_write(name)

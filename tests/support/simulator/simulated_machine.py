@@ -14,6 +14,7 @@ import errno
 import functools
 import ipaddress
 import json
+import os
 import shutil
 import socket
 import sys
@@ -266,7 +267,8 @@ class Machine(FirewallPrograms):
         if "-G" in arguments:
             return 0, "port 22\n"
         address = next(word for word in arguments if word.startswith("root@")).removeprefix("root@")
-        return (255, "Connection timed out") if self.connect(address) else (0, "")
+        error = self.log_in(address)
+        return (255, error) if error else (0, "")
 
     def _sendmail(self, data, arguments):
         if self.daemon.full:
@@ -330,8 +332,14 @@ class Machine(FirewallPrograms):
         network, peer = self.find_owner(address)
         if self.reaches(address):
             is_admitted = self.sim.admits_peer_ssh(network, self.name, peer)
-            return 0 if is_admitted and peer not in self.backend.no_ssh else errno.EAGAIN
+            if not is_admitted or peer in self.backend.no_ssh:
+                return errno.EAGAIN
+            return errno.ECONNREFUSED if network in self.sim.no_sshd else 0
         return errno.EAGAIN if network in self.sim.routed else errno.EHOSTUNREACH
+
+    def log_in(self, address):
+        """Return what ssh says about a login as root at an address; "" if it works."""
+        return self.sim.log_in(self.name, address, self.connect(address) in (0, errno.ECONNREFUSED))
 
 
 class Sockets:
@@ -345,7 +353,7 @@ class Sockets:
 
     def create_connection(self, address, timeout=None, source_address=None):
         if error := self.machine.connect(address[0]):
-            raise TimeoutError if error == errno.EAGAIN else OSError(error, "No route to host")
+            raise TimeoutError if error == errno.EAGAIN else OSError(error, os.strerror(error))
         return self.socket()
 
     def __getattr__(self, name):

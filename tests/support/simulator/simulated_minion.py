@@ -152,12 +152,13 @@ class PeerSsh:
         self.pillar = pillar
 
     def ask(self, name, address, command, timeout, data):
-        if self.machine.connect(address):
-            return subprocesses.Result(255, "", f"ssh: connect to host {address}: Connection timed out", 0.0)
+        if error := self.machine.log_in(address):
+            return subprocesses.Result(255, "", error, 0.0)
         # ssh looks the host key up by the node's name, in a file of /etc/pve
         if self.machine.find_owner(address)[1] != name or not self.machine.daemon.mounted:
             return subprocesses.Result(255, "", "Host key verification failed.", 0.0)
         if not self.machine.sim.daemons[name].mounted:
+            self.machine.sim.refused_logins.append((self.machine.name, address))
             return DENIED
         if command[0] != "salt-call":
             return subprocesses.Result(0, name if command == ["sh", "-s"] else "", "", 0.0)
