@@ -122,6 +122,8 @@ RUNS = {
     "7ea02e5b-rejoin": {"20261218000000000003": ("nominal", "done")},
     "7ea02e5b-tasks": {"20261218000000000001": ("degraded", "failed")},
     "d35676fc-tasks": {"20261218000000000001": ("degraded", "refused")},
+    "caf790a4-probe": {"20261218000000000001": ("nominal", "failed")},
+    "caf790a4-pings": {"20261218000000000001": ("degraded", "reached")},
 }
 #: the releases that have stored a guard, a stable period and journals on the nodes.
 SINCE_0_7_0 = ["e0095b53", "6e979758"]

@@ -11,6 +11,7 @@ from salt.exceptions import CommandExecutionError, SaltInvocationError
 from tests.support.fakes._pve_world import World
 from tests.support.fakes._two_nodes import members
 from tests.support.fakes.fake_proc import add_process
+from tests.support.stored import STORED
 
 pytestmark = pytest.mark.slow
 
@@ -343,6 +344,19 @@ def test_a_record_without_an_address_holds_until_etc_hosts_changes(node):
     started(node, pve_firewall=5, pve_cluster=now + 10**9)
     assert due() == ""
     os.utime(node.hosts, (time.time() + 100,) * 2)
+    assert due()
+
+
+def test_the_record_of_0_15_0_holds_while_the_firewall_and_the_address_stay(node):
+    due = node.salt["pve_node.services_due"]
+    stamp = json.loads((STORED / f"caf790a4-node-stamp{services.STAMP}").read_text())
+    node.file(services.STAMP.lstrip("/"), json.dumps(stamp | {"boot": "boot-1"}))
+    node.file("proc/sys/kernel/random/boot_id", "boot-1\n")
+    node.file("etc/pve/.members", members(stamp["address"]))
+    started(node, pve_firewall=stamp["pve_firewall"], pve_cluster=stamp["pve_cluster"] + 10**9)
+    os.utime(node.hosts, (time.time() + 10**5,) * 2)  # written after the reload
+    assert due() == ""
+    node.file("etc/pve/.members", members(ADDRESSES["pve1"]))
     assert due()
 
 
