@@ -3,7 +3,7 @@
 A firewall drops ICMP by default. So a peer in the same subnet is asked for its hardware address (ARP, RFC
 826; NDP, RFC 4861), which no ordinary rule filters. The kernel's neighbour table is no help, because it lists
 a peer as reachable for half a minute after the cable was pulled. If there is no such answer, as with a peer
-behind a router, a connection to the peer's SSH port is tried.
+behind a router, a connection to the peer's SSH port is begun, and reset before sshd sees it.
 """
 
 from __future__ import annotations
@@ -132,10 +132,22 @@ def _ping(node: Node, source: str, peer: str, name: str, extra_s: float) -> bool
         if answered:
             return True
         connection.settimeout(SSH_TIMEOUT_S if answered is False else wait_s + SSH_TIMEOUT_S)
+        _prevent_handshake(connection)
         error = connection.connect_ex((peer, ssh_ports.find_port(name, peer, SSH_TIMEOUT_S)))
     if error in (0, errno.ECONNREFUSED):
         return True
     return False if error in (errno.ENETUNREACH, errno.ENETDOWN) else answered
+
+
+def _prevent_handshake(connection: socket.socket) -> None:
+    """Make a socket answer the peer's SYN-ACK with a reset, so that the peer's sshd gets no connection.
+
+    sshd logs a connection that ends without a login, and fail2ban or CrowdSec may ban this node for it.
+    Without ``TCP_QUICKACK``, Linux delays the handshake's last ACK by up to 200 ms. With a linger time of
+    zero, closing the socket within that time sends a reset in its place.
+    """
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 0)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
 
 def _probe_neighbour(node: Node, source: str, peer: str, wait_s: float) -> bool | None:
