@@ -385,6 +385,7 @@ FACT_FORMS = {
     "write_refused open_subnet disks_error": text,
     "restrictions": [{"service!": text, "sources!": TEXTS}],
     "has_open_ports": flag,
+    "pve_firewall_peers": TEXTS,
     "missing_disks": MISSING_DISKS,
     "receiving_guests": [VMID],
     "transfers": [TRANSFER],

@@ -23,7 +23,17 @@ probe-silent/apart | {nodes:and} did not test at the same time, so the path betw
     -> repeat the command: one of their minions began late
 link-probed | {summary}
 ssh-refused | ssh does not reach {node} at {address} ({errors:;}): replication and migration would fail
-    -> on {node}: ss -ltn 'sport = {port}', then open TCP {port} for the other nodes: salt {minion} state.apply corosync.firewall
+    -> on {node}, find out why the login fails. {ban}
+ssh-refused/login |
+    -> on {node}, allow root's login from {sources:and} in sshd_config (PermitRootLogin, AllowUsers, Match). {ban}
+ssh-refused/closed |
+    -> on {node}, ListenAddress in sshd_config must include {address}, and no ban or firewall may reject {sources:or} on TCP {port}. {ban}
+ssh-refused/silent |
+    -> allow TCP {port} from {sources:and} to {address} in your firewall (ufw, nftables or the provider's). If it is open, check ListenAddress in sshd_config on {node}. {ban}
+ssh-refused/rules |
+    -> open TCP {port} for the other nodes: salt {minion} state.apply corosync.firewall
+ssh-refused/host-key |
+    -> on {node}: pvecm updatecerts; if you did not change its key, find out who did
 ssh-refused/port |
     -> on {source}, ssh uses port {port} for {address}, but {current} for the address that {node} has now. On each node, add {address} to the Host line with 'Port {current}' in ssh's configuration
 primary-dead/probe | {network} is down between {between}, so SSH cannot be tested for layout {layout}
@@ -38,6 +48,7 @@ substitute-closed/only | if {names} fails, no other network allows SSH, which th
     -> if {network} is closed on purpose, exempt only the nodes ({addresses}): in your firewall, and in ListenAddress of sshd
 
 # phrases
+ssh-ban | To see refused logins and bans there: journalctl -u ssh; fail2ban-client banned. A ban outlasts its cause: see "Lift a ban" in firewall.md in the manual
 rehearse | test the new corosync.conf and SSH
 rehearsed | layout {layouts[0]} passed: {tested:;}
 rehearsed/several | the failovers to {layouts:and} passed: {tested:;}

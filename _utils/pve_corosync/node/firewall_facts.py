@@ -18,8 +18,9 @@ def report_firewall(node: Node, cluster_fw: bytes) -> dict[str, Any]:
 
     ``manages_firewall`` says whether this project has firewall rules here; it is None if ``/etc/pve`` is not
     mounted. ``restrictions`` lists those of the rules that can shut a member out, if there are any.
-    ``has_open_ports`` is present if this node has quorum, a link is on a public network, and no firewall
-    protects Corosync's ports.
+    ``pve_firewall_peers`` is present if Proxmox VE's firewall filters here, and lists the addresses for which
+    it has these rules. ``has_open_ports`` is present if this node has quorum, a link is on a public network,
+    and no firewall protects Corosync's ports.
     """
     has_table = own_table.has_file()
     has_rules = has_table or bool(firewall_additions.read_cluster_fw(cluster_fw))
@@ -31,6 +32,8 @@ def report_firewall(node: Node, cluster_fw: bytes) -> dict[str, Any]:
         is_on = None
     if restrictions := firewall_effect.list_restrictions(listing, cluster_fw if is_on else b""):
         report["restrictions"] = restrictions
+    if is_on and (peers := firewall_effect.list_pve_peers(cluster_fw)) is not None:
+        report["pve_firewall_peers"] = peers
     own = [link.get(node.name, "") for link in node.running.values()]
     is_public = any(ip.parse(address) and not ip.private(address) for address in own)
     if is_public and node.quorate and node.mounted and is_on is False and not listing and _is_unfiltered():

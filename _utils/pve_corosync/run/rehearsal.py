@@ -25,6 +25,7 @@ from pve_corosync.run.planning import plan_request
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, judge_stability, measure
 from pve_corosync.run.ssh_ports import ask_ssh_ports
 from pve_corosync.run.survey import complete_facts
+from pve_corosync.verification.ssh_refusal import describe_refusal
 
 Row = TypeVar("Row")
 
@@ -229,13 +230,10 @@ def _check_ssh(run: Phase, observed: Cluster, addresses: dict[str, str], staged:
         problems.append(found("primary-dead", "probe", forceable=False, words=words, **data))
     for peer, address in addresses.items():
         connected = [node for node in staged if in_order(node, peer) not in cut]
-        refusals = {node: ssh_errors[node].get(peer) for node in connected}
-        if texts := [f"{node}: {error}" for node, error in refusals.items() if error]:
-            source = next(node for node, error in refusals.items() if error)
-            ports = ask_ssh_ports(run, source, peer, address)
-            details = {"minion": run.request.minions[peer], "errors": texts, "source": source, **ports}
-            variant = "" if ports["port"] == ports["current"] else "port"
-            problems.append(found("ssh-refused", variant, node=peer, address=address, words=details))
+        refusals = {node: error for node in connected if (error := ssh_errors[node].get(peer))}
+        if refusals:
+            ports = ask_ssh_ports(run, next(iter(refusals)), peer, address)
+            problems.append(describe_refusal(run.request.view(observed), peer, addresses, refusals, ports))
     return problems
 
 

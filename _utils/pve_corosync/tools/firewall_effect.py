@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from typing import TypedDict
 
 from pve_corosync.tools import firewall, firewall_additions, firewall_members, firewall_table
+from pve_corosync.tools.firewall_access import is_filtering
 from pve_corosync.tools.firewall_additions import Rules
 
 _COROSYNC_PORT = re.compile(rf"\b{firewall.PORTS[0]}\b")
@@ -41,6 +42,17 @@ def list_restrictions(listing: str, cluster_fw: bytes) -> list[Restriction]:
                 Restriction(service="ssh", sources=[*_list_peers(rules), *rules["management"]])
             )
     return restrictions
+
+
+def list_pve_peers(cluster_fw: bytes) -> list[str] | None:
+    """Return the addresses that this project's rules in cluster.fw admit to SSH.
+
+    Return None if that file drops nothing by default, so that no rule is needed.
+    """
+    if not is_filtering(cluster_fw):
+        return None
+    rules = firewall_additions.read_cluster_fw(cluster_fw)
+    return _list_peers(rules) if rules else []
 
 
 def _list_peers(rules: Rules) -> list[str]:

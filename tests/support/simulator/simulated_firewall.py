@@ -101,7 +101,9 @@ def _describe_rules(table_text, cluster_fw):
     table = _parse_table(table_text)
     in_effect = cluster_fw.encode("latin-1") if "enable: 1" in cluster_fw else b""
     restrictions = firewall_effect.list_restrictions(table.format_json() if table else "", in_effect)
-    return {"restrictions": restrictions} if restrictions else {}
+    facts = {"restrictions": restrictions} if restrictions else {}
+    peers = firewall_effect.list_pve_peers(in_effect)
+    return facts if peers is None else facts | {"pve_firewall_peers": peers}
 
 
 class Firewalls:
@@ -144,7 +146,7 @@ class Firewalls:
         return ""
 
     def report_firewall(self, name):
-        """Return the facts ``restrictions`` and ``has_open_ports`` of a node, if it has them."""
+        """Return the facts of ``node.firewall_facts`` that a node reports only if it has them."""
         daemon = self.daemons[name]
         facts = _describe_rules(self._read_table_text(name), daemon.etc_pve.get(CLUSTER_FW) or "")
         if self.exposed and not self.has_firewall_rules(name):

@@ -29,6 +29,7 @@ from tests.support.simulator import device_cluster as devices
 from tests.support.simulator import simulation
 from tests.support.simulator.network_designs import DESIGNS, Design, build_site
 from tests.support.simulator.simulated_cluster import cluster, run
+from tests.support.simulator.simulated_firewall import FIREWALL_ON
 from tests.support.simulator.simulated_qdevice import LMS_SECTION
 
 WORDS = pathlib.Path(__file__).parent / "words"
@@ -106,6 +107,16 @@ def test_findings_of_a_port_test_match_the_golden_file(written):
     closed = cluster(dead=())
     closed.no_ssh.add("pve2")
     found["no ssh"] = rehearsal.probe(closed.request, closed)["findings"]
+    for fault in ("no_sshd", "no_login"):
+        hardened = cluster(dead=())
+        setattr(hardened.sim, fault, frozenset({"public"}))
+        found[fault] = rehearsal.probe(hardened.request, hardened)["findings"][:1]
+    for error in ("Host key verification failed.", "Connection closed by 198.51.100.2 port 22"):
+        hardened.sim.log_in = lambda *_login, error=error: error
+        found[error] = rehearsal.probe(hardened.request, hardened)["findings"][:1]
+    filtered = cluster(dead=())
+    filtered.cluster_fw = FIREWALL_ON
+    found["Proxmox VE's firewall"] = rehearsal.probe(filtered.request, filtered)["findings"][:1]
     closed.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": 22, "current": 2222}
     found["ssh on another port"] = rehearsal.probe(closed.request, closed)["findings"]
     outage = cluster("nominal", dead=("vrack",))

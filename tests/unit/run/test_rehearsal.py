@@ -180,7 +180,7 @@ def test_after_a_failover_the_failback_is_tested():
 
 @pytest.mark.parametrize(
     ("port", "remedy"),
-    [(2222, "open TCP 2222 for"), (22, "add 198.51.100.2 to the Host line with 'Port 2222'")],
+    [(2222, "TCP 2222 from"), (22, "add 198.51.100.2 to the Host line with 'Port 2222'")],
 )
 def test_the_remedy_for_ssh_goes_by_the_port_that_ssh_would_use(port, remedy):
     backend = cluster(dead=())

@@ -1,0 +1,46 @@
+"""The finding on a node that Proxmox VE's ssh does not reach, with the remedy for ssh's error. Pure."""
+
+from __future__ import annotations
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.tools import ssh
+from pve_corosync.tools.firewall_effect import is_dropped
+
+
+def describe_refusal(
+    cluster: Cluster, target: str, addresses: dict[str, str], errors: dict[str, str], ports: dict[str, int]
+) -> Finding:
+    """Return the finding ``ssh-refused`` on a node. Its remedy is for the first of the errors.
+
+    :param addresses: ``{node: address}`` on the tested network.
+    :param errors: ``{node: what its ssh has said}`` of the nodes that did not reach the target.
+    :param ports: The ports that the first of these nodes uses, from ``run.ssh_ports.ask_ssh_ports``.
+    """
+    source, error = next(iter(errors.items()))
+    cause = ssh.classify_login_error(error)
+    if ports["port"] != ports["current"]:
+        cause = "port"
+    elif cause in ("closed", "silent") and _lacks_our_rule(cluster.node(target), addresses[source]):
+        cause = "rules"
+    words = {
+        "minion": cluster.get_minion(target),
+        "errors": [f"{node}: {text}" for node, text in errors.items()],
+        "source": source,
+        "sources": [addresses[node] for node in errors],
+        "ban": format_message("ssh-ban"),
+        **ports,
+    }
+    return found("ssh-refused", cause, node=target, address=addresses[target], words=words)
+
+
+def _lacks_our_rule(node: Node, source: str) -> bool:
+    """Return whether the firewall state would open a node's SSH port to an address.
+
+    It changes only this project's rules and Proxmox VE's firewall, and cannot open what another one closes.
+    """
+    if is_dropped(node.restrictions, "ssh", source):
+        return True
+    return node.pve_firewall_peers is not None and source not in node.pve_firewall_peers
