@@ -58,7 +58,16 @@ def switch_networks(
     is_before_names = False
     stays_secure: list[str] = []
     if secured or datacenter.insecure(datacenter.settings(old)):
-        places = _locate_names(layout, home, left, networks, names, test)
+        guard = primary_network.build_guard(names or (), ())
+        listed = [address for network in networks for address in network.values()]
+        reserved = set(listed).difference(regained or listed)
+        wanted = names or guard.names
+        places = insecure_lines.NamePlaces(guard.published, wanted, layout, home, left, listed, reserved)
+        is_failback = not places.is_failover or any(map(places.leads_back, secured.values()))
+        if test and is_failback and guard.node in places.moving:
+            # The preview of a failback assumes that the names of all online nodes have already moved back.
+            returning = {node: at for node, at in wanted.items() if node not in guard.offline}
+            places = replace(places, published=guard.published | returning)
         encrypted, secured, stays_secure = insecure_lines.follow_names(old, secured, places)
         is_before_names = places.is_failover and files.host() in places.moving and not test
     own = primary_network.list_own_addresses() if subnets else []
@@ -105,26 +114,6 @@ def switch_networks(
     if stays_secure:
         result["stays_secure"] = stays_secure
     return result
-
-
-def _locate_names(
-    layout: str,
-    home: str,
-    left: Collection[str],
-    networks: Sequence[Addresses],
-    names: Addresses | None,
-    test: bool,
-) -> insecure_lines.NamePlaces:
-    """Return the current addresses of the node names, and their addresses in the layout.
-
-    The preview of a failback assumes that the names of all online nodes have already moved back.
-    """
-    guard = primary_network.build_guard(names or (), ())
-    listed = [address for network in networks for address in network.values()]
-    places = insecure_lines.NamePlaces(guard.published, names or guard.names, layout, home, left, listed)
-    is_preview = test and guard.node in places.moving and not places.is_failover
-    returning = {node: at for node, at in places.wanted.items() if node not in guard.offline}
-    return replace(places, published=guard.published | returning) if is_preview else places
 
 
 def _is_down(addresses: Addresses) -> bool:

@@ -94,6 +94,8 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
         data, is_encrypted = _data_network(run, observed, changes)
         if not is_encrypted:
             return run.ends("failed", format_message("names-to/insecure"))
+        if not changes["datacenter"]:  # a node of release 0.15.0 decides by the layout's name
+            run.add_findings(*node_rules.in_clear(run.request.view(observed), can_encrypt=False))
     wait = run.settings["phase_timeout"] + move_guard.ADMISSION_TIMEOUT
     if hosts:
         _, bad = run.do(format_message("names-to", network=network), hosts, "pve_node.names", call, wait)

@@ -20,6 +20,8 @@ from pve_corosync.texts import split_lines
 
 _USERS = ("migration", "replication")
 OLD_KEY = "migration_unsecure"
+#: the values that turn it on, in any case (``parse_boolean`` in PVE/JSONSchema.pm)
+TRUE = ("1", "on", "yes", "true")
 
 
 def settings(text: str) -> dict[str, dict]:
@@ -35,8 +37,8 @@ def settings(text: str) -> dict[str, dict]:
         if line.startswith("#") or not separator or key.strip() not in _USERS:
             continue
         properties[key.strip()] = parse_value(value)
-    if old := re.findall(r"(?m)^migration_unsecure:\s*([01])\s*$", text):
-        kind = "insecure" if old[-1] == "1" else "secure"
+    if old := re.findall(rf"(?m)^[ \t]*{OLD_KEY}:(.*)$", text):
+        kind = "insecure" if old[-1].strip().lower() in TRUE else "secure"
         properties["migration"] = {"type": kind} | properties.get("migration", {})
     return properties
 

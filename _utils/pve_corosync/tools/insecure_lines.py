@@ -3,6 +3,7 @@
 A line of ``datacenter.cfg`` that has ``insecure`` and no network sends guests' data unencrypted to the
 addresses of the node names. The administrator chose that for the network that the names were on. So a
 failover makes such a line secure before it moves the names, and the line is restored once all names are back.
+Any other move from private to public addresses counts as a failover here, whatever its layout is called.
 
 The original line is kept as a row in the JSON file in ``/etc/pve`` that records which values of
 datacenter.cfg a failover has replaced (``datacenter.RECORD``). Such a row has no subnet, and its
@@ -15,14 +16,16 @@ import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
+from pve_corosync import addresses as ip
 from pve_corosync.commands import FAILOVER
+from pve_corosync.pillar.derived_layouts import PREFIX
 from pve_corosync.tools import datacenter
 
 #: ``{key of datacenter.cfg: the value that turns encryption on}``
 SECURE = {"migration": datacenter.REPLACED, "replication": datacenter.REPLACED, datacenter.OLD_KEY: " 0"}
-#: the parsed values of a datacenter.cfg line that turn encryption off and name no network. The type "1" is
-#: that of the old key ``migration_unsecure``.
-INSECURE = ({"type": "insecure"}, {"type": "1"})
+#: the parsed values of a datacenter.cfg line that turn encryption off and name no network. The types
+#: after the first are the values of the old key ``migration_unsecure``.
+INSECURE = [{"type": word} for word in ("insecure", *datacenter.TRUE)]
 
 
 @dataclass(frozen=True)
@@ -35,6 +38,8 @@ class NamePlaces:
     home: str  #: the name of the pillar's layout, the one for normal operation
     left: Collection[str]  #: the addresses on the networks that the layout leaves
     listed: Collection[str] = ()  #: all addresses of the pillar
+    #: the addresses on the networks that the pillar's layout leaves, and that another of its layouts needs
+    reserved: Collection[str] = ()
 
     @property
     def moving(self) -> dict[str, str]:
@@ -43,12 +48,35 @@ class NamePlaces:
 
     @property
     def is_failover(self) -> bool:
-        """Whether the change is a failover that still has to move at least one node name.
+        """Whether the change still has to move a node name to a place where guests need encryption."""
+        return any(
+            self._needs_encryption(address, self.wanted[node]) for node, address in self.moving.items()
+        )
 
-        A move is a failover if it takes a name off a network that the layout leaves (``left``). Any move to
-        the layout ``degraded`` is one too, even if that is the pillar's layout.
+    def _needs_encryption(self, old: str, new: str) -> bool:
+        """Return whether the move of one name counts as a failover.
+
+        A move from a private to a public address does, and so does any move to the layout ``degraded``. A
+        move off ``degraded`` to a private address does not: it is a failback, although the pillar still
+        names ``degraded``. Any other move counts if the layout leaves the name's network (``left``).
         """
-        return any(address in self.left or self.layout == FAILOVER for address in self.moving.values())
+        if self.layout == FAILOVER or (_is_private(old) and not _is_private(new)):
+            return True
+        # A derived layout starts from what runs, and the cluster may not have reached ``degraded`` yet.
+        may_leave_another = self.layout.startswith(PREFIX) and _is_private(old)
+        is_failback = self.home == FAILOVER and _is_private(new) and not may_leave_another
+        return old in self.left and not is_failback
+
+    def leads_back(self, row: dict) -> bool:
+        """Return whether the layout restores a recorded line, once the names have moved.
+
+        It must give the names the addresses that they had before the failover. ``degraded`` and the derived
+        layouts are for emergencies, so they never turn encryption off on public addresses.
+        """
+        is_emergency = self.layout == FAILOVER or self.layout.startswith(PREFIX)
+        if is_emergency and not all(map(_is_private, self.wanted.values())):
+            return False
+        return _has_address(row, self.wanted.values())
 
     def have_returned(self, row: dict) -> bool:
         """Return whether all node names are back on the network that they had before the failover.
@@ -60,7 +88,7 @@ class NamePlaces:
             failover.
         """
         are_all_known = self.wanted.keys() <= self.published.keys()
-        return _has_address(row, self.wanted.values()) and are_all_known and not self.moving
+        return self.leads_back(row) and are_all_known and not self.moving
 
     def stay_away(self, row: dict) -> bool:
         """Return whether the pillar has permanently moved the names off the network that the failover left.
@@ -72,8 +100,15 @@ class NamePlaces:
         """
         if self.layout != self.home or _has_address(row, self.wanted.values()):
             return False
-        is_edited = row["layout"] == self.layout != FAILOVER
-        return is_edited or not _has_address(row, self.listed)
+        is_edited = row["layout"] == self.layout != FAILOVER and not _has_address(row, self.reserved)
+        # Release 0.15.0 took a failback off ``degraded`` for a failover, and recorded the public addresses.
+        was_private = all(map(_is_private, (row.get("addresses") or {}).values()))
+        is_reversed = row["layout"] == FAILOVER != self.layout and not was_private
+        return is_edited or is_reversed or not _has_address(row, self.listed)
+
+
+def _is_private(address: str) -> bool:
+    return ip.parse(address) is not None and ip.private(address)
 
 
 def _has_address(row: dict, addresses: Collection[str]) -> bool:
@@ -105,7 +140,7 @@ def follow_names(
         row = secured.get(key)
         if row and present not in map(datacenter.parse_value, (secure, row["value"])):
             row = None
-        is_insecure = is_exposed and present in INSECURE
+        is_insecure = is_exposed and datacenter.parse_value(value.lower()) in INSECURE
         if not row and is_insecure and names.is_failover:
             row = {"value": value, "layout": names.home, "addresses": names.moving}
         if not row:

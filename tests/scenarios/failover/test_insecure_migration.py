@@ -3,6 +3,8 @@
 import pytest
 from pve_corosync.tools import datacenter
 
+from tests.support.incidents.watch_duty import WATCH
+
 INSECURE = "migration: insecure\n"
 SECURE = "migration: secure\n"
 
@@ -59,6 +61,7 @@ def list_codes(report):
     [
         (INSECURE, "generated"),
         ("migration_unsecure: 1\n", "bare"),
+        ("  migration_unsecure: Yes\n", "generated"),
         ("migration: insecure,network=10.66.0.0/24\nreplication: type=insecure\n", "generated"),
     ],
 )
@@ -105,6 +108,87 @@ def test_the_line_stays_secure_with_a_warning_if_the_names_stay(open_cluster):
         {"key": "migration"}
     ]
     assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (SECURE, {})
+
+
+@pytest.mark.parametrize("name", ["degraded", "backup"])
+def test_the_name_of_the_pillars_layout_does_not_decide(open_cluster, name):
+    world = open_cluster()
+    world.nodes.sleep(600)
+    world.pillar["layouts"][name] = world.pillar["layouts"].pop("degraded")
+    world.pillar |= {"layout": name, "watch": WATCH}
+    set_down(world, "private")
+    for _ in range(2):
+        world.nodes.sleep(60)
+        world.run("corosync.watch_look")
+    assert (list_name_networks(world), world.nodes.datacenter_cfg) == ({"public"}, SECURE)
+    set_down(world)
+    world.pillar["layout"] = "nominal"
+    assert world.run("corosync.failback")["retcode"] == 0
+    assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (INSECURE, {})
+
+
+def test_an_edit_that_moves_the_names_to_public_addresses_encrypts_for_good(open_cluster):
+    world = open_cluster()
+    world.pillar["layouts"]["nominal"]["primary"] = "public"
+    report = world.run("corosync.failback")
+    assert report["retcode"] == 0 and "datacenter-stays-secure" in list_codes(report)
+    assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (SECURE, {})
+
+
+def test_a_failback_is_no_failover_while_the_pillar_says_degraded(design_world):
+    world = design_world("guide/2/generated")
+    world.pillar["layout"] = "degraded"
+    set_down(world, "private")
+    world.run("corosync.failover")
+    world.nodes.datacenter_cfg = INSECURE
+    set_down(world)
+    assert world.run("corosync.failback", "nominal")["retcode"] == 0
+    assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (INSECURE, {})
+    world.pillar["layout"] = "nominal"
+    for name in world.running:
+        run_highstate(world, name)
+    set_down(world, "private")
+    assert world.run("corosync.failover")["retcode"] == 0
+    assert (list_name_networks(world), world.nodes.datacenter_cfg) == ({"public"}, SECURE)
+
+
+@pytest.mark.parametrize("pillar", ["generated", "bare"])
+def test_a_record_that_has_the_wrong_direction_restores_nothing(open_cluster, pillar):
+    """Release 0.15.0 has stored this after a failback, while the pillar said ``degraded``."""
+    world = open_cluster(SECURE, pillar)
+    public = {name: row["addresses"]["public"] for name, row in world.pillar["nodes"].items()}
+    world.nodes.replaced = {"migration": {"value": " insecure", "layout": "degraded", "addresses": public}}
+    set_down(world, "private")
+    assert world.run("corosync.failover")["retcode"] == 0
+    assert (list_name_networks(world), world.nodes.datacenter_cfg) == ({"public"}, SECURE)
+    set_down(world)
+    assert "datacenter-stays-secure" in list_codes(world.run("corosync.failback"))
+    assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (SECURE, {})
+
+
+@pytest.mark.parametrize("by_highstate", [False, True])
+def test_a_cluster_whose_normal_network_is_public_gets_its_line_back(design_world, by_highstate):
+    world = design_world("rented/3/old")
+    world.nodes.datacenter_cfg = INSECURE
+    world.pillar["layouts"]["degraded"]["primary"] = "private"
+    for layout, network, text in (("degraded", "private", SECURE), ("nominal", "public", INSECURE)):
+        if by_highstate:
+            world.pillar["layout"] = layout
+            for name in world.running:
+                run_highstate(world, name)
+        else:
+            assert world.run("corosync.failover", layout)["retcode"] == 0
+        assert (list_name_networks(world), world.nodes.datacenter_cfg) == ({network}, text)
+    assert world.nodes.replaced == {}
+
+
+def test_a_run_warns_if_its_node_has_left_the_line_insecure(design_world):
+    """A node of release 0.15.0 reports that it can secure the line, but goes by the layout's name."""
+    world = design_world("guide/3/generated")
+    world.nodes.datacenter_cfg = INSECURE
+    world.nodes.returns["pve_node.data_network", "pve1"] = datacenter.changed("", "")
+    world.pillar["layouts"]["nominal"]["primary"] = "public"
+    assert "migration-clear" in list_codes(world.run("corosync.failback"))
 
 
 def forget_offline_addresses(world):

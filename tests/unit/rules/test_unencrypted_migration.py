@@ -11,12 +11,12 @@ from tests.support.builders.clusters import as_cluster, plan_to
 from tests.support.builders.rules_world import PUBLIC, VRACK, conf, layout, observed, pillar
 
 
-def having(text, world=None):
+def having(text, world=None, can_secure=True):
     """All nodes have this datacenter.cfg."""
     world = world or observed()
     for row in world["nodes"].values():
         row["datacenter"] = datacenter.settings(text)
-        row["secures_migration"] = True
+        row["secures_migration"] = can_secure
     return world
 
 
@@ -37,9 +37,10 @@ def select_warnings(findings):
         ("", None),
     ],
 )
-def test_a_move_to_a_public_primary_network_warns_of_unencrypted_migration(text, who):
+def test_a_move_to_a_public_primary_network_warns_if_no_node_can_encrypt_migration(text, who):
     for_good = layout("degraded") | {"name": "moved", "home": "moved", "abandoned_addresses": []}
-    made = plan_to(for_good, having(text))
+    assert select_warnings(plan_to(for_good, having(text)).findings) == []
+    made = plan_to(for_good, having(text, can_secure=False))
     found = select_warnings(made.findings)
     assert [item["severity"] for item in found] == ([] if who is None else ["info"]) and made.steps
     if who:
@@ -73,7 +74,7 @@ def test_private_addresses_and_old_nodes_cause_no_warning():
     goal = layout("degraded") | {"name": "moved", "home": "moved", "abandoned_addresses": []}
     for name, address in (("pve1", "172.20.0.1"), ("pve2", "fd00::2")):
         goal["networks"]["public"][name] = address
-    assert select_warnings(plan_to(goal, having("migration: insecure")).findings) == []
+    assert select_warnings(plan_to(goal, having("migration: insecure", can_secure=False)).findings) == []
 
 
 PINNED = "replication: secure,network=10.66.0.0/24"

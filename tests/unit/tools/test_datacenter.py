@@ -25,6 +25,10 @@ def test_parse_of_nothing():
     [
         ("migration_unsecure: 1\n", "insecure"),
         ("migration_unsecure: 0\n", "secure"),
+        ("migration_unsecure: yes\n", "insecure"),
+        ("migration_unsecure:ON \r\n", "insecure"),
+        (" \tmigration_unsecure: True\n", "insecure"),
+        ("migration_unsecure: 1\nmigration_unsecure: Off\n", "secure"),
         ("migration: secure\nmigration_unsecure: 1\n", "secure"),
         ("migration_unsecure: 1\nmigration: network=10.66.0.0/24\n", "insecure"),
     ],

@@ -6,6 +6,8 @@ from pve_corosync.tools.insecure_lines import NamePlaces, follow_names
 
 VRACK = {"pve1": "10.66.0.1", "pve2": "10.66.0.2"}
 PUBLIC = {"pve1": "198.51.101.10", "pve2": "198.51.102.10"}
+BULK = {"pve1": "10.20.0.1", "pve2": "10.20.0.2"}
+CAMPUS = {"pve1": "203.0.113.1", "pve2": "203.0.113.2"}
 LISTED = [*VRACK.values(), *PUBLIC.values()]
 LEAVING = NamePlaces(VRACK, PUBLIC, "degraded", "nominal", VRACK.values(), LISTED)
 BACK = NamePlaces(VRACK, VRACK, "nominal", "nominal", (), LISTED)
@@ -21,6 +23,7 @@ SECURE = "migration: secure\n"
         "migration: secure\nreplication: insecure",
         "migration: insecure\nreplication: insecure\n",
         "migration_unsecure: 1\n",
+        " \tmigration_unsecure: Yes\n",
         "migration_unsecure: 1\nreplication: secure,network=10.77.0.0/24\n",
     ],
 )
@@ -47,12 +50,64 @@ def test_a_line_that_sends_nothing_unencrypted_to_the_names_stays(text):
     assert follow_names(text, {}, LEAVING) == (text, {}, [])
 
 
-def test_a_move_that_is_no_failover_changes_no_line():
-    assert follow_names(INSECURE, {}, NamePlaces(VRACK, PUBLIC, "nominal", "nominal", ())) == (
-        INSECURE,
-        {},
-        [],
+@pytest.mark.parametrize(
+    ("old", "new", "layout", "home", "is_left", "is_secured"),
+    [
+        (VRACK, PUBLIC, "backup", "backup", False, True),
+        (VRACK, PUBLIC, "nominal", "degraded", False, True),
+        (VRACK, BULK | {"pve2": PUBLIC["pve2"]}, "nominal", "nominal", False, True),
+        (VRACK, BULK, "nominal", "nominal", False, False),
+        (CAMPUS, PUBLIC, "nominal", "nominal", False, False),
+        (VRACK, BULK, "degraded", "degraded", False, True),
+        (VRACK, BULK, "spare", "nominal", True, True),
+        (PUBLIC, VRACK, "nominal", "degraded", True, False),
+        (BULK, VRACK, "nominal", "degraded", True, False),
+        (PUBLIC, CAMPUS, "nominal", "degraded", True, True),
+        (PUBLIC, VRACK, "avoid-public-via-vrack", "degraded", True, False),
+        (VRACK, BULK, "avoid-vrack-via-bulk", "degraded", True, True),
+    ],
+)
+def test_which_moves_make_the_line_secure(old, new, layout, home, is_left, is_secured):
+    names = NamePlaces(
+        old, new, layout, home, old.values() if is_left else (), [*old.values(), *new.values()]
     )
+    assert follow_names(INSECURE, {}, names)[0] == (SECURE if is_secured else INSECURE)
+
+
+@pytest.mark.parametrize(
+    ("addresses", "layout", "is_restored"),
+    [
+        (PUBLIC, "nominal", True),
+        (PUBLIC, "degraded", False),
+        (PUBLIC, "avoid-vrack-via-public", False),
+        (VRACK, "degraded", True),
+        (VRACK, "avoid-bulk", True),
+    ],
+)
+def test_no_emergency_layout_restores_the_line_on_public_addresses(addresses, layout, is_restored):
+    rows = {"migration": {"value": " insecure", "layout": "nominal", "addresses": addresses}}
+    names = NamePlaces(addresses, addresses, layout, "nominal", (), LISTED)
+    assert follow_names(SECURE, rows, names) == ((INSECURE, {}, []) if is_restored else (SECURE, rows, []))
+
+
+@pytest.mark.parametrize(
+    ("addresses", "recorded", "layout", "is_dropped"),
+    [
+        (PUBLIC, "degraded", "nominal", True),
+        (VRACK, "degraded", "nominal", False),
+        (PUBLIC, "spare", "nominal", False),
+        (PUBLIC, "degraded", "degraded", False),
+    ],
+)
+def test_a_row_that_has_the_public_addresses_of_degraded_is_dropped(addresses, recorded, layout, is_dropped):
+    rows = {"migration": {"value": " insecure", "layout": recorded, "addresses": addresses}}
+    expected = (SECURE, {}, ["migration"]) if is_dropped else (SECURE, rows, [])
+    assert follow_names(SECURE, rows, NamePlaces(BULK, BULK, layout, layout, (), LISTED)) == expected
+
+
+def test_a_damaged_address_in_the_record_counts_as_public():
+    rows = {"migration": {"value": " insecure", "layout": "degraded", "addresses": {"pve1": "10.66"}}}
+    assert follow_names(SECURE, rows, BACK) == (SECURE, {}, ["migration"])
 
 
 def test_a_failover_whose_pillar_lacks_the_old_network_secures_the_line_for_good():
