@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.position import is_active
-from pve_corosync.cluster.networks import reach
+from pve_corosync.cluster.networks import load, reach
 from pve_corosync.cluster.pillar_match import Kind, Mismatch, find_mismatches
 from pve_corosync.findings import ERROR, WARNING, Finding
 from pve_corosync.pillar.layout import WrongAddress
@@ -57,9 +57,11 @@ def _is_rescue(cluster: Cluster) -> bool:
 
     It is urgent if the cluster needs a failover. A change to another layout than the pillar's also counts if
     a network has failed, or if that layout is already active, so that the run only repeats or finishes a
-    failover.
+    failover. A failback from a network that is only congested can wait.
     """
     view = reach.view_networks(cluster)
+    if load.can_failback_wait(view):
+        return False
     is_failover = cluster.layout.name != cluster.layout.home
     return view.needs_failover or (is_failover and (bool(view.failed) or is_active(cluster, cluster.layout)))
 

@@ -88,6 +88,29 @@ def test_a_backup_that_congests_the_substitute_does_not_hasten_the_failback_that
         assert look(line.world) == "watch-backup-dead" and len(line.world.watch_runs) == 1
 
 
+@pytest.mark.parametrize("mistake", ["a wrong address", "an invalid key"])
+def test_congestion_starts_no_failback_with_a_pillar_that_would_refuse_the_command(mistake):
+    with open_watched_cluster("guide/2", home="auto", healthy_for=60) as line:
+        line.cut_network("private")
+        line.watch(40)
+        if mistake == "a wrong address":
+            line.world.pillar["nodes"]["pve2"]["addresses"]["private"] += "2"
+        else:
+            line.world.pillar["knet_mtu"] = "big"
+        line.bring_up("private")
+        line.watch(200)
+        counts = {"0": {"failures": 3, "sent": 120, "lost": 4}}
+        report_flapping(line.world, {"pve1": {"pve2": counts}, "pve2": {"pve1": counts}})
+        look(line.world)
+        assert len(line.world.watch_runs) == 1
+        before = line.describe()
+        assert line.world.type("salt-run corosync.failback")[0]["retcode"] and line.describe() == before
+        line.sim.lose("public", 30)
+        line.watch(line.now + 60)
+        names = {line.sim.nets[address] for address in line.world.nodes.published().values()}
+        assert names == {"private"}, "an outage does not wait for the pillar"
+
+
 def congest_link_0(world):
     """Have single lost pings take down link 0 of pve1, until the links change."""
     counts = {"0": {"failures": 3, "sent": 120, "lost": 4}}
