@@ -12,6 +12,7 @@ pytestmark = pytest.mark.slow
 
 BLOCK = {"links": [0], "sockets": {"pve1": [[VRACK["pve1"], 5405]]}, "after_s": {"pve1": 1}}
 TRIAL = {"links": [2], "sockets": {name: [[address, 5407]] for name, address in PUBLIC.items()}}
+LOSSY_BURST = {"sent": 100, "lost": 50, "limit": None, "mtu": 1500, "scattered": True}
 
 
 @pytest.fixture
@@ -72,13 +73,23 @@ def test_writes_during_which_the_link_failed_do_not_count(staged, read_rules, mo
     assert counts[:2] == [6, 24] and bool(read_rules()) == bool(code)
 
 
+def test_a_link_that_goes_down_and_stays_down_fails_its_trial(staged, read_rules, monkeypatch):
+    def write_over_other_link(*_):
+        staged.daemon(dead_links=[2], down_counts={"2": 1})
+        return ""
+
+    monkeypatch.setattr("pve_corosync.node.trial._write_samples", write_over_other_link)
+    monkeypatch.setattr("pve_corosync.node.burst._measure_path", lambda *_: LOSSY_BURST)
+    monkeypatch.setattr("pve_corosync.node.trial.TRIAL_S", 1.5)
+    assert run_trial(staged).get("code") == "writes-stalled"
+
+
 @pytest.mark.parametrize("dead_links", [[], [0]], ids=["the old link is up", "the old link is down"])
 def test_a_link_that_fails_its_trial_is_blocked_unless_it_is_the_last(
     staged, read_rules, monkeypatch, dead_links
 ):
     monkeypatch.setattr("pve_corosync.node.trial._write_samples", lambda *_: "they hang")
-    burst = {"sent": 100, "lost": 50, "limit": None, "mtu": 1500, "scattered": True}
-    monkeypatch.setattr("pve_corosync.node.burst._measure_path", lambda *_: burst)
+    monkeypatch.setattr("pve_corosync.node.burst._measure_path", lambda *_: LOSSY_BURST)
     staged.daemon(dead_links=dead_links)
     assert run_trial(staged)["code"] == "writes-stalled"
     is_blocked = any("198.51.100.10 . 5407 timeout 30s" in line for line in read_rules()[-1:])

@@ -222,3 +222,9 @@ def test_a_file_that_may_still_arrive_is_reported_until_a_later_one_has(staged):
     written()
     assert outcome["ok"] and not left_by_killed_writer.exists(), "the writer is another node now"
     assert "sent" not in staged.salt["corosync.facts"]()
+
+
+def test_a_local_step_does_not_forget_a_file_that_may_still_arrive(staged):
+    staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=0.2), "pve2")
+    assert staged.salt["corosync.step"]("run1", local(2, conf(7), 7, [0]))["ok"]
+    assert staged.salt["corosync.facts"]().get("sent") == {digest(BOTH): 6}

@@ -2,6 +2,7 @@
 
 import pytest
 from pve_corosync import render
+from pve_corosync.messages import format_message
 
 from tests.support.builders.checklist_facts import JOB
 from tests.support.simulator.network_designs import DESIGNS, build_site
@@ -162,8 +163,9 @@ def test_the_command_that_stops_a_migration_is_printed_only_while_that_is_safe(s
     assert remedy.endswith("salt-call --local pvesr.end_stalled"), "its import outlives it"
 
 
-@pytest.mark.parametrize(("due", "shown"), [("2026-11-23_09:45:07", "09:45:07"), ("pending", "")])
-def test_a_job_that_awaits_its_next_try_is_not_left_to_the_operator(site, due, shown):
+@pytest.mark.parametrize("due", ["2026-11-23_09:45:07", "pending"])
+def test_a_job_that_awaits_its_next_try_is_not_left_to_the_operator(site, due):
+    shown = format_message("next-try/pending") if due == "pending" else "09:45:07"
     failure = {"state": "command 'ssh' failed: exit code 137", "fail_count": 1, "next_sync": due}
     site.backend.jobs["pve1"] = {"100-0": JOB | failure}
     site.sim.dead = {"private"}

@@ -136,6 +136,7 @@ def test_the_watch_fails_back_beside_a_wrong_address_if_the_command_does(network
         check_twice(site.world)
         assert substitute != "lan" and is_allowed == (network == "cable")
         assert site.traffic()["names"] == ("lan" if is_allowed else substitute)
+        assert len(site.world.watch_runs) == (2 if is_allowed else 1), "it begins no run that is refused"
 
 
 def test_the_consoles_end_an_outage_on_top_of_a_typo(plain_world):

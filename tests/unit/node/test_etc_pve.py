@@ -126,6 +126,28 @@ def test_a_short_write_is_refused(base, monkeypatch):
     assert (base / "corosync.conf").read_bytes() == b"old"
 
 
+def test_a_file_that_reads_back_damaged_does_not_replace_the_old_one(base, monkeypatch):
+    real = os.write
+    monkeypatch.setattr(os, "write", lambda handle, data: real(handle, bytes(len(data))))
+    with pytest.raises(etc_pve.Refused):
+        replace(base)
+    assert (base / "corosync.conf").read_bytes() == b"old"
+    assert names(base) == {"local", "priv", "corosync.conf"}
+
+
+def test_a_write_that_another_writer_overwrites_at_once_is_no_success(base, monkeypatch):
+    real = os.rename
+
+    def rename(source, target):
+        real(source, target)
+        (base / "corosync.conf").write_bytes(b"theirs")
+
+    monkeypatch.setattr(os, "rename", rename)
+    with pytest.raises(etc_pve.Refused):
+        replace(base)
+    assert (base / "corosync.conf").read_bytes() == b"theirs"
+
+
 def test_a_lock_that_is_given_back_is_taken(base):
     held = base / "priv/lock/file-corosync_conf"
     held.mkdir(parents=True)

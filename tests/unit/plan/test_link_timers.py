@@ -109,6 +109,17 @@ def test_no_step_waits_for_a_count_or_leaves_one_on_the_last_working_link(start,
     assert planned
 
 
+def test_a_failover_does_not_wait_for_a_high_pong_count_of_the_pillar():
+    """The vRack is cut, and the fallback link answers again, but has only begun to count."""
+    sim = simulation.Sim(MAPS[3], NODES, ["vrack"], options={1: TIMERS})
+    for daemon in sim.daemons.values():
+        daemon.start(daemon.local)
+    assert not sim.has_quorum("pve1")
+    plan = plan_to(simulation.layout({1: "public"}, NODES, options={1: TIMERS}), sim)
+    sim.take(plan.steps[0])
+    assert sim.has_quorum("pve1")
+
+
 @pytest.mark.parametrize(("dead", "counting"), [((), {0}), ([("vrack", "pve1", "pve2")], set())])
 def test_a_console_judges_the_link_of_two_others_by_its_own_pings(dead, counting):
     sim = simulation.Sim(MAPS[3], NODES, dead, options={0: TIMERS})

@@ -336,6 +336,15 @@ def test_a_run_that_is_to_be_confirmed_needs_a_way_back_on_every_node():
     assert run(backend)["result"] == "reached", "without confirm it is a warning"
 
 
+@pytest.mark.parametrize("confirm", [0, 120])
+def test_a_node_that_refuses_the_files_stops_a_run_with_a_rollback_timer(confirm):
+    backend = failed_over()
+    backend.stage_says["pve2"] = "disk full"
+    report = apply(backend.request, backend, confirm=confirm)
+    assert report["result"] == "failed" and step_calls(backend) == []
+    assert [item["code"] for item in errors(report["findings"])] == ["stage-failed"]
+
+
 @pytest.mark.parametrize("said", [[1], {"x": "y"}, 5])
 def test_what_is_no_text_about_the_way_back_stops_the_run_before_anything_is_done(said):
     backend = failed_over()
