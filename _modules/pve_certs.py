@@ -21,9 +21,9 @@ renew(globals())
 
 import salt.utils.path
 from pve_corosync.adapters.salt_module import public
-from pve_corosync.api.arguments import Flag, Line
+from pve_corosync.api.arguments import Data, Flag, Line
 from pve_corosync.api.public_function import internal
-from salt.exceptions import CommandExecutionError
+from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 try:
     from cryptography import x509
@@ -138,6 +138,20 @@ def facts(address: Line | None = None) -> dict:
         "defers_reload": True,  # and the argument reload
     }
     return certificates.accept_kept(answer, keep=False)
+
+
+@internal
+@public
+def try_web_port(primary: Data) -> dict:
+    """Try a TLS handshake with port 8006 of some nodes, and return ``{node: error or ""}``.
+
+    :param primary: ``{node name: IP address}``, which may include this node.
+
+    The result is empty if pveproxy does not run on this node.
+    """
+    if not all(isinstance(address, str) and addresses.parse(address) for address in primary.values()):
+        raise SaltInvocationError(f"primary must be {{node name: IP address}}, not {primary!r}")
+    return pveproxy.try_handshakes(primary)
 
 
 @public

@@ -292,6 +292,8 @@ JOB = {
     "last_sync!": maybe(text),
 }
 HOST_KEY = {"present! ok!": flag, "why!": text, "fingerprints": TEXTS}
+#: what ``pve_certs.try_web_port`` returns.
+HANDSHAKES = {text: text}
 #: what ``corosync.exit_facts`` returns; a part that could not be read is None there, and why is in problems.
 CERTIFICATES = {
     "problems! faults host_key_problems": TEXTS,
@@ -313,6 +315,7 @@ EXIT = {
     "joined": number,
     "last_tries": {text: {text: number}},
     "ssh": {text: maybe({"ok!": flag, "error": text, "connection": {"to": text}})},
+    "web": HANDSHAKES,
     "ha": {
         "facts!": {
             "configured!": maybe(flag),

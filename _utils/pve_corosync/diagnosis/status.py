@@ -36,6 +36,7 @@ from pve_corosync.verification.receives import check_receives
 from pve_corosync.verification.services import check_services
 from pve_corosync.verification.stalls import check_stalls
 from pve_corosync.verification.storages import check_storages
+from pve_corosync.verification.web_port import check_web_port
 
 
 def build_status(
@@ -116,6 +117,7 @@ def compare_layouts(
     findings = [*all_rules.check(cluster.toward(reference, skip)), *check_ha_released(reference, cluster)]
     findings += check_services(cluster.toward(reference, skip))
     findings += check_stalls(cluster.toward(reference, skip))
+    findings += check_web_port(cluster.toward(reference, skip))
     return position.active, findings + check_open_subnets(cluster, position.layouts, wanted)
 
 

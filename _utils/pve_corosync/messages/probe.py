@@ -36,6 +36,8 @@ ssh-refused/host-key |
     -> on {node}: pvecm updatecerts; if you did not change its key, find out who did
 ssh-refused/port |
     -> on {source}, ssh uses port {port} for {address}, but {current} for the address that {node} has now. On each node, add {address} to the Host line with 'Port {current}' in ssh's configuration
+web-unreachable | port 8006 of {nodes:and} is closed on {network} ({errors:;}). While the node names are there, the web interface of other nodes cannot reach {nodes:it|them}
+    -> on {nodes:and}, allow TCP 8006 from {addresses:and} in your firewall (ufw, nftables or the provider's). In /etc/default/pveproxy, remove LISTEN_IP and add these addresses to ALLOW_FROM, if they are set; then: systemctl restart pveproxy
 primary-dead/probe | {network} is down between {between}, so SSH cannot be tested for layout {layout}
     -> see what to do now: {salt-run:corosync.status}; repeat the probe when {network} is repaired
 substitute-closed | a failover uses {network} only as a last resort

@@ -1,4 +1,7 @@
-"""The certificate that pveproxy serves on this node. pveproxy reads its file only at a start or a reload."""
+"""TLS handshakes with pveproxy: the certificate that it serves here, and whether other nodes accept this one.
+
+pveproxy reads its certificate file only at a start or a reload.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +10,7 @@ import os
 import re
 import socket
 import ssl
+from concurrent.futures import ThreadPoolExecutor
 from typing import TypedDict
 
 from pve_corosync.node import certificate, cluster_file, etc_pve_client, files, service_reload
@@ -15,6 +19,9 @@ from pve_corosync.tools import system
 
 PORT = 8006
 HANDSHAKE_TIMEOUT_S = 3.0
+#: seconds to wait for another node's port. A firewall that drops it delays each checklist by that much. The
+#: kernel repeats a lost request after 1 s.
+CONNECT_TIMEOUT_S = 1.2
 #: seconds to wait for pveproxy to serve a new certificate after a reload. Its old workers serve the old
 #: certificate until 5 s after the daemon is back (PVE/Daemon.pm).
 RELOAD_TIMEOUT_S = 30.0
@@ -122,18 +129,46 @@ def _has_custom_key(is_beside: bool) -> bool:
     return os.path.isfile(files.path(paths[-1])) if paths else is_beside
 
 
-def _fetch_fingerprint(address: str) -> str | None:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    # No verification is needed: no data is sent, and the caller compares the fingerprint.
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
+def try_handshakes(addresses: dict[str, str]) -> dict[str, str]:
+    """Return ``{node: error or ""}`` of a handshake with each address, all tried at once.
+
+    The result is empty if pveproxy does not listen on this node, which then hands no requests to others.
+    """
+    if not _find_listener():
+        return {}
+    with ThreadPoolExecutor(max_workers=len(addresses) or 1) as pool:
+        return dict(zip(addresses, pool.map(_find_handshake_error, addresses.values())))
+
+
+def _find_handshake_error(address: str) -> str:
     try:
-        with socket.create_connection((address, PORT), HANDSHAKE_TIMEOUT_S) as connection:
-            with context.wrap_socket(connection) as session:
-                der = session.getpeercert(binary_form=True)
+        _fetch_certificate(address, CONNECT_TIMEOUT_S)
+    except (ssl.SSLEOFError, ssl.SSLZeroReturnError, ConnectionResetError, BrokenPipeError):
+        return "closed before the TLS handshake"  # as pveproxy does to a client that it does not allow
+    except TimeoutError:
+        return "timed out"
+    except OSError as exc:
+        return exc.strerror or str(exc)
+    return ""
+
+
+def _fetch_fingerprint(address: str) -> str | None:
+    try:
+        der = _fetch_certificate(address, HANDSHAKE_TIMEOUT_S)
     except OSError:
         return None
     return _compute_fingerprint(der) if der else None
+
+
+def _fetch_certificate(address: str, connect_timeout: float) -> bytes | None:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    # No verification is needed, because no data is sent.
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    with socket.create_connection((address, PORT), connect_timeout) as connection:
+        connection.settimeout(HANDSHAKE_TIMEOUT_S)
+        with context.wrap_socket(connection) as session:
+            return session.getpeercert(binary_form=True)
 
 
 def _compute_fingerprint(der: bytes) -> str:

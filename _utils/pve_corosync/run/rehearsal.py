@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 from pve_corosync.cluster.cluster import Cluster, Pair, in_order
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks.reach import view_networks
+from pve_corosync.cluster.response_schemas import HANDSHAKES, checked
 from pve_corosync.diagnosis import firewall_rules, next_outage, verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.findings import Finding, errors, found
@@ -26,8 +27,11 @@ from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, judge_st
 from pve_corosync.run.ssh_ports import ask_ssh_ports
 from pve_corosync.run.survey import complete_facts
 from pve_corosync.verification.ssh_refusal import describe_refusal
+from pve_corosync.verification.web_port import check_handshakes
 
 Row = TypeVar("Row")
+#: seconds to wait for a node's test of port 8006.
+WEB_WAIT_S = 15.0
 
 
 @phase
@@ -35,7 +39,7 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     """Test whether a change to the request's layout would work, without making the change.
 
     This tests the ports of the links that the layout or its steps add, the corosync.conf of each step, and
-    SSH over the layout's primary network.
+    SSH and port 8006 over the layout's primary network.
 
     :param needs_failover: Whether the caller rehearses the cluster's failovers. If the layout is active and
         has no link to test, the probe then fails unless the cluster would survive the loss of any one
@@ -237,8 +241,16 @@ def _check_ssh(run: Phase, observed: Cluster, addresses: dict[str, str], staged:
     return problems
 
 
+def _check_web_port(run: Phase, observed: Cluster, addresses: dict[str, str], staged: dict) -> list[Finding]:
+    """Test port 8006 between the nodes, and return the warning on it. The arguments are as for SSH."""
+    answers = run.ask([*staged], "pve_certs.try_web_port", {"primary": addresses}, WEB_WAIT_S)[0]
+    handshakes = {node: checked(answer, HANDSHAKES)[0] or {} for node, answer in answers.items()}
+    logins = {node: row.get("ssh") or {} for node, row in staged.items()}
+    return check_handshakes(run.request.view(observed), handshakes, logins)
+
+
 def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
-    """Test the steps' files and SSH on all nodes, and return the result of the rehearsal.
+    """Test the steps' files, SSH and port 8006 on all nodes, and return the result of the rehearsal.
 
     The rehearsal also fails if status predicts that no failover would work in the next outage.
     """
@@ -246,6 +258,7 @@ def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     run.backend.report_progress(format_message("rehearse"))
     staged, problems = run.stage(plan.steps, run.request.nodes, rehearsal=addresses)
     problems += _check_ssh(run, observed, addresses, staged)
+    run.add_findings(*_check_web_port(run, observed, addresses, staged))
     if run.add_problems(problems):
         return run.ends("failed", errors(problems, run.request.force)[0]["text"])
     outlook = verdict.of_request(run.request, observed).get("next") or {}

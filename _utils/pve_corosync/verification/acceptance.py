@@ -14,6 +14,7 @@ from pve_corosync.verification.guest_disks import check_guest_disks
 from pve_corosync.verification.receives import check_receives
 from pve_corosync.verification.services import check_services
 from pve_corosync.verification.stalls import check_stalls
+from pve_corosync.verification.web_port import check_web_port
 
 #: the code of the finding for a quorum device that gives no vote.
 NO_DEVICE_VOTE = "qdevice-mute"
@@ -26,8 +27,8 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistIt
     link. A quorum device may give no vote. Without ``full``, a node may also lack ``/etc/pve``. The phases
     that follow the link change must not be held up by an arbiter, or by a node without ``/etc/pve``.
 
-    With ``full``, the warnings also cover imports that endanger disks, missing disks, stopped services and
-    hanging transfers.
+    With ``full``, the warnings also cover imports that endanger disks, missing disks, stopped services,
+    hanging transfers and a closed port 8006.
 
     :param cluster: The cluster, viewed against the layout to check.
     :param full: Whether to include the items of the phases after the links; see ``checklist.attach``. Only
@@ -45,6 +46,7 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistIt
             + check_guest_disks(cluster)
             + check_services(cluster)
             + check_stalls(cluster)
+            + check_web_port(cluster)
         )
     else:
         items, unmounted = checklist.accept_without_etc_pve(cluster, items)

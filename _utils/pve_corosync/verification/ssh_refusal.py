@@ -23,7 +23,7 @@ def describe_refusal(
     cause = ssh.classify_login_error(error)
     if ports["port"] != ports["current"]:
         cause = "port"
-    elif cause in ("closed", "silent") and _lacks_our_rule(cluster.node(target), addresses[source]):
+    elif cause in ("closed", "silent") and lacks_our_rule(cluster.node(target), addresses[source]):
         cause = "rules"
     words = {
         "minion": cluster.get_minion(target),
@@ -36,7 +36,7 @@ def describe_refusal(
     return found("ssh-refused", cause, node=target, address=addresses[target], words=words)
 
 
-def _lacks_our_rule(node: Node, source: str) -> bool:
+def lacks_our_rule(node: Node, source: str) -> bool:
     """Return whether the firewall state would open a node's SSH port to an address.
 
     It changes only this project's rules and Proxmox VE's firewall, and cannot open what another one closes.

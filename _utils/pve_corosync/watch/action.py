@@ -30,6 +30,7 @@ from pve_corosync.run.planning import plan_request
 from pve_corosync.run.rejoin_run import RejoinRun
 from pve_corosync.run.request_commands import format_master_command
 from pve_corosync.run.timer_run import TimerRun
+from pve_corosync.verification import web_port
 from pve_corosync.watch import (
     auto_layout,
     decisions,
@@ -167,7 +168,8 @@ class WatchAction:
             is_given_up = not state.goal
             findings = [*refused, found("watch-refused", "by-hand" if is_given_up else "", words=words)]
         side_effects = select_tasks_at_risk(moved.get("findings", ())) + mails.report_certificates(moved)
-        findings = findings + side_effects
+        closed_ports = [item for item in moved.get("findings", ()) if item["code"] == web_port.CODE]
+        findings = findings + closed_ports + side_effects
         if goal:
             self.kept.save(mails.note_move(state, goal, findings))
         return layout, {

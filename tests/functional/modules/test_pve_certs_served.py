@@ -1,13 +1,15 @@
 """The certificate on pveproxy's port, and the earlier one that a failback puts back."""
 
 import contextlib
+import errno
+import os
 import socket
 import ssl
 import threading
 
 import pytest
 from pve_corosync.node import pveproxy
-from salt.exceptions import CommandExecutionError
+from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.builders.node_certificates import KEY, certificate, encode_key, make_key
 from tests.support.fakes._pve_world import World
@@ -198,3 +200,26 @@ def test_the_key_of_the_administrators_certificate_may_lie_elsewhere(node, proxy
     node.file("secrets/pveproxy.key", encode_key(key))
     assert node.salt["pve_node.services_due"]() == ""
     assert move(node, AWAY)["facts"]["served"]["file"].endswith("pveproxy-ssl.pem")
+
+
+def test_handshakes_tell_an_open_port_from_a_closed_one_and_from_a_denied_client(node, proxy):
+    def deny(listener):
+        listener.accept()[0].close()
+
+    with socket.create_server(("127.0.0.3", proxy.port)) as listener:
+        denier = threading.Thread(target=deny, args=[listener], daemon=True)
+        denier.start()
+        errors = node.salt["pve_certs.try_web_port"]({f"pve{n}": f"127.0.0.{n}" for n in (1, 2, 3)})
+        denier.join()
+
+    assert errors["pve1"] == "" and errors["pve2"] == os.strerror(errno.ECONNREFUSED)
+    assert "TLS" in errors["pve3"]
+
+
+def test_a_node_without_pveproxy_tries_no_handshake(node):
+    assert node.salt["pve_certs.try_web_port"]({"pve2": "127.0.0.2"}) == {}
+
+
+def test_a_handshake_needs_an_ip_address(node):
+    with pytest.raises(SaltInvocationError, match="localhost"):
+        node.salt["pve_certs.try_web_port"]({"pve2": "localhost"})

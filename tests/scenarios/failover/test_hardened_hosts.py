@@ -2,7 +2,17 @@
 
 import pytest
 
+from tests.support.simulator.firewall_scenes import apply_state
+from tests.support.simulator.simulated_firewall import FIREWALL_ON
+from tests.support.simulator.timeline import open_watched_cluster
+
+pytestmark = pytest.mark.slow
+
+FAILOVER = "salt-run corosync.failover"
 PROBE = "salt-run corosync.probe"
+STATUS = "salt-run corosync.status"
+VERIFY = "salt-run corosync.verify"
+PAIR = ("pve1", "pve2")
 PUBLIC = frozenset({"public"})
 
 
@@ -12,7 +22,7 @@ def list_findings(report, code):
 
 @pytest.mark.parametrize(("fault", "logins"), [("no_ssh", 0), ("no_sshd", 0), ("no_login", 2)])
 def test_the_probe_fails_on_ssh_with_one_login_for_each_direction(plain_world, fault, logins):
-    world = plain_world(("pve1", "pve2"))
+    world = plain_world(PAIR)
     setattr(world.sim, fault, PUBLIC)
 
     (report,) = world.type(PROBE)
@@ -20,3 +30,80 @@ def test_the_probe_fails_on_ssh_with_one_login_for_each_direction(plain_world, f
     assert report["retcode"] == 1
     assert [item["data"]["node"] for item in list_findings(report, "ssh-refused")] == ["pve1", "pve2"]
     assert len(world.sim.refused_logins) == logins
+
+
+def list_closed(report):
+    """Return the nodes whose port 8006 a report warns of."""
+    warnings = list_findings(report, "web-unreachable")
+    assert all(item["severity"] == "warning" for item in warnings)
+    return [node for item in warnings for node in item["data"]["nodes"]]
+
+
+@pytest.mark.parametrize("fault", ["no_web", "no_pveproxy"])
+def test_a_closed_port_8006_is_a_warning_for_as_long_as_it_matters(plain_world, fault):
+    world = plain_world(PAIR)
+    (sound,) = world.type(VERIFY)
+    setattr(world.sim, fault, PUBLIC)
+
+    def type_line(line):
+        (report,) = world.type(line)
+        assert report["retcode"] == 0
+        return report
+
+    assert list_closed(type_line(PROBE)) == [*PAIR]
+    assert list_closed(type_line(STATUS)) == []
+    world.sim.dead.add("vrack")
+    assert list_closed(type_line(FAILOVER)) == [*PAIR]
+    verified = type_line(f"{VERIFY} degraded")
+    assert list_closed(verified) == [*PAIR] and len(verified["checklist"]) == len(sound["checklist"])
+    world.sim.dead.clear()
+    world.nodes.sleep(600)
+    assert list_closed(world.type(STATUS)[0]) == [*PAIR]
+    assert list_closed(type_line("salt-run corosync.failback")) == []
+
+
+@pytest.mark.parametrize(
+    ("has_state", "fault", "by_probe", "by_failover"),
+    [
+        (False, None, (), ()),
+        (False, "no_pveproxy", PAIR, PAIR),
+        (False, "no_web", (), PAIR),
+        (True, None, (), ()),
+        (True, "no_web", PAIR, PAIR),
+    ],
+)
+def test_the_silence_of_proxmoxs_firewall_before_a_failover_is_no_fault(
+    plain_world, has_state, fault, by_probe, by_failover
+):
+    world = plain_world(PAIR)
+    world.nodes.cluster_fw = f"{FIREWALL_ON}[RULES]\nIN ACCEPT -p tcp -dport 22\n"
+    if has_state:
+        apply_state(world, PAIR)
+    assert bool(world.sim.find_web_error("public", *PAIR)) != has_state
+    if fault:
+        setattr(world.sim, fault, PUBLIC)
+
+    assert list_closed(world.type(PROBE)[0]) == [*by_probe]
+    world.sim.dead.add("vrack")
+    assert list_closed(world.type(FAILOVER)[0]) == [*by_failover]
+
+
+@pytest.mark.parametrize("answer", ["'pve_certs.try_web_port' is not available.", {}, {"pve1": 5}])
+def test_a_missing_answer_on_port_8006_is_no_warning(plain_world, answer):
+    world = plain_world(PAIR)
+    world.sim.no_web = PUBLIC
+    world.nodes.returns["pve_certs.try_web_port", "pve2"] = answer
+
+    (report,) = world.type(PROBE)
+
+    assert report["retcode"] == 0 and list_closed(report) == []
+
+
+def test_the_mail_on_a_failover_names_a_closed_port_8006():
+    with open_watched_cluster("guide/3") as line:
+        line.world.sim.no_web = PUBLIC
+        line.cut_network("private")
+        line.watch(300)
+        ((_node, mail),) = line.world.nodes.mails
+        assert "8006" in mail.get_content() and "LISTEN_IP" in mail.get_content()
+        assert len(line.world.watch_runs) == 1

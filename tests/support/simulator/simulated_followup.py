@@ -188,6 +188,10 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
         self.jobs[name][job] |= {"fail_count": 0, "state": "OK"}
         return {"ok": True}
 
+    def pve_certs_try_web_port(self, name, primary):
+        nets = {peer: self.sim.nets.get(address) for peer, address in primary.items()}
+        return {peer: self.sim.find_web_error(net, name, peer) for peer, net in nets.items()}
+
     def corosync_exit_facts(self, name, primary):
         daemon, ssh = self.sim.daemons[name], {}
         for peer, address in self.published().items():
@@ -201,6 +205,7 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
         facts = exit_facts("pve1") | {"node": name, "ssh": ssh, "certificates": self.pve_certs_facts(name)}
         facts |= {"resolved": {peer: [address] for peer, address in daemon.hosts.items()}}
         facts |= {"jobs": self.jobs.get(name, {})} | self.corosync_time_write(name)
+        facts["web"] = self.pve_certs_try_web_port(name, primary)
         if daemon.mounted:
             return facts
         lacks = ("certificates", "jobs", "migration", "ssh")
