@@ -13,11 +13,13 @@ import random
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
+from dataclasses import replace
+from typing import NamedTuple, TypeVar
 
 from pve_corosync import addresses
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.node import Node
+from pve_corosync.messages import format_message
 from pve_corosync.node import etc_pve_client, runs, subprocesses
 from pve_corosync.tools import corosync, ssh
 
@@ -35,12 +37,17 @@ SALT_TIMEOUT = 20.0
 #: this, as other nodes ask at the same time.
 TRIES = 6
 PAUSE_S = 1.0
-#: how often a refused login is repeated, and the seconds before each. A shorter pause would add up to a ban:
-#: Debian 13's sshd charges 5 s for each refusal (``PerSourcePenalties`` in sshd_config(5)).
-LOGIN_REPEATS = 3
+#: how many logins in a row an address may refuse, and the seconds between them. A shorter pause would add up
+#: to a ban: Debian 13's sshd charges 5 s for each refusal (``PerSourcePenalties`` in sshd_config(5)).
+MAX_REFUSALS = 4
 LOGIN_PAUSE_S = 5.0
 
 Answer = TypeVar("Answer")
+
+
+class _Refusal(NamedTuple):
+    result: subprocesses.Result
+    retry_at: float
 
 
 def _failed(text: str) -> dict:
@@ -93,6 +100,8 @@ class Peers:
         self.addresses: dict[str, str] = {}
         #: ``{node: why it did not answer}``
         self.why: dict[str, str] = {}
+        #: ``{(node, address): the refusals since its last successful login}``
+        self._refusals: dict[tuple[str, str], list[_Refusal]] = {}
 
     def facts(self, own: dict, names: Iterable[str] | None = None) -> dict[str, dict]:
         """Return ``{node: facts}`` of those that answer; ``why`` then says of each other one why not.
@@ -160,17 +169,35 @@ class Peers:
     def _run_command(
         self, name: str, address: str, command: list[str], timeout: float, data: bytes
     ) -> subprocesses.Result:
-        """Call :meth:`_ask`, and repeat it if the address that answered last refuses the login.
+        """Call :meth:`_ask`, but limit the logins that an address refuses, because ban tools count them.
 
-        Root's ``authorized_keys`` is a link into ``/etc/pve``, so it is gone while pve-cluster restarts.
+        After a refusal, the address is skipped for ``LOGIN_PAUSE_S``, and that refusal is returned. Only the
+        address that answered last is waited for, because its node is probably restarting pve-cluster: root's
+        ``authorized_keys`` is a link into ``/etc/pve``. After ``MAX_REFUSALS``, the address is given up.
         """
-        result = self._ask(name, address, command, timeout, data)
-        for _repeat in range(LOGIN_REPEATS):
-            if address != self.addresses.get(name) or not ssh.is_key_refused(result.err, result.rc):
-                break
-            time.sleep(LOGIN_PAUSE_S)
+        refusals = self._refusals.setdefault((name, address), [])
+        while len(refusals) < MAX_REFUSALS:
+            if refusals and (pause := refusals[-1].retry_at - time.monotonic()) > 0:
+                if address != self.addresses.get(name):
+                    return refusals[-1].result
+                time.sleep(pause)
             result = self._ask(name, address, command, timeout, data)
-        return result
+            if result.rc != ssh.FAILED:
+                refusals.clear()
+                return result
+            if not self._is_refusal(result.err):
+                return result
+            refusals.append(_Refusal(result, time.monotonic() + LOGIN_PAUSE_S))
+        last = refusals[-1].result
+        return replace(last, err=format_message("login-given-up", why=last.complaint, count=MAX_REFUSALS))
+
+    def _is_refusal(self, error: str) -> bool:
+        """Return whether ssh has reached the peer's sshd, and failed on root's key or on the host key.
+
+        A host key that fails while this node cannot read ``/etc/pve`` says nothing about the next login.
+        """
+        cause = ssh.classify_login_error(error)
+        return cause == "login" or (cause == "host-key" and self._known_hosts is not None)
 
     def _ask(
         self, name: str, address: str, command: list[str], timeout: float, data: bytes

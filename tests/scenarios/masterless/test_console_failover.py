@@ -1,5 +1,6 @@
 """The runbook's "Master cut off", with the real execution modules on simulated nodes."""
 
+import collections
 import shlex
 
 import pytest
@@ -155,3 +156,42 @@ def test_a_console_waits_for_a_node_that_restarts_pve_cluster(monkeypatch, when,
         report = type_on(site, "pve2", PLAIN)
         assert refused and report["result"] == result, report
         assert round(refused[1] - refused[0], 3) >= 5, "sshd bans an address that it refuses more often"
+
+
+@pytest.fixture
+def last_console():
+    """A cluster whose only link is down, after the failover was typed on all consoles but that of pve2."""
+    with build_site(DESIGNS["guide"]) as site:
+        site.sim.dead = {"private"}
+        for name in ("pve1", "pve3"):
+            type_on(site, name, PLAIN)
+        yield site
+
+
+def fail_over_patiently(site):
+    minion = Minion(site.backend, "pve2", site.pillar, is_local=True)
+    return minion.call("corosync.apply", "degraded", degraded=True, patience=120)
+
+
+def test_a_console_gives_up_an_address_that_keeps_refusing_the_login(last_console):
+    sim = last_console.sim
+    sim.no_login = frozenset({"public"})
+
+    report = fail_over_patiently(last_console)
+
+    assert list(collections.Counter(sim.refused_logins).values()) == [4, 4]
+    reasons = [item["text"] for item in report["findings"] if item["code"] == "peer-unreachable"]
+    assert ["Permission denied" in text and "firewall.md" in text for text in reasons] == [True, True]
+    assert last_console.has_quorum()
+
+
+@pytest.mark.parametrize("seconds", [1, 14])
+def test_a_console_reaches_a_node_that_restarts_pve_cluster_when_the_run_begins(
+    monkeypatch, last_console, seconds
+):
+    refused = refuse_logins(monkeypatch, last_console, lambda _command: True, seconds)
+
+    report = fail_over_patiently(last_console)
+
+    assert refused and report["result"] == "reached", report
+    assert is_working(last_console)
