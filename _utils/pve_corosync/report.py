@@ -183,6 +183,7 @@ class PastRun(TypedDict, total=False):
     ended_at: float | None
     codes: list[str]
     summary: str
+    error: str  #: the first error of the first phase that has failed; "" if none has
     phases: Rows
     notes: Rows  #: all lines of the run's journal, if requested
     yields_to_outage: bool  #: set while the run holds the lock, if a failover may take the lock from it

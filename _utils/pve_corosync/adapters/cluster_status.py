@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from pve_corosync.adapters import cluster_store, managed_cluster, master_checks
+from pve_corosync.adapters import managed_cluster, master_checks
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import ordered
 from pve_corosync.node import stored_records
 from pve_corosync.report import Report
 from pve_corosync.rules.stored_files import report_damaged
 from pve_corosync.run.status import examine_cluster
-
-#: how many of the latest runs status reads from the journals, not counting rehearsals.
-MAX_PAST_RUNS = 20
 
 
 def query_status(
@@ -23,7 +20,7 @@ def query_status(
     observed, findings = managed.gather_unlocked()
     context: dict[str, Any] = {
         "skip": managed.skip,
-        "past": cluster_store.read_past_runs(managed.folder, MAX_PAST_RUNS),
+        "past": managed.read_past_runs(),
         "watched_since": watched_since,
     }
     findings += managed.master.served()

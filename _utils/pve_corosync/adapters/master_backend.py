@@ -22,9 +22,13 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.history.journal import DISPLACED, RESUME_WINDOW_S, read_result
 from pve_corosync.history.leftovers import Leftovers, find_leftovers
 from pve_corosync.node import files
+from pve_corosync.report import PastRun
 from pve_corosync.results import is_preview, is_success
 from pve_corosync.run.apply import AGAIN, BACK, LAST, NEXT
 from pve_corosync.run.run import LOOK_EVERY_S, Displaced, journal_command
+
+#: how many of the latest runs a diagnosis reads from the journals, not counting rehearsals.
+MAX_PAST_RUNS = 20
 
 
 class MasterRunBackend(base.BaseBackend):
@@ -175,6 +179,9 @@ class MasterRunBackend(base.BaseBackend):
             if planned:
                 return [] if is_success(read_result(rows)) else planned[0]
         return []
+
+    def read_past_runs(self) -> list[PastRun]:
+        return cluster_store.read_past_runs(self.folder, MAX_PAST_RUNS)
 
     def read_leftovers(self) -> Leftovers:
         journals = map(cluster_store.read_journal, cluster_store.list_journals(self.folder))

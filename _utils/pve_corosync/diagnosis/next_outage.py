@@ -18,7 +18,7 @@ from pve_corosync.diagnosis.failover_choice import choose_failover, choose_move,
 from pve_corosync.diagnosis.failover_search import Failover
 from pve_corosync.diagnosis.outage import list_obstacles
 from pve_corosync.findings import Finding
-from pve_corosync.history.journal import find_last_test
+from pve_corosync.history.journal import find_last_test, find_ssh_failure
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
@@ -35,7 +35,8 @@ class NextOutage:
     failover: Failover | None = None  #: the failover that status would name; None if none is needed
     obstacles: tuple[Finding, ...] = ()  #: errors that block the failover or make it skip nodes
     #: ``{"at", "ok", "summary", "codes"}`` of the last probe of the failover's layout, or of the last
-    #: successful change to it; see ``journal.find_last_test``.
+    #: successful change to it; see ``journal.find_last_test``. A failed test of SSH on the layout's primary
+    #: network takes precedence.
     test: dict[str, Any] | None = None
     up: bool = False  #: whether links are already up on the failover's networks
 
@@ -123,7 +124,9 @@ def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextO
         return NextOutage(network, tuple(lost), failover, tuple(list_obstacles(after_failure, failover)))
     blockers = [reason.finding for reason in failover.skip_reasons.values() if reason.finding]
     up = set(diagnosis.list_networks(failover.layout)) <= set(diagnosis.list_up_networks())
-    test = find_last_test(diagnosis.past_runs, diagnosis.layouts[failover.layout])
+    layout = diagnosis.layouts[failover.layout]
+    test = find_ssh_failure(diagnosis.past_runs, diagnosis.layouts, layout.primary)
+    test = test or find_last_test(diagnosis.past_runs, layout)
     if up and test and "port-filtered" in test["codes"]:
         # The journal's last probe of the predicted layout found Corosync's port filtered. Ignore that result
         # as outdated, because links on all of that layout's networks are up now.
@@ -224,7 +227,7 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
     if outage.up and outage.ok:
         return format_message("network-fails/up", network=network, networks=networks)
     # No test of the failover is known. Call it untested only if the diagnosis has the past runs, which it
-    # lacks at the end of a run.
+    # lacks on a console.
     if not test:
         key = "network-fails/untested" if diagnosis.past_runs else "network-fails"
         return format_message(key, network=network, networks=networks)

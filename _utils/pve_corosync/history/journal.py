@@ -8,9 +8,12 @@ from collections.abc import Iterable
 from typing import Any
 
 from pve_corosync import results
+from pve_corosync.findings import Finding
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan import phases
-from pve_corosync.report import PastRun
+from pve_corosync.report import ChecklistItem, PastRun
 from pve_corosync.results import BROKEN_OFF, UNDER_WAY, Result
 
 #: a result in older journals: the watch prepared a link change on the nodes, but did not need to execute it.
@@ -35,6 +38,10 @@ MEASURED_FAULTS = ("network-unstable", "port-busy", "port-filtered")
 MEMBER_OPERATIONS = ("rebuild", "remove", "reboot", "recover")
 #: ``{(phase, result): whether the test passed}`` for the phases that show whether a layout's links connect.
 LINK_TESTS = {("probe", "done"): True, ("probe", "failed"): False, (LINKS_PHASE, "reached"): True}
+#: the code of a failed login in a rehearsal, or before a planned move of the node names.
+SSH_REFUSED = "ssh-refused"
+#: the names in a run's journal of the exit checklist's checks of SSH and of the links.
+SSH_ITEM, LINKS_ITEM = "PVE's ssh", "links connected"
 #: the journal event of a rehearsal whose layout is already active. Such a rehearsal does not prove that a
 #: later change to that layout would work.
 ACTIVE = "the layout is active"
@@ -90,6 +97,7 @@ def summarize_run(lines: list[dict], has_ended: bool) -> PastRun:
         "ended_at": rows[-1]["ended_at"],
         "codes": list(dict.fromkeys(codes)),
         "summary": last["summary"],
+        "error": next((row["error"] for row in failures), ""),
         "phases": rows,
     }
 
@@ -173,6 +181,29 @@ def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | 
     return None
 
 
+def find_ssh_failure(past: Iterable[PastRun], layouts: Layouts, network: str) -> dict[str, Any] | None:
+    """Return the last test of SSH on a network if it has failed, in the form of :func:`find_last_test`.
+
+    Only a later rehearsal or exit checklist that passes SSH on this network cancels a failure. A change of
+    the links does not, because it logs in nowhere.
+
+    :param past: The runs as :func:`summarize_run` returns them, the newest first.
+    """
+    for run in past:
+        for phase in reversed(run.get("phases") or ()):
+            if "ssh_error" not in phase or phase.get("inconclusive") or _lacked_only_an_address(phase):
+                continue
+            if layouts.has(phase["layout"]) and layouts[phase["layout"]].primary == network:
+                test = {
+                    "at": run["begun_at"],
+                    "ok": False,
+                    "summary": phase["ssh_error"],
+                    "codes": [SSH_REFUSED],
+                }
+                return test if phase["ssh_error"] else None
+    return None
+
+
 def _lacked_only_an_address(phase: dict[str, Any]) -> bool:
     """Return whether a test missed an address on a node, and measured no fault.
 
@@ -250,7 +281,7 @@ def _supersede(rows: list[dict], result: Result) -> None:
 
 def _summarize_phase(lines: list[dict]) -> dict:
     end = next((line for line in lines if line["event"] == "ended"), {})
-    row = {
+    row: dict[str, Any] = {
         "phase": lines[0].get("phase")
         or next((operation for operation in MEMBER_OPERATIONS if operation in lines[0]), LINKS_PHASE),
         "layout": lines[0].get("layout") or "",
@@ -268,4 +299,26 @@ def _summarize_phase(lines: list[dict]) -> dict:
         row["displaced"] = True
     if any(line["event"] == INCONCLUSIVE for line in lines):
         row["inconclusive"] = True
+    # The checks within a link change lack SSH, and a failure there has a finding of its own.
+    items = next((line["items"] for line in lines if line["event"] == "verified"), ())
+    checks = {item["item"]: item for item in items if row["phase"] == LAST_PHASE}
+    problems = [item for item in end.get("findings") or () if item["severity"] == "error"]
+    if results.is_failure(row["result"]):
+        texts = [format_message("item-seen", **item) for item in checks.values() if not item["ok"]]
+        texts += [item["text"] for item in problems if not item.get("data", {}).get("forced")]
+        row["error"] = texts[0] if texts else row["summary"]
+    if (ssh_error := _read_ssh_test(row, checks, problems)) is not None:
+        row["ssh_error"] = ssh_error
     return row
+
+
+def _read_ssh_test(row: dict, checks: dict[str, ChecklistItem], problems: list[Finding]) -> str | None:
+    """Return why SSH has failed in a phase; "" if it has passed, and None if the phase shows neither.
+
+    A failed check says nothing about SSH if a node or a link was down as well.
+    """
+    if refusals := [item["text"] for item in problems if item["code"] == SSH_REFUSED]:
+        return refusals[0]
+    if SSH_ITEM in checks and checks[LINKS_ITEM]["ok"]:
+        return "" if checks[SSH_ITEM]["ok"] else format_message("item-seen", **checks[SSH_ITEM])
+    return "" if (row["phase"], row["result"]) == ("probe", "done") else None

@@ -9,6 +9,7 @@ from typing import Any, Protocol
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
 from pve_corosync.history.leftovers import Leftovers
+from pve_corosync.report import PastRun
 
 Observation = tuple[Cluster, list[Finding]]
 ResponseCallback = Callable[[str, dict], None]
@@ -142,6 +143,9 @@ class MasterBackend(RunBackend, Protocol):
         :param check: Gets the minions that have not answered yet. It may call nodes itself, and may end the
             wait by raising an exception.
         """
+
+    def read_past_runs(self) -> list[PastRun]:
+        """Return the summaries of the latest runs, this one included, the newest first."""
 
     def read_leftovers(self) -> Leftovers:
         """Return the jobs and reboots that recent runs, this one included, may have left in progress."""

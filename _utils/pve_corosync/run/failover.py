@@ -412,7 +412,8 @@ class FailoverRun:
         if not has_failed and (down := state_rows.list_down_networks(request.view(observed))):
             self.progress.write_journal("networks down", down=down)
         report = self._build_report(observed)
-        failover_report.add_verdict(report, self.outcomes, request, observed)
+        past = [] if has_failed else self.backend.read_past_runs()
+        failover_report.add_verdict(report, self.outcomes, request, observed, past)
         return report
 
     def _record_end(self) -> None:

@@ -19,7 +19,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.plan.rollback_target import RollbackTarget
-from pve_corosync.report import DoneRow, PhaseRow, Report
+from pve_corosync.report import DoneRow, PastRun, PhaseRow, Report
 from pve_corosync.rules import all_rules
 from pve_corosync.run.failover_decision import PhaseOutcome
 from pve_corosync.run.failover_phases import CHECKLIST, LINKS, PHASES
@@ -147,15 +147,17 @@ def add_rollback(
 
 
 def add_verdict(
-    report: Report, outcomes: Sequence[PhaseOutcome], request: Request, observed: Cluster
+    report: Report, outcomes: Sequence[PhaseOutcome], request: Request, observed: Cluster, past: list[PastRun]
 ) -> None:
     """Add the diagnosis of the cluster and the next command to a finished run's report, in place.
 
     A successful run also gets the warnings from before the run that still apply. For a failed run, the
     diagnosis is added only if repeating the command would not help: either the cluster needs another layout,
     or a serious fault remains after the run was rolled back or was ended by an outage.
+
+    :param past: The latest runs. They show whether the next failover has failed its last test.
     """
-    diagnosis = diagnose_request(request, observed, report["findings"])
+    diagnosis = diagnose_request(request, observed, report["findings"], past=past)
     if not report["retcode"] or _needs_other_command(diagnosis, request):
         report["verdict"] = verdict.judge(diagnosis)
     elif "back" in report or outcomes[-1].outage:

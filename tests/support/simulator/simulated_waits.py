@@ -63,6 +63,9 @@ class WaitFunctions:
     def while_waiting(self, check):
         return mock.patch.object(self, "on_wait", check)
 
+    def read_past_runs(self):
+        return []
+
     def read_leftovers(self):
         return Leftovers()
 

@@ -2,6 +2,10 @@
 
 import pytest
 from pve_corosync.history import journal
+from pve_corosync.pillar.config import load_config
+from pve_corosync.verification import checklist
+
+from tests.support.simulator.simulated_cluster import pillar
 
 
 def lines_of(*rows):
@@ -94,3 +98,92 @@ def test_a_removal_is_no_change_of_links():
     assert not journal.is_continuation(
         [line | {"time": 130.0} for line in lines_of(("", "reached"))], removal
     )
+
+
+def make_error(code, text, **data):
+    return {"code": code, "severity": "error", "text": text, "data": data}
+
+
+def make_run(phase, result, findings=(), checks=None, layout="degraded", event=None):
+    """Return the summary of a run with one phase. ``checks`` is ``{item: whether it has passed}``."""
+    begun, ended = lines_of((phase, result))
+    lines = [begun | {"layout": layout}]
+    if checks:
+        items = [{"item": name, "ok": ok, "seen": f"seen in {name}"} for name, ok in checks.items()]
+        lines.append(begun | {"event": "verified", "items": items})
+    if event:
+        lines.append(begun | {"event": event})
+    ended |= {"findings": [*findings], "codes": [item["code"] for item in findings]}
+    return journal.summarize_run([*lines, ended], True)
+
+
+def test_the_first_error_is_neither_a_warning_nor_forced():
+    warning = make_error("a", "a warning") | {"severity": "warning"}
+    findings = [
+        warning,
+        make_error("b", "forced", forced=True),
+        make_error("c", "one"),
+        make_error("d", "two"),
+    ]
+    assert make_run("", "failed", findings, checks={"quorum": False})["error"] == "one"
+
+
+def test_a_failed_run_without_an_error_gives_its_summary_and_a_good_run_nothing():
+    assert make_run("services", "failed")["error"] == "services: failed"
+    assert make_run("services", "done", [make_error("a", "overridden")])["error"] == ""
+
+
+def test_the_first_error_of_the_exit_checklist_is_its_first_failed_check():
+    checks = {"quorum": True, "names": False, "HA": False}
+    assert "seen in names" in make_run("exit checklist", "not true", checks=checks)["error"]
+
+
+def make_checklist(is_ssh_ok, are_links_ok=True, **more):
+    checks = {journal.LINKS_ITEM: are_links_ok, journal.SSH_ITEM: is_ssh_ok}
+    return make_run("exit checklist", "true" if is_ssh_ok else "not true", checks=checks, **more)
+
+
+REFUSED = make_error("ssh-refused", "refused")
+
+
+@pytest.mark.parametrize(
+    "run, is_failure",
+    [
+        (make_run("probe", "failed", [REFUSED]), True),
+        (make_run("probe", "done", [REFUSED]), True),  # with force
+        (make_run("", "refused", [REFUSED]), True),
+        (make_checklist(False), True),
+        (make_checklist(False, layout="avoid-vrack-via-public"), True),
+        (make_checklist(False, layout="nominal"), False),
+        (make_checklist(False, layout="deleted"), False),
+        (make_checklist(False, are_links_ok=False), False),
+        (make_run("probe", "failed", [REFUSED], event=journal.INCONCLUSIVE), False),
+        (make_run("probe", "failed", [REFUSED, make_error("address-absent", "")]), False),
+    ],
+)
+def test_what_counts_as_a_failure_of_ssh_on_a_network(run, is_failure):
+    assert bool(journal.find_ssh_failure([run], load_config(pillar()).layouts, "public")) is is_failure
+
+
+@pytest.mark.parametrize(
+    "later, is_cancelled",
+    [
+        (make_run("probe", "done"), True),
+        (make_run("probe", "done", layout="avoid-vrack-via-public"), True),
+        (make_checklist(True), True),
+        (make_checklist(True, layout="nominal"), False),
+        (make_run("probe", "already"), False),
+        (make_run("probe", "failed", [make_error("port-busy", "")]), False),
+        (make_run("", "reached", checks={journal.LINKS_ITEM: True}), False),
+        (make_run("replication", "done"), False),
+    ],
+)
+def test_what_cancels_a_failure_of_ssh(later, is_cancelled):
+    failure = journal.find_ssh_failure(
+        [later, make_checklist(False)], load_config(pillar()).layouts, "public"
+    )
+    assert (failure is None) is is_cancelled
+
+
+def test_the_journal_knows_the_names_of_the_checks():
+    assert {journal.SSH_ITEM, journal.LINKS_ITEM} <= checklist.ITEMS.keys()
