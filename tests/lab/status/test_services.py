@@ -90,6 +90,26 @@ def test_status_names_the_start_of_a_stopped_proxy(lab):
     follow_status(lab, "service.start pveproxy")
 
 
+@pytest.mark.parametrize(
+    "settings", ['LISTEN_IP="10.66.0.2"', 'ALLOW_FROM="10.66.0.1-10.66.0.5"\nDENY_FROM="all"']
+)
+def test_the_probe_warns_of_a_proxy_that_serves_only_the_private_network(lab, settings):
+    def list_closed(*command):
+        code, report = run(lab, *command)
+        assert code == 0, report
+        return [item["data"]["nodes"] for item in report["findings"] if item["code"] == "web-unreachable"]
+
+    lab.wait_minions()
+    try:
+        script = "cat > /etc/default/pveproxy; systemctl restart pveproxy; sleep 1"
+        lab.exec("pve2", ["sh", "-ec", script], stdin=settings, check=True)
+        assert list_closed("corosync.verify") == []
+        assert list_closed("corosync.probe") == [["pve2"]]
+    finally:
+        lab.exec("pve2", ["sh", "-c", "rm /etc/default/pveproxy; systemctl restart pveproxy; sleep 1"])
+    assert list_closed("corosync.probe") == []
+
+
 def test_status_names_the_restart_of_a_pmxcfs_that_a_full_disk_has_stopped(lab):
     def read_metric():
         lines = lab.exec("pve2", ["salt-call", "--local", "corosync.metrics"], check=True).stdout.splitlines()
