@@ -18,6 +18,8 @@ IN_CI = [
     "rename_card/2/plain",
     "swap_server/2/protect/ha/down",
     "give_up_ring/2",
+    "forbid_root_login/2",
+    "close_web_port/2",
 ]
 
 
@@ -43,3 +45,10 @@ def test_a_remedy_that_does_not_help_is_found(monkeypatch):
     monkeypatch.setitem(MESSAGES, "delete-job", ("pvesr delete {job}", ""))
     problems, _operator = play(Situation("remove_dead_with_guests", "3"), cuts_ring=False)
     assert problems == ["force=remove-replication is not in the manual"]
+
+
+@pytest.mark.slow
+def test_a_remedy_that_leaves_a_ban_in_place_is_found(monkeypatch):
+    monkeypatch.setitem(MESSAGES, "ssh-ban", ("", ""))
+    problems, _operator = play(Situation("forbid_root_login", "2"), cuts_ring=False)
+    assert problems

@@ -7,7 +7,7 @@ names, unless it is gone for good, and he removes no node that he could boot.
 import contextlib
 import re
 
-from tests.support.remedies.readings import STATUS, list_ways, read_acts
+from tests.support.remedies.readings import CLOSED_WEB_PORT, STATUS, list_ways, read_acts
 from tests.support.remedies.terminal import Terminal
 from tests.support.screen_rules import list_parameters, parse_command
 
@@ -78,7 +78,8 @@ class Operator:
         try:
             while True:
                 report = self.type(self._pending[-1])
-                if not report["retcode"] and line != STATUS:
+                is_warned = any(item["code"] == CLOSED_WEB_PORT for item in report["findings"])
+                if not report["retcode"] and line != STATUS and not is_warned:
                     return
                 if not self._follow_first(report):
                     return
@@ -186,6 +187,24 @@ class Operator:
         self.world.settle()
         self.world.nodes.sleep(60)
         raise Repaired
+
+    # ---- the settings of hardened hosts
+
+    def allow_login(self):
+        """fail2ban has banned the nodes for each refused login, and that outlasts his edit."""
+        sim = self.world.sim
+        sim.no_sshd |= {sim.nets[address] for _node, address in sim.refused_logins} & sim.no_login
+        sim.no_login = frozenset()
+
+    def lift_bans(self):
+        """Only the nodes whose login he has allowed stay free."""
+        self.world.sim.no_sshd &= self.world.sim.no_login
+
+    def open_web_port(self):
+        self.world.sim.no_web = frozenset()
+
+    def unbind_pveproxy(self):
+        self.world.sim.no_pveproxy = frozenset()
 
     # ---- the pillar
 

@@ -77,7 +77,12 @@ class Premises:
         daemons = [[getattr(daemon, key) for key in keys] for daemon in self.sim.daemons.values()]
         guests = self.guests.homes, self.guests.jobs
         nodes = self.world.nodes
-        return repr([self.pillar, daemons, self.sim.dead, guests, nodes.certified, nodes.unsynced])
+        closed = self.list_closed()
+        return repr([self.pillar, daemons, self.sim.dead, guests, nodes.certified, nodes.unsynced, closed])
+
+    def list_closed(self):
+        """Return the kinds of hardening that are in the way on some network."""
+        return [kind for kind in ("no_login", "no_sshd", "no_web", "no_pveproxy") if getattr(self.sim, kind)]
 
     # ---- what happens to it
 

@@ -350,6 +350,26 @@ def give_up_ring(operator):
     return lambda: premises.list_links() == ["public"] and not premises.world.nodes.replaced
 
 
+def harden(operator, *kinds):
+    """firewall.md, "Hardened hosts": he locks down the network that the names are not on, and probes."""
+    premises = operator.premises
+    is_at_home = premises.sim.nets[premises.sim.daemons["pve1"].published] == RING
+    for kind in kinds:
+        setattr(premises.sim, kind, frozenset({"public" if is_at_home else RING}))
+    operator.obey(commands("Hardened hosts", "firewall.md")[-1])
+    return lambda: not premises.list_closed()
+
+
+@task(clusters="2 3")
+def forbid_root_login(operator):
+    return harden(operator, "no_login")
+
+
+@task(clusters="2 3")
+def close_web_port(operator):
+    return harden(operator, "no_web", "no_pveproxy")
+
+
 @task()
 def uninstall(operator):
     operator.obey(UNINSTALL)
