@@ -23,7 +23,7 @@ probe-silent/apart | {nodes:and} did not test at the same time, so the path betw
     -> repeat the command: one of their minions began late
 link-probed | {summary}
 ssh-refused | ssh does not reach {node} at {address} ({errors:;}): replication and migration would fail
-    -> on {node}, find out why the login fails. {ban}
+    -> read sshd's log on {node}. {ban}
 ssh-refused/login |
     -> on {node}, allow root's login from {sources:and} in sshd_config (PermitRootLogin, AllowUsers, Match). {ban}
 ssh-refused/closed |
@@ -37,7 +37,7 @@ ssh-refused/host-key |
 ssh-refused/port |
     -> on {source}, ssh uses port {port} for {address}, but {current} for the address that {node} has now. On each node, add {address} to the Host line with 'Port {current}' in ssh's configuration
 web-unreachable | port 8006 of {nodes:and} is closed on {network} ({errors:;}). While the node names are there, the web interface of other nodes cannot reach {nodes:it|them}
-    -> on {nodes:and}, allow TCP 8006 from {addresses:and} in your firewall (ufw, nftables or the provider's). In /etc/default/pveproxy, remove LISTEN_IP and add these addresses to ALLOW_FROM, if they are set; then: systemctl restart pveproxy
+    -> on {nodes:and}, edit /etc/default/pveproxy: remove LISTEN_IP, and add {addresses:and} to any ALLOW_FROM; then: systemctl restart pveproxy. If it has neither, allow TCP 8006 from these addresses in your firewall (ufw, nftables or the provider's)
 primary-dead/probe | {network} is down between {between}, so SSH cannot be tested for layout {layout}
     -> see what to do now: {salt-run:corosync.status}; repeat the probe when {network} is repaired
 substitute-closed | a failover uses {network} only as a last resort
@@ -50,7 +50,7 @@ substitute-closed/only | if {names} fails, no other network allows SSH, which th
     -> if {network} is closed on purpose, exempt only the nodes ({addresses}): in your firewall, and in ListenAddress of sshd
 
 # phrases
-ssh-ban | To see refused logins and bans there: journalctl -u ssh; fail2ban-client banned. A ban outlasts its cause: see "Lift a ban" in firewall.md in the manual
+ssh-ban | A refused login can earn a ban, which outlasts its cause ("Lift a ban" in firewall.md in the manual). To check, on {node}: journalctl -u ssh; fail2ban-client banned
 rehearse | test the new corosync.conf and SSH
 rehearsed | layout {layouts[0]} passed: {tested:;}
 rehearsed/several | the failovers to {layouts:and} passed: {tested:;}

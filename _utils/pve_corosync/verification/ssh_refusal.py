@@ -30,7 +30,7 @@ def describe_refusal(
         "errors": [f"{node}: {text}" for node, text in errors.items()],
         "source": source,
         "sources": [addresses[node] for node in errors],
-        "ban": format_message("ssh-ban"),
+        "ban": format_message("ssh-ban", node=target),
         **ports,
     }
     return found("ssh-refused", cause, node=target, address=addresses[target], words=words)

@@ -51,4 +51,4 @@ def test_a_remedy_that_does_not_help_is_found(monkeypatch):
 def test_a_remedy_that_leaves_a_ban_in_place_is_found(monkeypatch):
     monkeypatch.setitem(MESSAGES, "ssh-ban", ("", ""))
     problems, _operator = play(Situation("forbid_root_login", "2"), cuts_ring=False)
-    assert problems
+    assert problems == ["loop: ssh-refused"]

@@ -179,16 +179,13 @@ def test_after_a_failover_the_failback_is_tested():
     assert (report["result"], report["layouts"]) == ("failed", ["nominal"])
 
 
-@pytest.mark.parametrize(
-    ("port", "remedy"),
-    [(2222, "TCP 2222 from"), (22, "add 198.51.100.2 to the Host line with 'Port 2222'")],
-)
+@pytest.mark.parametrize(("port", "remedy"), [(2222, "fail2ban-client banned"), (22, "'Port 2222'")])
 def test_the_remedy_for_ssh_goes_by_the_port_that_ssh_would_use(port, remedy):
     backend = cluster(dead=())
     backend.no_ssh.add("pve2")
     backend.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": port, "current": 2222}
     (refused,) = [row for row in probe(backend)[0]["findings"] if row["code"] == "ssh-refused"]
-    assert remedy in refused["remedy"]
+    assert remedy in refused["remedy"] and "2222" in refused["remedy"]
 
 
 @pytest.mark.parametrize("is_routed", [False, True])

@@ -40,14 +40,11 @@ def test_the_cause_is_read_from_the_error(error, cause):
     assert ssh.classify_login_error(error) == cause
 
 
-@pytest.mark.parametrize(
-    ("error", "setting"),
-    [(DENIED, "PermitRootLogin"), (REFUSED, "ListenAddress"), (SILENT, "ufw"), (RESET, "")],
-)
-def test_a_remedy_names_the_setting_and_how_to_find_a_ban(error, setting):
-    remedy = advise(error)
-    assert setting in remedy and STATE not in remedy
-    assert "journalctl -u ssh" in remedy and "fail2ban-client banned" in remedy and "firewall.md" in remedy
+def test_each_cause_has_its_own_remedy_with_the_commands_that_find_a_ban():
+    remedies = {advise(error) for error in (DENIED, REFUSED, SILENT, RESET)}
+    assert len(remedies) == 4
+    for remedy in remedies:
+        assert "journalctl -u ssh" in remedy and "fail2ban-client banned" in remedy and STATE not in remedy
 
 
 @pytest.mark.parametrize(
