@@ -6,6 +6,7 @@ The guests of this Proxmox VE node: whether each is running, starts at boot, and
 .. versionadded:: 0.4.0
 """
 
+import contextlib
 import json
 import time
 from collections.abc import Callable
@@ -107,9 +108,11 @@ def interrupted() -> dict:
     """Return this node's guests that an interrupted task has left locked or stopped.
 
     Returns ``{"locked": {VMID: "qm"|"pct"}, "stale_locks": {VMID: {"lock", "program"}}, "unstarted":
-    [VMID]}``. A locked guest has the lock ``migrate`` and no task on this node. A lock of a backup, snapshot
-    or clone is stale if no task other than a console runs on this node. An unstarted guest should have
-    started at boot and is still off, because the task ``startall`` lost access to ``/etc/pve``.
+    [VMID], "running": [VMID]}``. A locked guest has the lock ``migrate`` and no task on this node.
+    ``running`` has the locked VMs that ``qm list`` calls running, which it also does if their QEMU is paused.
+    A lock of a backup, snapshot or clone is stale if no task other than a console runs on this node. An
+    unstarted guest should have started at boot and is still off, because the task ``startall`` lost access to
+    ``/etc/pve``.
     """
     configs = _read_own_configs()
     texts = {vmid: text for (_node, _folder, vmid), text in configs.items()}
@@ -130,7 +133,12 @@ def interrupted() -> dict:
     stale = {
         vmid: {"lock": lock, "program": programs[vmid]} for vmid, lock in locks.items() if vmid not in locked
     }
-    return {"locked": locked, "stale_locks": stale, "unstarted": unstarted}
+    running = []
+    if "qm" in locked.values():
+        with contextlib.suppress(CommandExecutionError, OutputError):  # report the locks in any case
+            vms = guest_files.parse_qm_list(shell.run(["qm", "list"], LIST_TIMEOUT))
+            running = [vmid for vmid, row in vms.items() if vmid in locked and row["runs"]]
+    return {"locked": locked, "stale_locks": stale, "unstarted": unstarted, "running": running}
 
 
 @internal

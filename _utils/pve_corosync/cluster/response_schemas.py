@@ -291,6 +291,12 @@ JOB = {
     "fail_count!": COUNT,
     "last_sync!": maybe(text),
 }
+#: as ``pve_guests.interrupted`` returns it.
+INTERRUPTED_GUESTS = {
+    "locked!": {VMID: one_of("qm", "pct")},
+    "stale_locks": {VMID: {"lock!": text, "program!": one_of("qm", "pct")}},
+    "unstarted! running": [VMID],
+}
 HOST_KEY = {"present! ok!": flag, "why!": text, "fingerprints": TEXTS}
 #: what ``pve_certs.try_web_port`` returns.
 HANDSHAKES = {text: text}
@@ -306,11 +312,7 @@ EXIT = {
     "certificates": translated(CERTIFICATES, compat.convert_certificates),
     "jobs": {text: JOB},
     "stalls": [STALL],
-    "guests": {
-        "locked!": {VMID: one_of("qm", "pct")},
-        "stale_locks": {VMID: {"lock!": text, "program!": one_of("qm", "pct")}},
-        "unstarted!": [VMID],
-    },
+    "guests": INTERRUPTED_GUESTS,
     "unfinished_packages": TEXTS,
     "joined": number,
     "last_tries": {text: {text: number}},
@@ -403,6 +405,7 @@ FACT_FORMS = {
     "filtered": TEXTS,
     "write_error": text,
     "stalls_unknown": flag,
+    "guests": INTERRUPTED_GUESTS,
     "exit": EXIT,
 }
 FACTS = translated(FACT_FORMS, compat.convert_facts)

@@ -15,8 +15,9 @@ watch-import-ended | {node} has ended the orphaned import of {volume}, which cou
 migration/qmigrate | The VM may be down: its writes to local disks block
 migration/vzmigrate | The container is stopped meanwhile
 guest-locked | guest {guest} on {node} has the lock `migrate`, but no migration runs. It cannot be started, backed up or replicated
-guest-locked/qm |
     -> if the VM also has a process on another node, stop that first, there: qm stop {guest} --skiplock --migratedfrom {node}. Then on {node}: qm unlock {guest}; if it is paused: qm resume {guest}
+guest-locked/qm |
+guest-locked/frozen | VM {guest} on {node} may be frozen, although Proxmox VE shows it as running. It has the lock `migrate`, but no migration runs
 guest-locked/pct |
     -> on {node}: pct unlock {guest}
 guest-lock-stale | guest {guest} on {node} has the lock `{lock}`, but no task runs there. It cannot be started, backed up or migrated
@@ -50,7 +51,7 @@ tasks-running/state | apply the state again when that has ended, or give it forc
 tasks-running/ignored | the names move without further waiting for {what:and}, which has taken over {seconds} s
     -> {salt-run:corosync.status} names the guests that stay off
 task-at-risk | {what} on {node} was running when pve-cluster restarted, and may have failed
-    -> when it has ended, read its log on {node}: pvenode task log '{task}'. After an error or a warning, look for guests that are still locked, paused or off; {salt-run:corosync.verify} names the locks
+    -> when it has ended, read its log on {node}: pvenode task log '{task}'. After an error or a warning, look for guests that are still locked, paused or off; {salt-run:corosync.status} names the locks
 task-at-risk/disk-move |
     -> read its log on {node}: pvenode task log '{task}'. If it has failed, VM {guest} may be writing to a deleted disk. Then save its data from inside the VM before you stop or migrate it
 task-name | the task {type}

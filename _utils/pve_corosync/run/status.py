@@ -24,6 +24,7 @@ from pve_corosync.report import Report
 from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.guest_disks import add_missing_disks
+from pve_corosync.run.guest_tasks import add_interrupted_guests
 from pve_corosync.run.stalled_transfers import add_stalls
 from pve_corosync.run.survey import Purpose, add_pings, complete_facts, examine_writes, time_writes
 
@@ -63,10 +64,11 @@ def examine_cluster(
     if is_explained or reach.view_networks(observed.toward(request.layout, request.skip)).failed:
         purpose = Purpose.VERDICT if backend.elapsed() < LATE_S else Purpose.CHOICE
         examined = time_writes(request, backend, observed, purpose)
-        # Search for hanging transfers, which may take seconds, unless the verdict is an emergency such as
-        # lost quorum.
+        # Search for hanging transfers and locked guests, which may take seconds, unless the verdict is an
+        # emergency such as lost quorum.
         if report["verdict"]["kind"] not in DIRE:
             examined = add_stalls(backend, examined)
+            examined = add_interrupted_guests(backend, examined)
     else:
         # Gather the facts for the exit checklist, the checks with which a failover ends. They include a test
         # write, so this branch need not make one by calling ``time_writes``.

@@ -15,10 +15,16 @@ def check_guest_tasks(cluster: Cluster) -> list[Finding]:
     findings = []
     for name, node in cluster.members.items():
         findings += [found("volume-partial", node=name, volume=volume) for volume in node.partial_volumes]
-        leftovers = node.exit.get("guests") or {}
+        leftovers = node.interrupted_guests
         for guest, program in (leftovers.get("locked") or {}).items():
             if not _may_be_migrating(cluster, guest):
-                findings.append(found("guest-locked", program, node=name, guest=guest))
+                # QEMU is paused on both nodes when a migration moves the VM's file. If that move fails, the
+                # task resumes neither (``phase3_cleanup`` in PVE/QemuMigrate.pm).
+                may_be_frozen = guest in (leftovers.get("running") or ())
+                case = "frozen" if may_be_frozen else program
+                findings.append(
+                    found("guest-locked", case, node=name, guest=guest, may_be_frozen=may_be_frozen)
+                )
         for guest, row in (leftovers.get("stale_locks") or {}).items():
             lock = row["lock"]
             case = f"{row['program']}-snapshot" if lock.startswith("snapshot") else row["program"]

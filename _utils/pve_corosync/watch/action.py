@@ -19,7 +19,7 @@ from pve_corosync.cluster.task_wait import TASKS_RUNNING
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import summarize_findings
 from pve_corosync.diagnosis.failover_search import search_failover
-from pve_corosync.findings import Finding, errors, found, select_tasks_at_risk
+from pve_corosync.findings import Finding, errors, found
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.request import Request, build_request
@@ -30,7 +30,6 @@ from pve_corosync.run.planning import plan_request
 from pve_corosync.run.rejoin_run import RejoinRun
 from pve_corosync.run.request_commands import format_master_command
 from pve_corosync.run.timer_run import TimerRun
-from pve_corosync.verification import web_port
 from pve_corosync.watch import (
     auto_layout,
     decisions,
@@ -167,9 +166,7 @@ class WatchAction:
             words["command"] = commands.to_layout(layout, self.home)
             is_given_up = not state.goal
             findings = [*refused, found("watch-refused", "by-hand" if is_given_up else "", words=words)]
-        side_effects = select_tasks_at_risk(moved.get("findings", ())) + mails.report_certificates(moved)
-        closed_ports = [item for item in moved.get("findings", ()) if item["code"] == web_port.CODE]
-        findings = findings + closed_ports + side_effects
+        findings = findings + mails.select_findings(moved)
         if goal:
             self.kept.save(mails.note_move(state, goal, findings))
         return layout, {

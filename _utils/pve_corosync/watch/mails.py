@@ -25,6 +25,7 @@ from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.plan import phases
 from pve_corosync.render.screen_blocks import format_verdict
 from pve_corosync.report import Report, Verdict
+from pve_corosync.verification import web_port
 from pve_corosync.watch import readiness
 from pve_corosync.watch.followup import REST_TRIES
 from pve_corosync.watch.mail_subject import format_subject
@@ -41,6 +42,9 @@ SEND_S = 25
 SAME_NEWS_S = 120
 #: codes of the findings on a run's side effects. They are collected over all tries of a move, for its mail.
 SIDE_EFFECTS = ("watch-certificates", TASK_AT_RISK)
+#: codes of a run's warnings that its mail and its event repeat. They describe the cluster as the run has left
+#: it, so only those of the last try count, and they cause no mail by themselves.
+MAILED_WARNINGS = ("guest-locked", "guest-lock-stale", "guests-not-started", web_port.CODE)
 
 
 def note_senders(state: State, policy: WatchPolicy, observed: Cluster) -> State:
@@ -56,10 +60,13 @@ def note_senders(state: State, policy: WatchPolicy, observed: Cluster) -> State:
     return replace(state, senders=[node.minion for node in nodes if node.minion])
 
 
-def report_certificates(moved: Report) -> list[Finding]:
-    """Return the findings on the certificates that a run has replaced."""
+def select_findings(moved: Report) -> list[Finding]:
+    """Return what root must learn from a run's report: the ``MAILED_WARNINGS`` and the ``SIDE_EFFECTS``."""
+    codes = (*MAILED_WARNINGS, *SIDE_EFFECTS)
+    findings = [item for item in moved.get("findings", ()) if item["code"] in codes]
     changes = moved.get("fingerprints", {})
-    return [found("watch-certificates", kind, nodes=nodes) for kind, nodes in changes.items() if nodes]
+    findings += [found("watch-certificates", kind, nodes=nodes) for kind, nodes in changes.items() if nodes]
+    return findings
 
 
 def note_move(state: State, goal: Goal, findings: list[Finding]) -> State:

@@ -74,6 +74,7 @@ def test_the_guests_that_a_dead_startall_has_missed_are_named_until_somebody_han
     ],
 )
 def test_any_other_startall_names_no_guest_and_starts_no_program(node, log, started):
+    node.file("etc/pve/nodes/pve1/qemu-server/106.conf", "memory: 512\n")
     end_task(node, "startall", log, started)
     assert list_unstarted(node) == [] and not node.calls("qm")
 
@@ -82,6 +83,18 @@ def test_the_lock_of_a_migration_is_reported_only_without_its_task(node):
     assert node.salt["pve_guests.interrupted"]()["locked"] == {"106": "qm"}
     add_process(node.root, 4711, [f"task {format_upid('qmigrate', '106')}"])
     assert node.salt["pve_guests.interrupted"]()["locked"] == {}
+
+
+def test_only_a_locked_vm_with_a_qemu_counts_as_running(node):
+    assert node.salt["pve_guests.interrupted"]()["running"] == []
+    node.file("etc/pve/nodes/pve1/qemu-server/100.conf", "lock: migrate\n")
+    assert node.salt["pve_guests.interrupted"]()["running"] == ["100"]
+
+
+def test_a_lock_is_reported_although_qm_fails(node):
+    node.tool("qm", "echo 'ipcc_send_rec[1] failed: Connection refused' >&2; exit 255")
+    answer = node.salt["pve_guests.interrupted"]()
+    assert (answer["locked"], answer["running"]) == ({"106": "qm"}, [])
 
 
 @pytest.mark.parametrize("lock", ["backup", "snapshot", "snapshot-delete", "clone"])

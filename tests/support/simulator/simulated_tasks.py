@@ -19,6 +19,8 @@ class Task:
     #: the address that its node had before a restart of pve-cluster that has broken it.
     broken_at: str = ""
     hangs: bool = False
+    #: a live migration that is in its last second when pve-cluster restarts. Its VM stays paused and locked.
+    freezes: bool = False
 
     @property
     def upid(self):
@@ -64,6 +66,11 @@ class TaskFunctions:
                 task.ends = self.clock
         ended = [row for row in stalls if row["job"]]
         return {"ended": ended, "left": [row for row in stalls if row not in ended], "retried": []}
+
+    def pve_guests_interrupted(self, name):
+        tasks = [task for task in self.started_tasks if task.node == name]
+        frozen = ["100"] if any(task.freezes and task.broken_at for task in tasks) else []
+        return {"locked": dict.fromkeys(frozen, "qm"), "stale_locks": {}, "unstarted": [], "running": frozen}
 
     def list_task_ids(self, name):
         return [task.upid for task in self.list_running_tasks(name) if task.type != REPLICATION]
