@@ -120,7 +120,7 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: 'a transfer that was cut off can roll back or destroy a guest''s disk on {{ $labels.instance }}'
+          summary: 'a transfer that was cut off can destroy a guest''s disk, or keep a VM from starting, on {{ $labels.instance }}'
           action: 'salt-run corosync.status'
       - alert: CorosyncRunFailed
         # for a day: a cluster that was mended by hand has no further run that could succeed

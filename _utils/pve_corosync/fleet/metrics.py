@@ -48,7 +48,7 @@ HELP = {
     "device_votes": "Votes of the quorum device; absent without one.",
     "failover_works": "1 if the last rehearsal of a failover to this layout (corosync.probe) went well.",
     "failover_rehearsed_time_seconds": "When that was, in seconds of the epoch.",
-    "orphaned_imports": "Imports without a sender, which can roll back or destroy a guest's disk.",
+    "orphaned_imports": "Imports without a sender, which can destroy a disk or keep a VM from starting.",
     "last_run_time_seconds": "When the last run of this project ended on this node, in seconds of the epoch.",
     "last_run_ok": "1 if it reached what it wanted on this node.",
     "watch_armed": "1 if the watch may fail over by itself, 0 if it only reports; absent without a watch.",

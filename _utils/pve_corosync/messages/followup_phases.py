@@ -51,7 +51,7 @@ replication-unfreed | a replication may still hang on {node}: {error}
 task-hangs | the migration of guest {guest} from {node} has had no answer from {address} for {seconds} s. {effect}, and the lock `migrate` stops its replication
     -> it continues after the repair, or fails by itself. Read its log before you stop it: the target may have the guest already. On {node}: pvenode task log '{task}'; if it has failed, end its import on {target}: salt-call --local pvesr.end_stalled
 task-hangs/can-stop |
-    -> it continues after the repair. While it hangs, you can stop it, and the guest stays on {node}: pvesh delete /nodes/{node}/tasks/{task}; then end its import, which could destroy a disk, on {target}: salt-call --local pvesr.end_stalled
+    -> it continues after the repair. While it hangs, you can stop it, and the guest stays on {node}: pvesh delete /nodes/{node}/tasks/{task}; then end its import, which could destroy a disk or block the guest, on {target}: salt-call --local pvesr.end_stalled
 migration-target | the target
 task-hangs/backup | a backup runs on {node}, and the server {address} has not answered for {seconds} s. It holds /var/run/vzdump.lock and its guest's lock `backup`, and a VM's writes may wait for it
     -> on {node}: pvenode task log '{task}'; to cancel it: pvesh delete '/nodes/{node}/tasks/{task}'

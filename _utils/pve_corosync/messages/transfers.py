@@ -2,14 +2,19 @@
 
 TEXT = """
 import-orphaned | {node} still waits for the rest of {volume}, from a migration of guest {guest} that has ended. When that connection ends, Proxmox VE can destroy the volume of that name, even a newer one
+import-orphaned/vm | a QEMU on {node} still waits for VM {guest}, from a migration that has ended. If HA recovers the VM there, it takes this QEMU for the VM, and does not start it
+import-orphaned/vm-here | VM {guest} is down, although Proxmox VE shows it as running: its QEMU on {node} still waits for a migration that has ended. Without that QEMU, you or HA can start the VM
 import-ended | {node} has ended the import of {volume}, whose migration no longer runs
-checks/orphaned | the cluster works, but the import of an ended migration can destroy a disk
+import-ended/vm | {node} has ended the QEMU that waited for VM {guest}, whose migration no longer runs
+checks/orphaned | the cluster works, but the import of an ended migration endangers a guest
 end-stalled/imports | ended the orphaned {volumes:import|imports} of {volumes}
 volume-partial | {volume} on {node} is an incomplete copy, from a migration that was cut off
     -> to remove it, on {node}: pvesm free {volume}
 watch-import | {what}
 watch-import-ended | {node} has ended the orphaned import of {volume}, which could have rolled back or destroyed a disk of guest {guest}
     -> no action needed; {salt-run:corosync.status} names a half-written volume, if one is left
+watch-import-ended/vm | {node} has ended the QEMU that an ended migration of VM {guest} had left there, and that kept the VM from starting on {node}
+    -> if VM {guest} is off and not under HA, start it
 
 # guests
 migration/qmigrate | The VM may be down: its writes to local disks block

@@ -1,13 +1,13 @@
-"""The beacon's search for a ``pvesm import`` that receives no data. A hit only prompts the watch to check."""
+"""The beacon's search for an import that receives no data. A hit only prompts the watch to check."""
 
 from __future__ import annotations
 
-from pve_corosync.node import processes, stalled_transfers, transfers
+from pve_corosync.node import incoming_vms, processes, stalled_transfers, transfers
 from pve_corosync.node.processes import ProcessTable
 
 
 class ImportScan:
-    """A repeated search for stalled disk imports, which remembers the processes that are not imports.
+    """A repeated search for stalled imports, which remembers the processes that are not imports.
 
     On an idle node, each search therefore costs little more than a listing of ``/proc``.
     """
@@ -23,4 +23,5 @@ class ImportScan:
         imports = {process.pid for process in transfers.find_imports(ProcessTable(pids - self._others))}
         self._others = (pids & self._listed) - imports
         self._listed = pids
-        return bool(imports) and stalled_transfers.has_silent_import()
+        # A QEMU with much memory takes long to start, so it may begin to listen after two searches.
+        return bool(imports or incoming_vms.list_listeners()) and stalled_transfers.has_silent_import()

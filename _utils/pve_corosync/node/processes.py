@@ -100,12 +100,12 @@ class ProcessTable:
         other command line is read: it lies in the process's own memory, so the read blocks while the process
         itself is stuck waiting for that memory.
         """
+        return {process: process.read_argv() for process in self.list_trusted(*names)}
+
+    def list_trusted(self, *names: str) -> list[Process]:
+        """Return the trusted processes whose names begin with one of ``names``."""
         prefixes = tuple(name[:NAME_LENGTH] for name in names)
-        return {
-            process: process.read_argv()
-            for process in self._processes
-            if process.name.startswith(prefixes) and process.is_trusted()
-        }
+        return [row for row in self._processes if row.name.startswith(prefixes) and row.is_trusted()]
 
     def list_family(self, ancestor: Process) -> list[Process]:
         """Return a process and its descendants, each parent before its children; [] if it has exited."""

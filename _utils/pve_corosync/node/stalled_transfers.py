@@ -1,11 +1,12 @@
 """Finding this node's transfers that hang on a network, and ending the replications and imports among them.
 
-A transfer is a replication, a migration, a backup, or the ``pvesm import`` that receives a disk. An import is
-an *orphan* if its sender is gone.
+A transfer is a replication, a migration, a backup, or an import: the ``pvesm import`` that receives a disk,
+or the QEMU that receives a running VM. An import is an *orphan* if its sender is gone.
 
 Proxmox VE sets no timeout on its ssh. After a network cut, a sender holds the lock of all replication jobs
-for 15 minutes. An import waits for two hours, and then rolls back or destroys its volume, even if a guest
-uses the volume by then. If no transfer is running, nothing here starts a program or waits.
+for 15 minutes. A ``pvesm import`` waits for two hours, and then rolls back or destroys its volume, even if a
+guest uses the volume by then. A QEMU keeps its VM from starting on this node. If no transfer is running,
+nothing here starts a program or waits.
 """
 
 from __future__ import annotations
@@ -15,23 +16,47 @@ from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from dataclasses import dataclass, replace
+from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster.stalls import STALL_S, Cause, Stall, has_sender, is_orphaned_import, is_unanswered
-from pve_corosync.node import files, replication_state, subprocesses, tasks, transfers
+from pve_corosync.cluster.stalls import (
+    STALL_S,
+    Cause,
+    Stall,
+    has_sender,
+    is_orphaned_import,
+    is_unanswered,
+    list_migrations,
+)
+from pve_corosync.node import (
+    etc_pve_client,
+    files,
+    incoming_vms,
+    replication_state,
+    subprocesses,
+    tasks,
+    transfers,
+)
 from pve_corosync.node.processes import Process, ProcessTable
 from pve_corosync.node.transfer_peers import TransferPeer, find_address, find_member, find_owner, read_etc_pve
-from pve_corosync.tools import connections, datacenter
+from pve_corosync.tools import connections, datacenter, guests
 from pve_corosync.tools.connections import Connection
 from pve_corosync.tools.tasks import can_stop_migration
-from pve_corosync.tools.transfers import Transfer, find_snapshot, find_target, is_migration_import
+from pve_corosync.tools.transfers import (
+    MIGRATION_PORTS,
+    Transfer,
+    find_snapshot,
+    find_target,
+    is_incoming_vm,
+    is_migration_import,
+)
 
 #: a replication without traffic for this many seconds may be stalling. It is observed until either data moves
 #: again or the silence reaches ``STALL_S``, from which it can count as stalled.
 SUSPECT_S = 1.0
 #: ``{kind of transfer: remote ports}`` of the connections that QEMU or the kernel opens on behalf of a task:
 #: for an insecure migration, and for a backup to SMB, NFS or a Backup Server.
-_TASK_PORTS: dict[str, Collection[int]] = {"migration": range(60000, 60051), "backup": (445, 2049, 8007)}
+_TASK_PORTS: dict[str, Collection[int]] = {"migration": MIGRATION_PORTS, "backup": (445, 2049, 8007)}
 
 #: selects the transfers to check, such as ``transfers.find_imports``.
 Finder = Callable[[ProcessTable], dict[Process, Transfer]]
@@ -94,7 +119,7 @@ def end_orphans(test: bool = False) -> list[Stall]:
             orphans[process] = stall
     if not test:
         for process, stall in orphans.items():
-            transfers.end_receive(process, stall["volume"])
+            _end_transfer(process, stall)
     return [*orphans.values()]
 
 
@@ -109,7 +134,7 @@ def count_orphans() -> int | None:
 def end_stranded(
     given_up: Collection[str] | None = (), test: bool = False
 ) -> tuple[list[Stall], list[Stall]]:
-    """End the replications and the receiving ``pvesm import`` processes that can never finish.
+    """End the replications and the imports that can never finish.
 
     Return ``(ended, still hanging)``.
 
@@ -132,12 +157,19 @@ def end_stranded(
         if not _is_stranded(stall, given_up):
             left.append(stall)
             continue
-        if not test and stall["kind"] == "send":
-            transfers.end_send(process)
-        elif not test:
-            transfers.end_receive(process, stall["volume"])
+        if not test:
+            _end_transfer(process, stall)
         ended.append(stall)
     return ended, [*filter(_is_listed, left)]
+
+
+def _end_transfer(process: Process, stall: Stall) -> None:
+    if stall["kind"] == "send":
+        transfers.end_send(process)
+    elif is_incoming_vm(stall):
+        incoming_vms.end_vm(process, stall["guest"])
+    else:
+        transfers.end_receive(process, stall["volume"])
 
 
 def _is_listed(stall: Stall) -> bool:
@@ -187,9 +219,11 @@ def _select_connections(
         own += [row for row in table if row.peer_port in ports and (row.peer in targets or not targets)]
     elif transfer["kind"] != "send":
         if not (login := transfers.read_login(family[0])):
-            # This ``pvesm import`` was started without SSH or from a terminal, so by hand. Return no
-            # connections, so that it never counts as hanging.
+            # This import was started without SSH or from a terminal, so by hand or for another cluster.
+            # Return no connections, so that it never counts as hanging.
             return []
+        if is_incoming_vm(transfer):
+            return [_choose_vm_connection(family[0], login, table)]
         of_sshd = (login["from"], login["from_port"], login["to_port"])
         own += [row for row in table if (row.peer, row.peer_port, row.port) == of_sshd]
     # Cap each connection's silence at the age of the transfer's youngest process, because starting a process
@@ -200,6 +234,22 @@ def _select_connections(
     if transfer["kind"] == "backup" or (transfer["task"] and unanswered):
         return unanswered
     return own
+
+
+def _choose_vm_connection(qemu: Process, login: dict[str, Any], table: list[Connection]) -> Connection:
+    """Return the connection whose silence makes an incoming VM suspect.
+
+    In an insecure migration, QEMU holds it. A tunnel is another login than the one that has started QEMU, so
+    the most silent login of the source stands for it. Without any connection, QEMU has been alone since its
+    start.
+    """
+    inodes = qemu.list_sockets()
+    of_source = [row for row in table if row.peer == login["from"]]
+    direct = [row for row in of_source if row.port in MIGRATION_PORTS and row.inode in inodes]
+    logins = [row for row in of_source if row.port == login["to_port"]]
+    closed = Connection(login["to_port"], login["from"], login["from_port"], 0, qemu.age, 0)
+    chosen = max(direct or logins or [closed], key=lambda row: row.silent_s)
+    return replace(chosen, silent_s=min(chosen.silent_s, qemu.age))
 
 
 def _examine_samples(samples: dict[Process, _Sample], find: Finder) -> dict[Process, Stall]:
@@ -223,7 +273,10 @@ def _examine(sample: _Sample) -> Stall | None:
     """Return why and where a transfer without traffic hangs; None if it waits for a disk, or if unknown."""
     transfer = sample.transfer
     name = _find_peer(sample)
-    if transfer["kind"] == "receive":
+    cause: Cause | None
+    if is_incoming_vm(transfer):
+        cause = "orphaned" if _is_orphaned_vm(transfer["guest"], name) else None
+    elif transfer["kind"] == "receive":
         cause = _examine_import(sample, name)
     else:
         cause = _examine_connections(sample, TransferPeer(name, sample.address) if name else None)
@@ -275,15 +328,45 @@ def _examine_import(sample: _Sample, source: str) -> Cause | None:
     return "orphaned" if is_abandoned else "unanswered"
 
 
+def _is_orphaned_vm(guest: str, owner: str) -> bool:
+    """Return whether the QEMU of an incoming VM is proven to wait in vain.
+
+    Either the VM's file is on another node, which answers and has no migration of it. Or the file is here
+    without a lock, as after HA's recovery. If it is here and locked, the migration is in its last moment, and
+    this QEMU may be the only copy of the VM.
+
+    The order matters, because a migration can finish meanwhile. It moves the file before its task ends, and
+    QEMU leaves the state ``inmigrate`` before the lock is removed. So the file is read after the tasks, and
+    QEMU is asked last.
+
+    :param owner: The node that had the VM's file a moment ago, or "".
+    """
+    if not owner:
+        return False
+    is_here = owner == files.host()
+    if not is_here:
+        of_owner = TransferPeer(owner).list_processes()
+        if not of_owner or list_migrations(of_owner, guest, age=0):
+            return False
+    # Without quorum, /etc/pve may not show that the file has moved. A write proves that it is up to date.
+    if etc_pve_client.why_no_write():
+        return False
+    config = read_etc_pve(f"nodes/{owner}/qemu-server/{guest}.conf")
+    if not config or (is_here and guests.find_lock(config)):
+        return False
+    return incoming_vms.is_waiting(guest)
+
+
 def _find_peer(sample: _Sample) -> str:
     """Return the name of the node at the other end of a transfer, or "".
 
     For an incoming replication that is the guest's node, because no other node replicates the guest's disks.
+    It is the guest's node for an incoming VM too, because only that node can hand the guest over.
     """
     transfer, process = sample.transfer, sample.family[0]
     if transfer["kind"] == "send":
         return replication_state.read_running_jobs().get((process.pid, process.started), "")
-    if transfer["job"]:
+    if transfer["job"] or is_incoming_vm(transfer):
         return find_owner(transfer["guest"])
     if transfer["task"]:
         return find_target(member.read_argv() for member in sample.family if member.name == "ssh")

@@ -8,7 +8,7 @@ import signal
 from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.node import files, partial_volumes, processes, replication_state
+from pve_corosync.node import files, incoming_vms, partial_volumes, processes, replication_state
 from pve_corosync.node.processes import Process, ProcessTable
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools import ssh, system
@@ -22,7 +22,7 @@ END_TIMEOUT = 30.0
 
 
 def list_transfers() -> list[Transfer]:
-    """Return the replications, migrations, backups and ``pvesm import`` processes that run on this node.
+    """Return the replications, migrations, backups and imports that run on this node.
 
     It starts no program, and needs no quorum.
     """
@@ -46,12 +46,12 @@ def find_transfers(table: ProcessTable) -> dict[Process, Transfer]:
 
 
 def find_imports(table: ProcessTable) -> dict[Process, Transfer]:
-    """Return the ``pvesm import`` processes that receive a disk for a replication or a migration.
+    """Return the processes that receive a disk (``pvesm import``) or a running VM (QEMU).
 
-    A migration's import must also have been started over SSH without a terminal, because its command line
-    alone proves little.
+    A migration's ``pvesm import`` must also have been started over SSH without a terminal, because its
+    command line alone proves little.
     """
-    return {
+    return incoming_vms.find_vms(table) | {
         process: transfer
         for process, transfer in _identify_processes(table, "pvesm", "perl").items()
         if transfer["kind"] == "receive" and (transfer["job"] or read_login(process))
@@ -68,11 +68,11 @@ def find_tunnels(table: ProcessTable) -> dict[Process, Transfer]:
 
 
 def find_migration_ends(table: ProcessTable) -> dict[Process, Transfer]:
-    """Return the tasks of the migrations from this node, and the imports and tunnels of incoming ones."""
+    """Return the tasks of the migrations from this node, and the incoming disk imports and tunnels."""
     return find_tunnels(table) | {
         process: transfer
         for process, transfer in find_transfers(table).items()
-        if transfer["kind"] == "migration" or is_migration_import(transfer)
+        if transfer["kind"] == "migration" or (is_migration_import(transfer) and transfer["volume"])
     }
 
 

@@ -1,6 +1,6 @@
 """Asks the nodes which transfers hang on a network, and has them end hanging replications and imports.
 
-A *transfer* is a running replication, migration or backup, or the ``pvesm import`` that receives a disk.
+A *transfer* is a running replication, migration or backup, or the import that receives a disk or a VM.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.run import Run
-from pve_corosync.verification.stalls import report_ended, report_tasks
+from pve_corosync.verification.stalls import name_import, report_ended, report_tasks
 
 #: seconds to wait for a node to end its hanging replications. It first observes its transfers, and asks the
 #: nodes at their other ends, to tell which ones hang. It then stops those, and waits for ZFS to end them.
@@ -65,7 +65,7 @@ def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) 
             errors[node] = error
             continue
         jobs["ended"].update(stall["job"] for stall in outcome["ended"] if stall["job"])
-        volumes.update(stall["volume"] for stall in outcome["ended"] if not stall["job"])
+        volumes.update(name_import(stall) for stall in outcome["ended"] if not stall["job"])
         jobs["retried"].update(outcome["retried"])
         run.add_findings(*(report_ended(node, stall) for stall in outcome["ended"]))
         if run.request.console:

@@ -1,6 +1,7 @@
-"""The command lines of Proxmox VE's processes that move a guest's data over a network.
+"""The command lines and sockets of Proxmox VE's processes that move a guest's data over a network.
 
-Sources: ``storage_migrate`` in PVE/Storage.pm, and ``start_remote_tunnel`` in PVE/QemuMigrate.pm.
+Sources: ``storage_migrate`` in PVE/Storage.pm, ``start_remote_tunnel`` in PVE/QemuMigrate.pm, and
+``statefile_cmdline_option`` in PVE/QemuServer/StateFile.pm.
 """
 
 from __future__ import annotations
@@ -12,7 +13,10 @@ from typing import Literal, TypedDict
 from pve_corosync.tools import tasks
 
 #: the kinds of transfer. ``receive`` is a ``pvesm import``: for a replication job, or else for a migration.
+#: Without a volume, it is the QEMU that receives a live migration: masters of 0.15.0 accept no further kind.
 Kind = Literal["send", "receive", "migration", "backup"]
+#: the ports at which an ``insecure`` migration arrives.
+MIGRATION_PORTS = range(60000, 60051)
 
 _TASK_KINDS: dict[str, Kind] = {"qmigrate": "migration", "vzmigrate": "migration", "vzdump": "backup"}
 #: matches a ``pvesm import`` from standard input or TCP. That excludes a remote migration, which reads from
@@ -24,6 +28,10 @@ _OF_MIGRATION = re.compile(
 )
 #: captures the VMID in ``tank:vm-100-disk-0``, ``local:100/vm-100-disk-0.raw`` or ``local:100/data.raw``.
 _OWNER = re.compile(r"[:/](?:vm|subvol|base|basevol)-([0-9]+)-[^/]+$|[:/]([0-9]+)/[^/]+$")
+#: capture the inode of a listening socket in ``/proc/net/unix``, and its port and inode in ``/proc/net/tcp``
+#: (proc_net(5)).
+_UNIX_LISTENER = re.compile(r" 00010000 \S+ \S+ +([0-9]+) /run/qemu-server/[0-9]+\.migrate$", re.MULTILINE)
+_TCP_LISTENER = re.compile(r":([0-9A-F]{4}) 0+:0000 0A(?: +\S+){5} +([0-9]+) ")
 
 
 class Transfer(TypedDict):
@@ -33,7 +41,7 @@ class Transfer(TypedDict):
     pid: int
     guest: str  #: the VMID; "" for a backup of several guests, and for a migration's tunnel
     job: str  #: the replication job, such as ``100-0``; "" for a transfer that belongs to no such job
-    volume: str  #: the volume that is being received; "" unless ``kind`` is ``receive``
+    volume: str  #: the volume that is being received; "" unless the process is a ``pvesm import``
     task: str  #: the UPID of a migration or a backup; "" for other kinds, and for a migration's tunnel
 
 
@@ -57,6 +65,20 @@ def identify_transfer(pid: int, argv: Sequence[str]) -> Transfer | None:
 
 def is_migration_import(transfer: Transfer) -> bool:
     return transfer["kind"] == "receive" and not transfer["job"]
+
+
+def is_incoming_vm(transfer: Transfer) -> bool:
+    """Return whether a transfer is the QEMU on the target of a live migration."""
+    return transfer["kind"] == "receive" and not transfer["volume"]
+
+
+def find_migration_listeners(tables: str) -> set[int]:
+    """Return the inodes of the sockets that listen at the path or a port of a live migration.
+
+    :param tables: The files ``unix``, ``tcp`` and ``tcp6`` of ``/proc/net``.
+    """
+    insecure = [inode for port, inode in _TCP_LISTENER.findall(tables) if int(port, 16) in MIGRATION_PORTS]
+    return {*map(int, _UNIX_LISTENER.findall(tables) + insecure)}
 
 
 def is_tunnel(argv: Sequence[str]) -> bool:

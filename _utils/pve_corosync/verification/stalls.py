@@ -42,10 +42,16 @@ def describe_hanging_job(node: Node, stall: Stall) -> str:
     )
 
 
+def name_import(stall: Stall) -> str:
+    """Return what an import receives: its volume, or else its VM."""
+    return stall["volume"] or f"VM {stall['guest']}"
+
+
 def report_ended(node: str, stall: Stall) -> Finding:
     """Return the finding on a replication or an import that a node has ended."""
     if not stall["job"]:
-        return found("import-ended", node=node, guest=stall["guest"], volume=stall["volume"])
+        case = "" if stall["volume"] else "vm"
+        return found("import-ended", case, node=node, guest=stall["guest"], volume=stall["volume"])
     return found(
         "replication-ended",
         node=node,

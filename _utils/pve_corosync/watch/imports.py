@@ -1,9 +1,9 @@
-"""Protects guests' disks from imports that have lost their sender.
+"""Protects guests and their disks from imports that have lost their sender.
 
 An *import* is the receiving end of a replication or migration. When it fails, Proxmox VE rolls back or
-destroys the disk that it was writing. The nodes decide which imports are orphans
-(``node.stalled_transfers``), and an armed watch has them ended without that cleanup. This does not count as a
-failover.
+destroys the disk that it was writing. The receiving QEMU of a live migration is an import too; it keeps its
+VM from starting. The nodes decide which imports are orphans (``node.stalled_transfers``), and an armed watch
+has them ended without any cleanup. This does not count as a failover.
 
 The imports are ended only after the watch's check of the cluster has released the watch's lock. To tell
 whether an import is an orphan, a node may have to wait for a peer that is offline, and that must not delay
@@ -88,11 +88,13 @@ def _end_imports(managed: ManagedCluster, nodes: list[Node]) -> tuple[list[Findi
             # The node runs an earlier release, which lacks pvesr.end_orphans.
             call = {"guests": node.receiving_guests}
             answers |= _call_nodes(managed, [node], "pvesr.end_receives", call)[0]
-    ended = [
-        found("watch-import-ended", node=name, guest=row["guest"], volume=row["volume"])
-        for name, rows in sorted(answers.items())
-        for row in rows
-    ]
+    ended = []
+    for name, rows in sorted(answers.items()):
+        for row in rows:
+            case = "" if row["volume"] else "vm"
+            ended.append(
+                found("watch-import-ended", case, node=name, guest=row["guest"], volume=row["volume"])
+            )
     failed = [node for node in nodes if node.name not in answers]
     unchanged = [node for node in nodes if answers.get(node.name) == []]
     return ended, unchanged + (_add_orphans(managed, failed) if failed else [])

@@ -1,6 +1,7 @@
 """The watch and status on an import that can roll back or destroy a disk, on simulated nodes."""
 
 import pytest
+from pve_corosync.findings import found
 from pve_corosync.watch.store import REPEAT_AFTER_S
 
 from tests.support.incidents.world import open_plain_world
@@ -101,3 +102,43 @@ def test_a_failover_ends_the_orphan_and_names_its_volume(node):
     report = node.world.run("corosync.failover")
     (ended,) = [item for item in report["findings"] if item["code"] == "import-ended"]
     assert report["retcode"] == 0 and ended["data"]["volume"] == VOLUME
+
+
+# ---- the QEMU of a live migration
+
+
+def select(report, code):
+    (item,) = [item for item in report["findings"] if item["code"] == code]
+    return item
+
+
+@pytest.mark.parametrize(("owner", "case"), [("pve2", "vm"), ("pve1", "vm-here")])
+def test_status_names_an_orphaned_qemu_until_its_command_has_ended_it(node, owner, case):
+    node.leave_qemu(owner)
+    assert node.world.run("corosync.verify")["retcode"] == 1
+    report = node.world.run("corosync.status")
+    expected = found("import-orphaned", case, node="pve1", guest="100", volume="")
+    assert report["retcode"] == 1 and select(report, "import-orphaned")["text"] == expected["text"]
+    node.world.type(report["verdict"]["command"])
+    assert not node.imports and node.world.run("corosync.status")["retcode"] == 0
+
+
+def test_an_armed_watch_ends_an_orphaned_qemu(node):
+    node.leave_qemu("pve2")
+    report, events = node.check()
+    assert not node.imports and events[-1] == "watch-import-ended" and not node.world.watch_runs
+    assert report["findings"] == [found("watch-import-ended", "vm", node="pve1", guest="100", volume="")]
+
+
+def test_a_failover_ends_an_orphaned_qemu(node):
+    node.leave_qemu("pve2")
+    report = node.world.run("corosync.failover")
+    expected = found("import-ended", "vm", node="pve1", guest="100", volume="")
+    assert report["retcode"] == 0 and select(report, "import-ended")["text"] == expected["text"]
+    assert "VM 100" in str(report["phases"])
+
+
+def test_the_qemu_of_a_running_migration_is_no_news(node):
+    node.leave_qemu("pve2")
+    node.is_orphan = False
+    assert node.check()[1] == ["watch-healthy"] and node.world.run("corosync.status")["retcode"] == 0

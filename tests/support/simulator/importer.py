@@ -1,4 +1,4 @@
-"""A simulated node with an import that can roll back or destroy a disk."""
+"""A simulated node with an import that can roll back or destroy a disk, or keep a VM from starting."""
 
 VOLUME = "tank:vm-100-disk-0"
 IMPORT = {"kind": "receive", "pid": 4711, "guest": "100", "job": "", "volume": VOLUME, "task": ""}
@@ -12,6 +12,7 @@ class Importer:
         self.world = world
         self.imports = [IMPORT]
         self.is_orphan = True
+        self.stall = STALL
         self.more_facts = {}
         nodes = world.nodes
         facts, exit_facts = world.sim.facts, nodes.corosync_exit_facts
@@ -30,7 +31,7 @@ class Importer:
         return {"transfers": self.imports} | self.more_facts if name == "pve1" and self.imports else {}
 
     def list_orphans(self, name):
-        return [row | STALL for row in self.imports if self.is_orphan and name == "pve1"]
+        return [row | self.stall for row in self.imports if self.is_orphan and name == "pve1"]
 
     def end_orphans(self, name, test=False):
         ended = self.list_orphans(name)
@@ -42,6 +43,11 @@ class Importer:
         """Make it a replication into a guest that HA has recovered onto the node."""
         self.imports = [IMPORT | {"job": "100-0"}]
         self.more_facts = {"receiving_guests": ["100"]}
+
+    def leave_qemu(self, owner):
+        """Make it the QEMU of a live migration; ``owner`` is the node that has the VM's file."""
+        self.imports = [IMPORT | {"volume": ""}]
+        self.stall = STALL | {"peer": owner}
 
     def check(self):
         """Run a check of the watch; return its report, and the last words of its events' tags."""

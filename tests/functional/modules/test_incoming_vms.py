@@ -1,0 +1,310 @@
+"""The QEMU that a live migration leaves on its target: when it is an orphan, and when it must be spared."""
+
+import contextlib
+import errno
+import os
+import shutil
+import signal
+import sys
+from pathlib import Path
+from unittest import mock
+
+import pytest
+from pve_corosync.cluster import response_schemas
+from pve_corosync.node import files, incoming_vms, processes, stalled_transfers, transfers
+from pve_corosync.node.import_scan import ImportScan
+from salt.exceptions import CommandExecutionError
+
+from tests.support.fakes import fake_qemu
+from tests.support.fakes._pve_world import put
+from tests.support.fakes.transfer_node import (
+    AGE,
+    LOGIN,
+    NOTHING,
+    OLD,
+    UNREACHABLE,
+    TransferNode,
+    describe_task,
+    format_row,
+)
+
+pytestmark = pytest.mark.slow
+
+#: rows of /proc/net, as Linux 6 prints them.
+UNIX = "0000000095be33fc: 00000002 00000000 00010000 0001 01 {inode} /run/qemu-server/100.migrate\n"
+UNIX_CONNECTED = "00000000aae8bb78: 00000003 00000000 00000000 0001 03 {inode} /run/qemu-server/100.migrate\n"
+_TCP_REST = " 00000000:00000000 00:00000000 00000000     0        0 {inode} 1 0000000022d27c86 100 0 0 10 0\n"
+TCP = "   0: 0100420A:EA60 00000000:0000 0A" + _TCP_REST
+TCP6 = f"   0: {'0' * 24}01000000:EA92 {'0' * 32}:0000 0A" + _TCP_REST
+TCP_CONNECTED = "   1: 0100420A:EA60 0200420A:1A90 01" + _TCP_REST
+SPICE = "   0: 0100007F:EE48 00000000:0000 0A" + _TCP_REST
+
+
+class Target(TransferNode):
+    """pve1 with the QEMU of VM 100. Its tunnel from pve2 is silent, and pve2 runs no migration."""
+
+    def __init__(self, path, monkeypatch):
+        super().__init__(path, monkeypatch)
+        assert self.salt["pvesr.stalled"]() == []  # loads the modules, which set files.root
+        monkeypatch.setattr(files, "root", lambda: str(self.root))
+        (self.pve / "priv").mkdir()
+        self.folder = self.root / "run/qemu-server"
+        self.place_vm("pve2")
+        self.run_on_peer()
+        self.file("own", format_row(22, 40002))
+
+    def place_vm(self, node, more=""):
+        for path in self.pve.glob("nodes/*/qemu-server/100.conf"):
+            path.unlink()
+        self.place_guest(node)
+        self.config = self.file(f"etc/pve/nodes/{node}/qemu-server/100.conf", f"memory: 64\n{more}")
+
+    def start_qemu(self, states="inmigrate", table="unix", row=UNIX, login=LOGIN, name="kvm", vmid="100"):
+        self.file(f"run/qemu-server/{vmid}.states", states)
+        put(self.bin / name, f"#!{sys.executable}\n{Path(fake_qemu.__file__).read_text()}", 0o755)
+        qemu = self.start([name, str(self.folder), vmid], env=os.environ | login)[0]
+        self.inode = int(qemu.stdout.readline())
+        self.file(f"proc/net/{table}", row.format(inode=self.inode))
+        return qemu
+
+    def was_asked(self):
+        return (self.folder / "100.asked").exists()
+
+    def spares(self, qemu):
+        """Return whether no function lists the QEMU as hanging, and none ends it."""
+        answers = [self.salt[f"pvesr.{name}"]() for name in ("stalled", "end_stalled", "end_orphans")]
+        return answers == [[], NOTHING, {"ended": []}] and qemu.poll() is None
+
+
+@pytest.fixture
+def node(tmp_path_factory, monkeypatch):
+    # The path of a socket has at most 107 characters, so the folder is not named after the test.
+    with contextlib.closing(Target(tmp_path_factory.mktemp("vm"), monkeypatch)) as world:
+        yield world
+
+
+def list_transfers():
+    return [(row["kind"], row["guest"], row["volume"]) for row in transfers.list_transfers()]
+
+
+# ---- orphans
+
+
+@pytest.mark.parametrize("function", ["pvesr.end_stalled", "pvesr.end_orphans"])
+def test_a_qemu_whose_source_has_no_migration_is_ended_without_any_tool_of_proxmox(node, function):
+    qemu = node.start_qemu()
+    node.run_on_peer(describe_task(guest=101), describe_task(kind="vzdump"))
+    stall = {"kind": "receive", "pid": qemu.pid, "guest": "100", "job": "", "volume": "", "task": ""}
+    stall |= {"peer": "pve2", "address": OLD, "seconds": 60, "cause": "orphaned"}
+    assert node.salt["pvesr.stalled"]() == [stall]
+    assert not response_schemas.checked(stall, response_schemas.STALL)[1]
+    assert node.salt[function](test=True)["ended"] == [stall] and qemu.poll() is None
+    assert stalled_transfers.count_orphans() == 1
+
+    assert node.salt[function]()["ended"] == [stall]
+
+    assert qemu.poll() == -signal.SIGTERM and node.config.exists()
+    assert {call.split()[0] for call in node.calls()} <= {"ss", "ssh", "stat"}
+
+
+@pytest.mark.parametrize("more", ["", "\n[before]\nlock: snapshot\n"])
+def test_after_has_recovery_the_qemu_is_ended_although_its_source_is_dead(node, more):
+    qemu = node.start_qemu()
+    node.tool("ssh", UNREACHABLE)
+    assert node.spares(qemu) and not node.was_asked()
+    node.place_vm("pve1", more)
+    (stall,) = node.salt["pvesr.end_orphans"]()["ended"]
+    assert stall["peer"] == "pve1" and qemu.poll() == -signal.SIGTERM
+
+
+def test_after_a_recovery_onto_a_third_node_that_node_is_asked(node):
+    node.start_qemu()
+    members = node.pve / ".members"
+    members.write_text(members.read_text().replace("pve2", "pve3").replace(OLD, "10.66.0.3"))
+    node.place_vm("pve3")
+    assert node.list_causes() == ["orphaned"]
+    assert all("10.66.0.3" in call for call in node.calls("ssh"))
+
+
+@pytest.mark.parametrize(("table", "row"), [("tcp", TCP), ("tcp6", TCP6)])
+def test_an_insecure_migration_is_judged_by_qemus_own_connection(node, table, row):
+    node.start_qemu(table=table, row=row, name="qemu-system-aarch64")
+    others = format_row(22, 40002) + format_row(60001, 40006) + format_row(41000, 6800, inode=node.inode)
+    node.file("own", others + format_row(60000, 40004, silent_s=1, inode=node.inode))
+    assert node.list_causes() == [] and not node.calls("ssh")
+    node.file("own", format_row(22, 40002, silent_s=1) + format_row(60000, 40004, inode=node.inode))
+    assert node.list_causes() == ["orphaned"]
+
+
+def test_a_busy_login_of_the_source_does_not_hide_the_orphan(node):
+    node.start_qemu()
+    node.file("own", format_row(22, 40002) + format_row(22, 40004, silent_s=0))
+    assert node.list_causes() == ["orphaned"]
+
+
+def test_a_qemu_whose_tunnel_never_came_is_an_orphan(node):
+    node.start_qemu()
+    node.file("own", "")
+    assert [stall["seconds"] for stall in node.salt["pvesr.stalled"]()] == [AGE]
+
+
+# ---- what is spared
+
+
+def test_a_migration_whose_data_moves_is_not_examined(node):
+    qemu = node.start_qemu()
+    others = format_row(22, 40004).replace(OLD, "10.66.0.9") + format_row(8006, 40006)
+    node.file("own", format_row(22, 40002, silent_s=1) + others)
+    assert node.spares(qemu) and not node.calls("ssh") and not node.was_asked()
+
+
+def test_a_qemu_that_has_just_started_does_not_inherit_an_old_silence(node, monkeypatch):
+    monkeypatch.setattr(processes.Process, "age", 2)
+    assert node.spares(node.start_qemu()) and not node.calls("ssh")
+
+
+@pytest.mark.parametrize("age", [AGE + 5, 1])
+def test_a_qemu_is_spared_while_the_source_has_any_migration_of_its_vm(node, age):
+    node.run_on_peer(describe_task(age))
+    assert node.spares(node.start_qemu()) and not node.was_asked()
+
+
+@pytest.mark.parametrize("script", ["echo 'Permission denied (publickey).' >&2; exit 255", "exit 0"])
+def test_a_source_that_refuses_or_says_nothing_is_no_proof(node, script):
+    node.tool("ssh", script)
+    assert node.spares(node.start_qemu())
+
+
+@pytest.mark.parametrize("lock", ["migrate", "create"])
+def test_a_qemu_is_spared_while_its_file_is_here_and_locked(node, lock):
+    node.place_vm("pve1", f"lock: {lock}\n")
+    assert node.spares(node.start_qemu()) and not node.was_asked()
+
+
+def test_a_lock_that_was_left_on_the_source_protects_no_orphan(node):
+    node.place_vm("pve2", "lock: migrate\n")
+    node.start_qemu()
+    assert node.list_causes() == ["orphaned"]
+
+
+@pytest.mark.parametrize("lock", ["lock: migrate\n", ""])
+def test_a_migration_from_another_cluster_is_spared(node, lock):
+    node.place_vm("pve1", lock)
+    started_by_pvedaemon = {"SSH_CONNECTION": "", "SSH_TTY": ""}
+    assert node.spares(node.start_qemu(login=started_by_pvedaemon)) and not node.was_asked()
+
+
+def test_a_migration_that_hands_its_vm_over_while_the_source_is_asked_is_spared(node):
+    qemu = node.start_qemu()
+    node.place_vm("pve2", "lock: migrate\n")
+    hand_over = "mv etc/pve/nodes/pve2/qemu-server etc/pve/nodes/pve1/"
+    node.tool("ssh", f'cd "$WORLD/root"; {hand_over}; cat processes')
+    assert node.salt["pvesr.end_stalled"]() == NOTHING and qemu.poll() is None
+    assert (node.pve / "nodes/pve1/qemu-server/100.conf").exists()
+
+
+@pytest.mark.parametrize("owner", ["pve1", "pve2"])
+def test_a_node_that_cannot_write_does_not_trust_its_etc_pve(node, monkeypatch, owner):
+    node.place_vm(owner)
+    refusing = node.refuse_writes(monkeypatch, errno.EACCES)
+    assert node.spares(node.start_qemu()) and not node.was_asked()
+    refusing.unlink()
+    assert node.list_causes() == ["orphaned"]
+
+
+@pytest.mark.parametrize("damage", [Path.unlink, lambda path: path.write_text("")])
+def test_a_file_that_is_missing_or_empty_is_not_taken_for_unlocked(node, damage):
+    node.place_vm("pve1")
+    damage(node.config)
+    assert node.spares(node.start_qemu())
+
+
+def test_a_vm_that_no_node_has_is_spared(node):
+    node.file("etc/pve/.vmlist", "{}")
+    assert node.spares(node.start_qemu()) and not node.calls("ssh")
+
+
+def test_without_etc_pve_the_number_of_orphans_is_not_known(node):
+    qemu = node.start_qemu()
+    shutil.rmtree(node.pve)
+    node.pve.mkdir()
+    assert stalled_transfers.count_orphans() is None
+    with pytest.raises(CommandExecutionError):
+        node.salt["pvesr.end_stalled"]()
+    assert qemu.poll() is None
+
+
+@pytest.mark.parametrize("state", ["running", "paused", "prelaunch", "restore-vm", "mute", "error"])
+def test_a_qemu_that_does_not_report_inmigrate_is_spared(node, monkeypatch, state):
+    if state == "mute":
+        monkeypatch.setattr(incoming_vms, "QMP_TIMEOUT", 0.05)
+    node.place_vm("pve1")
+    assert node.spares(node.start_qemu(state))
+
+
+def test_qemu_is_asked_again_just_before_it_is_ended(node):
+    qemu = node.start_qemu("inmigrate paused")
+    with pytest.raises(CommandExecutionError, match="100"):
+        node.salt["pvesr.end_stalled"]()
+    assert qemu.poll() is None
+
+
+def test_the_qemu_of_the_next_migration_is_not_ended_in_the_orphans_place(node):
+    orphan = node.start_qemu()
+    process = processes.find_process(orphan.pid)
+    orphan.kill()
+    orphan.wait()
+    incoming_vms.end_vm(process, "100")  # it is gone, which is no error
+    successor = node.start_qemu()
+    incoming_vms.end_vm(process, "100")
+    assert successor.poll() is None
+
+
+# ---- the search
+
+
+@pytest.mark.parametrize(
+    ("table", "row"),
+    [
+        ("unix", ""),
+        ("unix", UNIX_CONNECTED),
+        ("tcp", TCP_CONNECTED),
+        ("tcp", SPICE),
+        ("unix", UNIX.format(inode=7)),
+    ],
+)
+def test_a_qemu_that_does_not_listen_for_a_migration_is_no_transfer(node, table, row):
+    node.place_vm("pve1")
+    qemu = node.start_qemu(table=table, row=row)
+    assert list_transfers() == [] and node.spares(qemu) and not node.calls("ss")
+
+
+def test_a_stale_pid_file_does_not_give_a_qemu_another_vmid(node):
+    qemu = node.start_qemu(vmid="101")
+    node.file("run/qemu-server/100.pid", f"{qemu.pid}\n")
+    assert list_transfers() == [("receive", "101", "")]
+    (node.folder / "101.pid").unlink()
+    assert list_transfers() == []
+
+
+def test_the_search_for_the_facts_reads_nothing_that_can_block(node):
+    node.start_qemu()
+    with mock.patch.object(processes, "_read", wraps=processes._read) as read:
+        assert list_transfers() == [("receive", "100", "")]
+    assert {call.args[1] for call in read.call_args_list} == {"stat", "status"}
+    assert not node.calls() and not node.was_asked()
+
+
+def test_the_move_of_the_names_does_not_examine_the_qemu(node):
+    node.start_qemu()
+    assert node.list_awaited("migration") == [] and not node.calls()
+
+
+def test_the_beacon_notices_a_silent_qemu_that_was_slow_to_listen_and_asks_nobody(node):
+    node.start_qemu(row="")
+    scan = ImportScan()
+    assert [scan.has_silent_import() for _ in range(3)] == [False] * 3
+    node.file("proc/net/unix", UNIX.format(inode=node.inode))
+    assert scan.has_silent_import() and not node.calls("ssh") and not node.was_asked()
+    node.file("own", format_row(22, 40002, silent_s=1))
+    assert not scan.has_silent_import()
