@@ -408,14 +408,10 @@ class Diagnosis:
             pillar["skip"] = list(skipped)
         return Command(line, failover=pillar)
 
-    def apply_command(self, layout: str, skip: Iterable[str] = ()) -> Command:
-        """Return the ``corosync.apply`` command for a layout; "" stands for the pillar's layout.
-
-        The command for a node's console ignores ``skip``.
-        """
-        if self.on_node:
-            return Command(self.on_node.command(commands.call("apply", layout)))
-        return Command(commands.command("apply", layout, skip))
+    def apply_command(self, layout: str) -> Command:
+        """Return the ``corosync.apply`` command for a layout; "" stands for the pillar's layout."""
+        call = commands.call("apply", layout, self.skip)
+        return Command(self.on_node.command(call) if self.on_node else commands.salt_run(call))
 
     def sync_command(self) -> Command:
         """Return the command that syncs this project's code to the nodes that lack it."""
