@@ -14,5 +14,6 @@ mail-subject/pauses | Corosync keeps pausing
 mail-subject/down | {networks:and} {networks:is|are} down
 mail-subject/unstable | {networks:and} {networks:is|are} unstable
 mail-subject/repaired | {networks:and} {networks:is|are} up again, and the cluster has not failed back yet
+mail-subject/ready | the cluster can fail back
 mail-subject/other | the cluster needs attention
 """

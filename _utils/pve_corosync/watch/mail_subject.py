@@ -26,8 +26,7 @@ def format_subject(state: State, verdict: Verdict, diagnosis: Diagnosis) -> str:
     if not news and state.blocked and state.blocked.blocker.kind != NO_NETWORK:
         news.append(report_blocker(state.blocked.blocker)["text"])
     if REPAIRED in topics:
-        networks = diagnosis.networks.left or diagnosis.list_networks(diagnosis.wanted)
-        news.append(format_message("mail-subject/repaired", networks=networks))
+        news.append(_describe_repair(diagnosis))
     if outcome and state.last:
         news.insert(0, _describe_move(outcome, state.last, diagnosis, causes))
     return f"{diagnosis.name}: {'; '.join(news) or format_message('mail-subject/other')}"
@@ -41,6 +40,13 @@ def _describe_move(outcome: str, last: dict, diagnosis: Diagnosis, causes: Colle
     if not causes:
         return move
     return format_message("mail-subject/because", move=move, causes=_describe_networks(diagnosis, causes))
+
+
+def _describe_repair(diagnosis: Diagnosis) -> str:
+    """Return the words for a failback that is due. A network that the pillar gives up may still be down."""
+    view = diagnosis.networks
+    repaired = [name for name in view.left or diagnosis.list_networks(diagnosis.wanted) if view.is_up(name)]
+    return format_message("mail-subject/repaired" if repaired else "mail-subject/ready", networks=repaired)
 
 
 def _describe_writes(verdict: Verdict, diagnosis: Diagnosis) -> Iterator[str]:

@@ -276,3 +276,23 @@ def test_writes_that_fail_have_a_mail_each_time():
             assert take_mail(line)["Subject"].strip() == build_subject("writes", nodes=["pve2"])
             del answers["pve2"]["write_refused"]
             check_after(line, 60)
+
+
+@pytest.mark.parametrize("is_repaired", [False, True])
+def test_a_network_that_the_pillar_gives_up_is_called_up_only_if_it_is(is_repaired):
+    with open_watched_cluster("guide/2", home="ask", healthy_for=60) as line:
+        del line.world.pillar["layouts"]["degraded"]
+        line.cut_network("private")
+        check_after(line, 0)
+        take_mail(line, is_on_move=True)
+        line.world.pillar["layouts"] = {"nominal": {"links": {0: {"network": "public"}}, "primary": "public"}}
+        if is_repaired:
+            line.bring_up("private")
+
+        check_after(line, 400, 400, 400)
+
+        if is_repaired:
+            subject = build_subject("repaired", networks=["private"])
+        else:
+            subject = f"{build_subject('down', networks=['private'])}; {format_message('mail-subject/ready')}"
+        assert take_mail(line)["Subject"].strip() == subject
