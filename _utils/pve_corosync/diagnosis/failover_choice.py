@@ -46,18 +46,32 @@ def choose_failover(diagnosis: Diagnosis, first: str, force: Iterable[str] = ())
 def choose_move(diagnosis: Diagnosis, down: Collection[str], force: Iterable[str] = ()) -> Failover:
     """Return the failover that moves names, migration and replication off some networks, while quorum lasts.
 
-    The active layout is tried first if it avoids these networks. In that case an earlier run has moved the
-    links, but not the rest.
+    The layout whose links run is tried first if it avoids these networks. In that case an earlier run has
+    moved the links, but not the rest.
 
     :param down: The networks to leave.
     """
     choice = _Choice(diagnosis, down)
     sufficient = {name: layout for name, layout in diagnosis.layouts.items() if choice.is_sufficient(layout)}
     groups = choice.list_groups(sufficient)
-    if diagnosis.active_layouts and choice.is_sufficient(diagnosis.layout):
-        groups = itertools.chain([{diagnosis.layout.name: diagnosis.layout}], groups)
+    if (running := find_running_layout(diagnosis)) and choice.is_sufficient(running):
+        groups = itertools.chain([{running.name: running}], groups)
     helpful = ({name: row for name, row in group.items() if choice.is_helpful(row)} for group in groups)
     return choice.search(helpful, diagnosis.wanted, force, needs_steps=False)
+
+
+def find_running_layout(diagnosis: Diagnosis) -> Layout | None:
+    """Return the active layout, or else the derived one whose links run; None if there is neither.
+
+    A derived layout is active only with a layout record. A run that was stopped in its link change has
+    written none, but shows in a link on the spare network that the pillar's layout lacks.
+    """
+    if diagnosis.active_layouts:
+        return diagnosis.layout
+    choice = _Choice(diagnosis, diagnosis.failed_networks)
+    added = {*diagnosis.topology.alive()}.difference(diagnosis.list_networks(diagnosis.wanted))
+    derived = [layout for layout in choice.list_derived() if layout.via in added]
+    return next((layout for layout in derived if runs_links_of(choice.cluster, layout)), None)
 
 
 def can_help(diagnosis: Diagnosis, down: Collection[str]) -> bool:

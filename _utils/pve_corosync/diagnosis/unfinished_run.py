@@ -15,6 +15,7 @@ from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.cluster.networks.write_guard import count_down_to_rollback
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
+from pve_corosync.diagnosis.missed_failover import diagnose_missed_failover
 from pve_corosync.findings import errors
 from pve_corosync.history import journal
 from pve_corosync.messages import format_message
@@ -29,6 +30,7 @@ def diagnose_unfinished_run(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose an unfinished run that can be resumed, and give the command that resumes it.
 
     The rule applies even if the links match the layout, because the run's later phases may be missing.
+    After the repair, the advice on a failover that has failed to move the node names is the failback instead.
     """
     run = _find_unfinished_run(diagnosis)
     if not run or _is_superseded(diagnosis, run):
@@ -38,6 +40,8 @@ def diagnose_unfinished_run(diagnosis: Diagnosis) -> Conclusion | None:
         return None
     notes = []
     if _is_to_layout(run) and run["layout"] != diagnosis.wanted:
+        if run["result"] == "failed" and (back := diagnose_missed_failover(diagnosis, has_failed=True)):
+            return back
         failback = failover_choice.try_layout(diagnosis, diagnosis.wanted)
         if failback.complete:
             home = diagnosis.layout_command(diagnosis.wanted, skip=failback.skip)

@@ -230,6 +230,7 @@ away/unseen | {cluster} has quorum{place}. It is not known whether {networks:and
 hosts-rewritten | {cluster} has quorum, but /etc/hosts of {nodes:and} was rewritten since the failover. Point the names to {network} again:
 hosts-rewritten/cause | another formula or cloud-init manages that file, and will do it again: see docs/master.md
 away/missed | {cluster} has quorum, and {networks:and} {networks:is|are} up between all nodes; {nodes:and} missed the failover. Fail back to {layout}:
+away/needless | {cluster} has quorum, and {networks:and} {networks:is|are} up between all nodes, so the failover need not be finished. Fail back to {layout}:
 away/data | {cluster} has quorum, but migration and replication have not returned to {networks:and}. Finish the failback:
 away/refused | {cluster} has quorum{place}, but a failback to {layout} would be refused: {why}.
 on-purpose | {cluster} is on {layout} {planned}. {networks:and}: up.

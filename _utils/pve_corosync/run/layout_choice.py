@@ -7,7 +7,7 @@ must resume the earlier failover instead of starting another.
 A cluster *works* if it has quorum, and no node names, migration or replication on a network that is down. The
 rules are, in this order:
 
-1. A cluster that has failed over, and works, keeps its layout.
+1. A cluster that has failed over keeps its layout if it works, or if finishing that failover ends the outage.
 2. The usual layout is taken if the cluster works, or if that layout ends the outage.
 3. Otherwise the run takes the layout that status recommends, which may be a derived layout.
 
@@ -66,10 +66,11 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
     has_quorum = diagnosis.quorate and not diagnosis.is_split()
     is_working = has_quorum and not failover_choice.has_traffic_on(diagnosis, down)
 
-    layout = _find_begun_failover(request, diagnosis, down) if is_working else ""
+    begun = _find_begun_failover(diagnosis, down) if is_working else _find_resumable(request, diagnosis)
+    layout = begun
     if not layout and has_quorum and (unstable := advise_failover(diagnosis).irreplaceable):
         raise RunError(found("failover-none", "unstable", networks=list(unstable)), exit_codes.FAILED)
-    if not is_working and not failover_choice.ends_outage(diagnosis, usual, request.force):
+    if not is_working and not layout and not failover_choice.ends_outage(diagnosis, usual, request.force):
         layout = advise_failover(diagnosis).failover.layout
     if not layout:
         if has_quorum and not is_working:
@@ -80,7 +81,7 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
     if is_working and not down:
         return LayoutChoice(layout, format_message("choice/stays", layout=layout))
 
-    key = "choice/begun" if is_working else "choice/only"
+    key = "choice/begun" if layout == begun else "choice/only"
     why = _describe_fault(diagnosis, down)
     return LayoutChoice(layout, format_message(key, layout=layout, why=why))
 
@@ -133,7 +134,15 @@ def _describe_fault(diagnosis: Diagnosis, down: list[str]) -> str:
     return format_message(key, networks=down)
 
 
-def _find_begun_failover(request: Request, diagnosis: Diagnosis, down: list[str]) -> str:
+def _find_resumable(request: Request, diagnosis: Diagnosis) -> str:
+    """Return the layout of an unfinished failover if finishing it ends the outage; otherwise ""."""
+    running = failover_choice.find_running_layout(diagnosis)
+    if not running or running.name == diagnosis.wanted:
+        return ""
+    return running.name if failover_choice.ends_outage(diagnosis, running.name, request.force) else ""
+
+
+def _find_begun_failover(diagnosis: Diagnosis, down: list[str]) -> str:
     """Return the layout of an earlier failover that has restored quorum, or "" if there is none.
 
     Choosing that layout again lets a repeated command resume the failover.

@@ -4,19 +4,23 @@ A firewall that drops SSH and pings there still passes a new link. But the netwo
 """
 
 import contextlib
+import itertools
 
 import pytest
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.messages import format_message
+from pve_corosync.run.run import Interrupted
 
 from tests.support.incidents.rules import BrokenRule, list_quorate
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.watch_duty import WATCH
-from tests.support.incidents.world import build_world
+from tests.support.incidents.world import Killed, build_world
 from tests.support.remedies.newcomer import open_newcomer
+from tests.support.simulator.protected_cluster import generate_pillar
 from tests.support.simulator.simulated_firewall import FIREWALL_ON
 
 FAILOVER = "salt-run corosync.failover"
+FAILBACK = "salt-run corosync.failback"
 ALL = ["pve1", "pve2", "pve3"]
 PILLARS = pytest.mark.parametrize("pillar", ["generated", "bare"])
 
@@ -29,6 +33,28 @@ def cut_off(world, name):
 
 def find_names(world):
     return {world.sim.nets[daemon.published] for daemon in world.sim.daemons.values()}
+
+
+def repair(world):
+    world.sim.dead.clear()
+    world.settle()
+    world.nodes.sleep(600)
+
+
+def read_links(world):
+    return {number: world.sim.nets[row["pve1"]] for number, row in world.sim.daemons["pve1"].links.items()}
+
+
+def stop_at_change(world, count, error):
+    """Have the next run end with an error after so many changes."""
+    changes = itertools.count(1)
+
+    def stop():
+        if next(changes) == count:
+            world.is_killed = error is Killed
+            raise error
+
+    world.on_change = stop
 
 
 def list_errors(report):
@@ -126,7 +152,7 @@ def test_the_watch_restores_quorum_behind_the_hosters_firewall_and_leaves_the_na
     assert world.watch_runs == runs
 
 
-@pytest.mark.parametrize("remedy", ["admit SSH", pytest.param("repair", marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("remedy", ["admit SSH", "repair"])
 def test_refusal_and_status_say_what_helps_behind_the_hosters_firewall(rent, remedy):
     world = rent("the hoster's firewall")
     cut_off(world, "pve2")
@@ -140,16 +166,118 @@ def test_refusal_and_status_say_what_helps_behind_the_hosters_firewall(rent, rem
     assert note in world.ask_status()["also"]
 
     if remedy == "repair":
-        world.sim.dead.clear()
-        world.settle()
-        world.nodes.sleep(600)
-        command = "salt-run corosync.failback"
+        repair(world)
     else:
         world.sim.no_ssh = frozenset()
-        command = world.ask_status()["command"]
-    assert world.type(command)[0]["retcode"] == 0
+    assert world.type(world.ask_status()["command"])[0]["retcode"] == 0
     assert find_names(world) == {"private" if remedy == "repair" else "public"}
     assert note not in world.ask_status()["also"]
+
+
+def test_a_failover_that_could_not_move_the_names_keeps_its_links_when_it_is_typed_again(rent):
+    world = rent("the hoster's firewall")
+    cut_off(world, "pve2")
+    (first,) = world.type(FAILOVER)
+    assert first["retcode"] and read_links(world) == {0: "private", 1: "public"}
+
+    (second,) = world.type(FAILOVER)
+
+    assert second["layout"] == first["layout"]
+    assert read_links(world) == {0: "private", 1: "public"}
+
+
+@pytest.mark.parametrize(
+    ("error", "count"),
+    [
+        (Interrupted, 2),
+        (Killed, 2),
+        *(pytest.param(Interrupted, count, marks=pytest.mark.nightly) for count in (1, 3, 4, 5)),
+        *(pytest.param(Killed, count, marks=pytest.mark.nightly) for count in (1, 3, 4, 5)),
+    ],
+)
+def test_status_and_a_bare_failover_resume_a_stopped_one_on_its_links(rent, error, count):
+    """The first run has passed ``degraded`` over, which looks suitable once the new link is up."""
+    world = rent("Proxmox's firewall")
+    cut_off(world, "pve2")
+    stop_at_change(world, count, error)
+    assert world.type(FAILOVER)[0]["result"] == "interrupted"
+    world.nodes.sleep(1000)
+
+    assert world.ask_status()["command"] == f"{FAILOVER} avoid-private-via-public"
+    assert world.type(FAILOVER)[0]["retcode"] == 0
+
+    assert read_links(world) == {0: "private", 1: "public"}
+    assert find_names(world) == {"public"}
+
+
+def test_a_link_of_the_pillars_layout_is_no_sign_of_a_stopped_failover():
+    """The edit gives the link on the cable another number, so no layout is active."""
+    with build_world(Sequence("home lab, cable as link 1", 3, "old")) as world:
+        links = world.pillar["layouts"]["nominal"]["links"]
+        links[2] = links.pop(1)
+        world.sim.dead.add("lan")
+        world.settle()
+        world.nodes.sleep(600)
+
+        assert world.type(f"{FAILOVER} test=True")[0]["layout"] == "degraded"
+
+
+def protect(world):
+    """Give the cluster a second link, so that its failover goes to ``degraded``."""
+    world.pillar.update(generate_pillar(world, protect=True))
+    world.type("salt-run corosync.apply")
+    world.nodes.sleep(600)
+
+
+@pytest.mark.parametrize(
+    ("is_protected", "has_journal"), [(False, True), (False, False), (True, True)], ids=str
+)
+def test_after_the_repair_status_leads_with_the_failback(rent, is_protected, has_journal):
+    world = rent("the hoster's firewall")
+    if is_protected:
+        protect(world)
+    cut_off(world, "pve2")
+    assert world.type(FAILOVER)[0]["result"] == "failed"
+    repair(world)
+    if not has_journal:
+        world.clear_cache()
+
+    verdict = world.ask_status()
+
+    assert (verdict["command"], verdict["ok"]) == (FAILBACK, False)
+    assert world.type(FAILBACK)[0]["retcode"] == 0
+    assert world.ask_status()["kind"] == "healthy"
+
+
+def test_after_the_repair_a_console_leads_with_the_failback_too(rent):
+    world = rent("the hoster's firewall")
+    protect(world)
+    cut_off(world, "pve2")
+    world.type(FAILOVER)
+    repair(world)
+    world.has_master = False
+    assert world.type("salt-call --local corosync.apply degraded degraded=True", ["pve1"])[0]["retcode"]
+
+    command = world.ask_status("pve1")["command"]
+
+    assert "corosync.apply nominal" in command
+    assert world.type(command, ["pve1"])[0]["retcode"] == 0
+
+
+@pytest.mark.parametrize(
+    ("command", "error"), [(f"{FAILOVER} avoid-private-via-public", None), (FAILOVER, Interrupted)]
+)
+def test_status_does_not_give_up_a_failover_that_the_operator_still_wants(rent, command, error):
+    """No network has failed: one failover is for work and fails, and the other is only interrupted."""
+    world = rent("no firewall")
+    if error:
+        stop_at_change(world, 4, error)
+    else:
+        world.nodes.returns["pve_node.restart_pve_cluster", "pve1"] = "ERROR: it does not start"
+    assert world.type(command)[0]["retcode"]
+    assert find_names(world) == {"private"}
+
+    assert world.ask_status()["command"] == command
 
 
 @PILLARS

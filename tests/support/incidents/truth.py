@@ -10,7 +10,7 @@ from tests.support.incidents.preference import check_active_layouts
 from tests.support.incidents.rules import BrokenRule, find_routes
 
 #: the messages that call their ``networks`` up, between all members unless they name some nodes.
-SAY_UP = ("healthy", "healthy/without", "away", "away/some", "away/missed", "on-purpose")
+SAY_UP = ("healthy", "healthy/without", "away", "away/some", "away/missed", "away/needless", "on-purpose")
 
 
 def check_truth(world, report):
