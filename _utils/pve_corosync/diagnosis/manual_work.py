@@ -5,6 +5,8 @@ Status reports such an intervention. Neither highstate nor the watch may undo it
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.commands import REJOIN
@@ -80,11 +82,35 @@ def diagnose_local_mode(diagnosis: Diagnosis) -> Conclusion | None:
     return diagnosis.conclude(_choose_kind(diagnosis), "local-mode", Command(), notes, nodes=local)
 
 
-def diagnose_stopped_pmxcfs(diagnosis: Diagnosis) -> Conclusion | None:
-    """Diagnose a node on which pve-cluster and Corosync are both stopped, for a status without a master.
+def _diagnose_bare_entries(diagnosis: Diagnosis) -> Conclusion | None:
+    """Diagnose a node on which pve-cluster cannot start, because the unmounted ``/etc/pve`` has entries.
 
-    Such a node cannot query the other nodes, because that needs ``/etc/pve``.
+    The command renames the folder, and never touches its entries. If pmxcfs is mounted by the time it is
+    typed, the kernel refuses that rename, whereas moving the entries would remove the cluster's files.
+
+    Return None while a failed network causes an outage, because the failover is more urgent.
     """
+    name = next((name for name, node in diagnosis.nodes.items() if node.has_bare_entries), None)
+    if not name or (diagnosis.networks.is_outage and diagnosis.failed_networks):
+        return None
+    move = diagnosis.node_command([name], "cmd.run 'mv -T /etc/pve /etc/pve.bare && mkdir /etc/pve'")
+    # A plain start of pve-cluster would also start a stopped Corosync, even with an outdated corosync.conf.
+    start = diagnosis.node_command(
+        [name], REJOIN if name in diagnosis.stopped_on else "service.start pve-cluster"
+    )
+    command = replace(move, line=f"{move.line} && {start.line}")
+    kind = _choose_kind(diagnosis) if diagnosis.list_inquorate() else "read-only"
+    return diagnosis.conclude(kind, "bare-etc-pve", command, diagnosis.list_side_notes(), node=name)
+
+
+def diagnose_stopped_pmxcfs(diagnosis: Diagnosis) -> Conclusion | None:
+    """Diagnose a stopped pve-cluster that needs more than a plain start.
+
+    Either ``/etc/pve`` cannot be mounted, or Corosync is stopped too and status runs without a master. Such a
+    node cannot query the other nodes, because that needs ``/etc/pve``.
+    """
+    if bare := _diagnose_bare_entries(diagnosis):
+        return bare
     stopped = [name for name in diagnosis.stopped_on if is_pmxcfs_stopped(diagnosis.nodes[name])]
     if not diagnosis.on_node or not stopped:
         return None

@@ -42,6 +42,9 @@ def needs_etc_pve(run: NodeRun) -> bool:
 
 def mount_etc_pve(run: NodeRun) -> tuple[list[Finding], Finding | None]:
     """Start pve-cluster without Corosync, and gather the facts again; return ``(findings, failure)``."""
+    if run.local_node.has_bare_entries:
+        # The start would fail, and systemd's retry would start Corosync with a file that nobody has checked.
+        return [], found("pve-not-mounted", "bare", severity="error", node=run.node_name)
     started = run.backend.elapsed()
     error = run.backend.mount_etc_pve()
     errors = {run.node_name: error} if error else {}

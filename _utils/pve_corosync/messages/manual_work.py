@@ -25,6 +25,7 @@ local-mode/one-side | When local mode ends, only one side's changes to /etc/pve 
 local-mode/end | When your work there is done, type on {nodes:and}: killall --wait pmxcfs; systemctl start pve-cluster
 local-mode/end-stopped | When your work there is done, type `killall --wait pmxcfs` on {nodes:and}. Then run status again, which says how to start Corosync safely.
 both-stopped | {cluster}: pve-cluster and Corosync are stopped on {nodes:and}, and the other nodes cannot be asked without /etc/pve. Start both, with the current corosync.conf:
+bare-etc-pve | {cluster} {quorum}. pve-cluster cannot start on {node}, because the folder /etc/pve is not empty while it is unmounted. Put that folder aside, and start the service:
 new-key | {cluster}: {nodes:and} {nodes:has|have} NO QUORUM. /etc/corosync/authkey has changed there since Corosync started. Restart Corosync, so that it uses the new key:
 new-key/old-file | {cluster}: {nodes:and} {nodes:has|have} NO QUORUM. Corosync needs a restart there to use the new /etc/corosync/authkey, but has an old corosync.conf. Stop it, and then run status again:
 split-risk | {cluster} has quorum{place}, but quorum.{option} is set in corosync.conf: if {network} fails, both sides keep quorum and can start the same guests (split brain).

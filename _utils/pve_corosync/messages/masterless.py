@@ -30,7 +30,7 @@ manual-work/stopped | pve-cluster and Corosync are both stopped on {node}, so hi
 manual-work/votes | highstate leaves Corosync stopped on {node}: its start would undo `pvecm expected` on {peers:and}
     -> when that work is done, on {node}: {command}
 pve-not-mounted/start | pve-cluster does not start on {node}: {why}
-    -> on {node}: journalctl -u pve-cluster -n 20; correct the cause, then repeat the command
+    -> on {node}: journalctl -u pve-cluster -n 20; correct the cause, then run status again. systemd retries the start, which can also start Corosync
 alone-not-started | {node}: Corosync is stopped, and it is not safe to start it: {why:;}
     -> by hand: put the same /etc/corosync/corosync.conf, with config_version {version}, on every node; then on every node: systemctl start corosync
 alone-not-started/network | {node}: Corosync is stopped, and it is not safe to start it: {why:;}
@@ -100,7 +100,7 @@ alone-open | nothing to change, but some checks failed
 alone-no-cluster | in no cluster; nothing was changed
 alone-unreadable | Corosync does not report its state; nothing was changed
 alone-skipped | the pillar skips {node}, so its Corosync is left as it is; to let it rejoin, remove it from corosync:skip
-alone-unmounted | the other nodes cannot be asked without /etc/pve, so Corosync was left as it is
+alone-unmounted | the other nodes cannot be asked without /etc/pve, so this node could not rejoin
 alone-stopped | Corosync does not run here, and was not started
 nothing-changed | nothing was changed
 not-true | some checks failed

@@ -54,6 +54,7 @@ from pve_corosync.tools import (
     ha_log,
     link_log,
     pause_record,
+    pve,
     qdevice,
     system,
 )
@@ -105,6 +106,8 @@ def gather_facts(
         report["missing_addresses"] = missing
     report["gateway"] = system.default_interface(routes)
     report["servers"] = _describe_servers(node, rows, routes) if node.mounted else None
+    if not node.mounted and not pve.hangs(node.pmxcfs) and etc_pve_client.has_bare_entries():
+        report["has_bare_entries"] = True
     report["refused"] = _find_refusal(node)
     report["disk_folder"], report["disk"] = files.find_unwritable(map(files.path, files.WRITTEN))
     if low_disks := free_space.list_low_disks(map(files.path, (*files.WRITTEN, database.CONFIG_DB))):

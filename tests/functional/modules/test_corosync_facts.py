@@ -243,6 +243,17 @@ def test_lost_quorum_is_an_answer_not_a_problem(node):
     assert told["problems"] == []
 
 
+def test_entries_in_etc_pve_are_reported_only_while_it_is_unmounted(node):
+    assert "has_bare_entries" not in node.salt["corosync.facts"]()
+    node.pve.rename(node.root / "etc/pve.bare")
+    node.file("etc/pve-corosync/firewall.nft", "")
+    assert "has_bare_entries" not in node.salt["corosync.facts"](), "pmxcfs creates the folder"
+    node.pve.mkdir()
+    assert "has_bare_entries" not in node.salt["corosync.facts"]()
+    (node.pve / ".hidden").mkdir()
+    assert node.salt["corosync.facts"]()["has_bare_entries"] is True
+
+
 def test_what_is_missing_is_named(node):
     node.local.unlink()
     (node.root / "etc/corosync/authkey").unlink()
@@ -309,7 +320,7 @@ def test_hanging_tools_and_a_hanging_etc_pve_cost_one_deadline(node):
     assert time.monotonic() - start < patient(12)
     assert "/etc/pve hangs: no answer within 1.5 s: journalctl -u pve-cluster" in told["problems"]
     assert told["pmxcfs"]["state"] == "hung" and not any("not mounted" in text for text in told["problems"])
-    assert told["runtime"] is None and told["cluster_file"] is None
+    assert told["runtime"] is None and told["cluster_file"] is None and "has_bare_entries" not in told
     assert told["local"]["version"] == 5, "what can be read is there"
     text = "; ".join(told["problems"])
     assert "/etc/pve hangs" in text and "corosync-cmapctl: no answer in time" in text

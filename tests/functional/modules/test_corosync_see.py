@@ -84,6 +84,7 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
     assert len(here.pop("pillar")) == 12 and "pillar" not in there, "a minion's pillar is its own"
     assert "package" in here and "package" not in there, "advice is the master's"
     del here["package"]
+    assert here.pop("has_bare_entries", False) == (state == "unmounted"), "it is repaired on its own node"
     del (
         here["guards_moves"],
         here["combines_calls"],

@@ -146,6 +146,12 @@ def pve_not_mounted(goal, world):
     }
 
 
+@breaks("warning pve-not-mounted", data={"node": "pve2"})
+def pve_cannot_be_mounted(goal, world):
+    pve_not_mounted(goal, world)
+    world["nodes"]["pve2"]["has_bare_entries"] = True
+
+
 @breaks("error pve-not-mounted")
 def pve_mounted_on_no_node(goal, world):
     for node in world["nodes"].values():

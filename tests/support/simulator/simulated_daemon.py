@@ -143,6 +143,7 @@ class Daemon:
         self.name, self.number, self.nodeid = name, number, nodeid(number)
         self.cluster = text
         self.mounted = True  # /etc/pve
+        self.has_bare_entries = False  # in the unmounted /etc/pve, so that pmxcfs cannot start
         self.local_mode = False  # pmxcfs -l
         self.starts_before_pmxcfs = None  # a pmxcfs that has never reached Corosync knows no cluster
         self.hung = self.full = False  # its /etc/pve, its disk

@@ -382,6 +382,8 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
     def start_pmxcfs(self, name):
         """At its start, pmxcfs replaces a local file that is not newer, and has it reloaded (pmxcfs.c)."""
         daemon = self.daemons[name]
+        if daemon.has_bare_entries:
+            return
         daemon.mounted, daemon.local_mode = True, False
         daemon.starts_before_pmxcfs = None if daemon.runs else daemon.starts
         if not (daemon.cluster and daemon.local) or daemon.cluster == daemon.local or daemon.full:
@@ -547,6 +549,8 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
         mounted = me.mounted and not me.hung
         if not mounted:
             found["cluster_file"] = None
+        if me.has_bare_entries:
+            found["has_bare_entries"] = True
         found["servers"] = describe_servers(name, self.storage_cfg, self.ceph_conf) if mounted else None
         found["pmxcfs"] = {
             "state": "hung" if me.hung else "mounted" if mounted else "not mounted",
