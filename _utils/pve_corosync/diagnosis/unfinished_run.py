@@ -234,6 +234,8 @@ def _read_option(command: str, name: str) -> list[str]:
 def _describe_run(diagnosis: Diagnosis, run: PastRun) -> str:
     what = format_message(f"ended/{run.get('does') or 'apply'}", layout=run["layout"], node=run.get("node"))
     how = format_message(f"ended/{run['result'].replace(' ', '-')}")
+    if error := run.get("error"):
+        how = format_message("ended/error", how=how, error=error.rstrip("."))
     return format_message("ended", what=what, when=diagnosis.format_time(run["begun_at"]), how=how)
 
 

@@ -194,7 +194,7 @@ ha/reset/untimed | HA is armed: {nodes:and} {nodes:resets|reset} {nodes:itself|t
 ha/maintenance | {node} is in HA's maintenance mode, so HA keeps its guests elsewhere. To end that:
 ha/run | {cluster} has quorum, but the last run ({run}) could not re-arm HA. Check it:
 run | {cluster} has quorum, but {ended}. To continue:
-run/past | Note: {ended}: {show}
+run/past | Note: {ended}. What it did: {show}
 run/again | To continue that run:
 run/backup | {cluster} has quorum, but the change to {layout} is not finished: a backup link on {networks:and} is left. To finish it:
 rollback | {cluster} {quorum}, and the nodes are rolling back a change by themselves, now {nodes:and}. Wait for that to finish:
@@ -266,6 +266,7 @@ ended/failed | failed
 ended/not-true | ended with a failed check
 ended/interrupted | was interrupted
 ended/broken-off | ended unexpectedly
+ended/error | {how}: {error}
 ended/apply | to {layout}
 ended/device | of the quorum device
 ended/reboot | to reboot {node}

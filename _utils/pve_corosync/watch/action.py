@@ -162,7 +162,7 @@ class WatchAction:
         self.keep(state, next_check, self.seen)
         findings = refused
         if not ok:
-            words = {"layout": layout, "why": moved.get("summary") or "see the journal"}
+            words = {"layout": layout, "why": self._describe_failure(moved)}
             words["command"] = commands.to_layout(layout, self.home)
             is_given_up = not state.goal
             findings = [*refused, found("watch-refused", "by-hand" if is_given_up else "", words=words)]
@@ -178,6 +178,12 @@ class WatchAction:
             "times": times,
             "retcode": exit_codes.OK if ok else exit_codes.FAILED,
         }
+
+    def _describe_failure(self, moved: Report) -> str:
+        """Return the first error of the failed run. The summary of a refused run has it already."""
+        runs = self.managed.read_past_runs() if moved.get("result") == "failed" else []
+        error = next((run["error"] for run in runs if run["jid"] == self.managed.jid), "")
+        return error or moved.get("summary") or "see the journal"
 
     def _change_timers(
         self, decision: decisions.Decision, layout: Layout, state: State, times: dict[str, Any]

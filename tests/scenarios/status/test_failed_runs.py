@@ -2,6 +2,8 @@
 
 import pytest
 
+from tests.support.simulator.timeline import open_watched_cluster
+
 pytestmark = pytest.mark.slow
 
 FAILOVER, FAILBACK = "salt-run corosync.failover", "salt-run corosync.failback"
@@ -23,6 +25,43 @@ def fail_back(world):
     (report,) = world.type(FAILBACK)
     assert report["retcode"] == 0
     return report
+
+
+@pytest.mark.parametrize("fault", SSH_ERRORS)
+def test_status_gives_the_failed_check_of_a_failover(plain_world, fault):
+    world = plain_world(("pve1", "pve2"))
+    setattr(world.sim, fault, PUBLIC)
+    assert fail_over(world)["retcode"] == 1
+
+    verdict = world.ask_status()
+
+    assert verdict["kind"] == "last-run"
+    assert SSH_ERRORS[fault] in verdict["text"]
+
+
+def test_status_gives_the_error_of_the_first_phase_that_has_failed(plain_world):
+    world = plain_world(("pve1", "pve2"))
+    world.sim.no_login = PUBLIC
+    world.nodes.returns["pvesr.run_all", "pve1"] = "ERROR: the pool is suspended"
+    assert fail_over(world)["failed"] == "replication"
+
+    text = world.ask_status()["text"]
+
+    assert "the pool is suspended" in text
+    assert SSH_ERRORS["no_login"] not in text
+
+
+def test_the_watch_gives_the_first_error_in_its_report_and_its_mail():
+    with open_watched_cluster("guide/2") as line:
+        line.sim.no_sshd = PUBLIC
+        line.cut_network("private")
+        line.watch(600)
+
+        failures = [item for report in line.reports for item in report.get("findings", ())]
+        texts = [item["text"] for item in failures if item["code"] == "watch-refused"]
+        assert texts and all(SSH_ERRORS["no_sshd"] in text for text in texts)
+        ((_node, mail),) = line.world.nodes.mails
+        assert SSH_ERRORS["no_sshd"] in " ".join(mail.get_content().split())
 
 
 @pytest.mark.parametrize("was_probed", [False, True])
