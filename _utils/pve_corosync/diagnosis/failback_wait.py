@@ -22,9 +22,9 @@ class FailbackWait:
     """Whether an automatic failback is due, and otherwise why and for how long it must still wait."""
 
     #: why the failback must wait; "" if it is due. ``until`` and ``announced`` stand for maintenance with and
-    #: without an end time, and ``run`` for a run in progress. ``down``, ``unstable`` and ``unknown`` are the
-    #: state of a network. If the networks have not yet been stable for ``required_s`` seconds, the reason is
-    #: the same string as :attr:`rule`, such as ``healthy_for``.
+    #: without an end time, ``given-up`` for a refused login, and ``run`` for a run in progress. ``down``,
+    #: ``unstable`` and ``unknown`` are the state of a network. If the networks have not yet been stable for
+    #: ``required_s`` seconds, the reason is the same string as :attr:`rule`, such as ``healthy_for``.
     reason: str
     networks: list[str]  #: the networks that the failback waits for
     #: the source of the waiting time: the pillar's ``failback_after`` or ``healthy_for``, or ``relapse`` if
@@ -40,7 +40,7 @@ class FailbackWait:
 
     def describe(self) -> str:
         """Return the sentences that say when highstate fails back."""
-        if self.reason in ("", "until", "announced"):
+        if self.reason in ("", "until", "announced", "given-up"):
             key = self.reason or "due"
         elif self.remaining_s < self.required_s:
             key = "counting"
@@ -105,11 +105,13 @@ def list_uptimes(view: NetworkView, networks: list[str]) -> list[float | None]:
 def _find_hold(pin: LayoutRecord, view: NetworkView, now: float) -> str:
     """Return why no failback may start even if the networks are stable; "" if there is no such reason.
 
-    ``until`` and ``announced`` stand for maintenance with and without an end time, and ``run`` for a run in
-    progress.
+    ``until`` and ``announced`` stand for maintenance with and without an end time, ``given-up`` for a
+    failback that SSH has refused, and ``run`` for a run in progress.
     """
     if pin.is_held(now):
         return "until" if pin.until else "announced"
+    if pin.refused:
+        return "given-up"
     for node in view.cluster.members.values():
         record = node.reached
         if node.busy or (record and record.finishing and abs(now - record.time) < FINISH_S):

@@ -7,7 +7,9 @@ from pve_corosync.cluster.networks.reach import view_networks
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failback_wait import FailbackWait, judge_failback
 from pve_corosync.diagnosis.pillar_edit import find_failover_edit
+from pve_corosync.history.journal import find_ssh_failure
 from pve_corosync.messages import format_message
+from pve_corosync.texts import lasting
 
 
 def find_failback_wait(diagnosis: Diagnosis) -> FailbackWait | None:
@@ -23,16 +25,20 @@ def find_failback_wait(diagnosis: Diagnosis) -> FailbackWait | None:
 def describe_failover(diagnosis: Diagnosis) -> list[str]:
     """Return the notes on when highstate will fail back, and on a pillar edit that is not applied yet.
 
-    The notes on the failback appear only with ``failback: auto``. Without an active failover, the list is
-    empty.
+    The notes on highstate appear only with ``failback: auto``. A failed test of SSH on the network of the
+    failback has a note in any case. Without an active failover, the list is empty.
     """
     config, observed = diagnosis.config, diagnosis.observed
     if not config or not (wait := find_failback_wait(diagnosis)):
         return []
     notes = []
+    network = config.get_layout().primary
+    if test := find_ssh_failure(diagnosis.past_runs, diagnosis.layouts, network):
+        ago = lasting(diagnosis.now - test["at"])
+        notes.append(format_message("failback/ssh", network=network, ago=ago, why=test["summary"]))
     if config.failback == "auto":
         notes.append(wait.describe())
-        if config.failback_after is None and wait.reason not in ("until", "announced"):
+        if config.failback_after is None and wait.reason not in ("until", "announced", "given-up"):
             notes.append(format_message("auto-failback/advice"))
     if edit := find_failover_edit(config, observed):
         notes.append(edit.describe())

@@ -10,6 +10,7 @@ from pve_corosync.cluster.layouts.pinned_layout import find_pin
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding
 from pve_corosync.highstate.enforced_layout import check_record, select_enforced_layout
+from pve_corosync.history.journal import SSH_REFUSED
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import NodeRun
 from pve_corosync.plan.plan import Plan
@@ -85,6 +86,11 @@ class HighstateRun(NodeRun):
         self.previous_record = self.pin or self.previous_record
         return super().build_record(version, wanted)
 
+    def _give_up_refused_failback(self) -> None:
+        """Record that SSH has refused an automatic failback. Each further highstate could earn a ban."""
+        if self.pin and any(item["code"] == SSH_REFUSED for item in self.report["findings"]):
+            self.give_back([self.node_name], reached=self.pin.to_dict() | {"refused": True})
+
     def _report_missing_members(self) -> None:
         """Warn of nodes that are in the pillar but not in the cluster, as after ``pvecm delnode``."""
         configured = self.request.config.get_layout(self.request.layout.name)
@@ -106,6 +112,7 @@ class HighstateRun(NodeRun):
         No verdict is added if the state has the argument ``degraded=True``, or runs over salt-ssh.
         """
         self._report_missing_members()
+        self._give_up_refused_failback()
         if self.result == "reached" and not self.joined:
             self._report_warnings()
         report = super().final_report()

@@ -27,6 +27,7 @@ from pve_corosync.results import Result, is_success
 from pve_corosync.rules.nodes import describe_skipped
 from pve_corosync.run.apply import LAST
 from pve_corosync.run.layout_run import NOT_GATHERED
+from pve_corosync.run.logins import check_logins
 from pve_corosync.run.survey import complete_facts
 from pve_corosync.run.task_wait import await_start
 from pve_corosync.run.write_guards import check_guards, find_guard, release_guards
@@ -44,9 +45,10 @@ def apply_on_node(run: NodeRun) -> Report:
         if needs_etc_pve(run) and not run.test:
             findings, mount_failure = mount_etc_pve(run)
         findings = run.refresh_and_select_layout(findings)
-        overdue: list[Finding] = []
+        obstacles: list[Finding] = []
         if _begins_name_move(run):
-            findings, overdue = await_start(run, findings, run.refresh_and_select_layout)
+            findings, obstacles = await_start(run, findings, run.refresh_and_select_layout)
+            obstacles = obstacles or check_logins(run, run.observed)
         run.backend.write_journal(journal.SELECTED, layout=run.request.layout.name)
         if run.stays_out():
             result = _stay_out(run)
@@ -56,9 +58,9 @@ def apply_on_node(run: NodeRun) -> Report:
         elif run.test and needs_etc_pve(run):
             run.joined = True
             result = run.ends("test", format_message("start-pmxcfs/test"))
-        elif overdue:
+        elif obstacles:
             run.verdict = {}
-            result = run.ends("refused", format_message("nothing-changed"), *overdue)
+            result = run.ends("refused", format_message("nothing-changed"), *obstacles)
         elif manual_work := _find_manual_work(run):
             run.verdict = {}
             result = run.ends("refused", format_message("nothing-changed"), manual_work)

@@ -257,7 +257,10 @@ class LocalBackend(base.BaseBackend):
         if own in nodes:
             answers[own] = self._here(function, kwarg)
         if others := [name for name in nodes if name != own]:
-            if function == "corosync.stage":
+            if address := kwarg.get("rehearsal", {}).get(own):
+                errors = self.sight.peers.log_in_here(others, own, address)
+                of_peers: dict[str, Any] = {name: {"ok": True, "ssh": {own: errors[name]}} for name in errors}
+            elif function == "corosync.stage":
                 of_peers = self._check(others, [Step.read(step) for step in kwarg["steps"]])
             elif function == "corosync.step":
                 step = Step.read(kwarg["step"])

@@ -97,7 +97,7 @@ def _run_own_phase(run: NodeRun, phase: str) -> tuple[bool, list[Finding]]:
             # Moving the names needs this node's run lock and the cluster's lock, so take both. The other
             # phases run without them: the renewal of a certificate takes the cluster's lock itself.
             with run.hold_locks():
-                report = name_phase.move_primary(request, backend, services=False)
+                report = name_phase.move_primary(request, backend, services=False, tests_logins=False)
         except LockHeld as exc:
             return False, exc.findings
     elif phase == SERVICES:

@@ -98,6 +98,7 @@ restarted/test | would restart pve-cluster on {nodes}
 nobody | no node
 members-show | Proxmox VE knows {node} as {address}
 ha-stays | HA stays on
+ssh-force | {remedy}. To move the names anyway, add {add:force=ssh-refused}
 item-seen | {item} ({seen})
 
 # services

@@ -123,6 +123,20 @@ class Peers:
         data = runs.checked_conf(conf)
         return self._each(names, lambda name: self._check(name, data))
 
+    def log_in_here(self, names: Iterable[str], own: str, address: str) -> dict[str, str]:
+        """Have peers log in to this node at an address, once each; return ``{node: error or ""}``.
+
+        :param own: this node's name.
+        """
+        known = bool(self._known_hosts)
+        command = ssh.ssh_command(own, address, ["true"], known_hosts=known, connect_timeout=CONNECT_TIMEOUT)
+
+        def log_in(name: str) -> str:
+            result = self._ask(name, self.addresses[name], command, ASK_TIMEOUT, b"")
+            return result.complaint if result.rc != 0 else ""
+
+        return self._each([name for name in names if name in self.addresses], log_in)
+
     def salt(self, name: str, function: str, kwarg: dict, seconds: float) -> dict:
         """Have a peer call a function of its own Salt, without a master, and return it as a return event.
 

@@ -29,6 +29,7 @@ from pve_corosync.run.backend import MasterBackend, Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.link_ports import open_link_ports
+from pve_corosync.run.logins import check_logins
 from pve_corosync.run.outage_monitor import OutageMonitor, find_outage
 from pve_corosync.run.pillar_refresh import check_before_change, refresh_pillars
 from pve_corosync.run.rollback import Rollback, build_rollback_request
@@ -76,6 +77,7 @@ def apply(
         overdue: list[Finding] = []
         if run.has_later_phases and run.jid == backend.jid:  # neither a rollback nor a further layout
             findings, overdue = await_start(run, findings, run.refresh_facts)
+            run.tests_logins = not about.get("ends_fault")
         result = attempt(run, rollback, [*findings, *overdue])
         if (
             result == "failed" and run.rounds and not rollback.has_stalled
@@ -114,6 +116,8 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
         run.report_disarmed_ha(run.observed)
         return "refused"
     if not plan.steps:
+        if _is_login_refused(run):
+            return "refused"
         _note_active(run, plan.from_version)
         if not _arm_inherited_ha(run):
             return "failed"
@@ -128,6 +132,8 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     open_link_ports(run, plan)
     if result := run.test_ports(plan):
         return run.retry_without_backup(plan, partial(attempt, run, rollback, findings)) or result
+    if _is_login_refused(run):  # only now, because opening the ports also opens SSH on a new network
+        return "refused"
 
     merge = Merge(run, plan.findings)
     try:
@@ -149,6 +155,11 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     if result == "failed":
         _explain(run, failed + run.still_disarmed)
     return result
+
+
+def _is_login_refused(run: LayoutRun) -> bool:
+    """Test SSH where the node names will move, unless this is a second plan after steps; report a failure."""
+    return run.tests_logins and not run.touched and run.refused(check_logins(run, run.observed))
 
 
 def _attempt_rollback(way: LayoutRun, failed: LayoutRun) -> Result:

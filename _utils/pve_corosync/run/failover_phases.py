@@ -70,7 +70,7 @@ def _change_links(given: PhaseInput) -> Report:
 
 
 def _move_names(given: PhaseInput) -> Report:
-    return name_phase.move_primary(given.request, given.backend, services=False)
+    return name_phase.move_primary(given.request, given.backend, services=False, tests_logins=False)
 
 
 def _update_certificates(given: PhaseInput) -> Report:

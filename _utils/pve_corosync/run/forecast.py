@@ -7,7 +7,8 @@ from pve_corosync.cluster import certificates
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.shared_link import is_replication_held
 from pve_corosync.cluster.task_wait import describe_tasks
-from pve_corosync.findings import Finding, errors, found, ordered
+from pve_corosync.findings import Finding, errors, found, ordered, refusal
+from pve_corosync.history.journal import SSH_REFUSED
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
@@ -16,6 +17,7 @@ from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.failover_report import summarize_phase
 from pve_corosync.run.layout_choice import choose_tested_layout
+from pve_corosync.run.logins import check_logins
 from pve_corosync.run.name_phase import (
     choose_data_writer,
     describe_data_move,
@@ -24,6 +26,7 @@ from pve_corosync.run.name_phase import (
 )
 from pve_corosync.run.replication_phase import list_jobs
 from pve_corosync.run.run import Run
+from pve_corosync.run.survey import complete_facts
 from pve_corosync.run.task_wait import find_work
 
 
@@ -49,8 +52,9 @@ def preview_failover(request: Request, backend: MasterBackend) -> Report:
     if phases.PHASES["move_primary"] in later:
         report["findings"] = ordered([*report["findings"], *findings])
         if errors(findings):
-            summary = format_message("forecast/refused")
-            report |= {"result": "refused", "retcode": exit_codes.FAILED, "summary": summary}
+            is_before_links = errors(findings)[0]["code"] == SSH_REFUSED
+            summary = refusal(findings) if is_before_links else format_message("forecast/refused")
+            report |= {"result": "refused", "retcode": exit_codes.FAILED, "summary": summary, "next": []}
     return report | {"changes": report.get("changes", {}) | {"later": later}}
 
 
@@ -72,7 +76,8 @@ def _preview_first_phase(request: Request, backend: MasterBackend) -> Report:
 def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str, str], list[Finding]]:
     """Return ``{phase: what it would do}`` for the phases after the links, and findings on the name move.
 
-    If one of these findings is an error, the real run would stop when it moves the node names.
+    If one of these findings is an error, the real run would stop when it moves the node names. After a failed
+    login, it would not begin.
     """
     observed = backend.gather_unlocked()[0]
     request = request.with_effective_layout(observed)
@@ -90,6 +95,8 @@ def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str,
     if jobs := {row["job"] for node in cluster.members.values() for row in node.transfers if row["job"]}:
         services += format_message("forecast/stalled", jobs=sorted(jobs))
     primary_text, findings = _forecast_primary(run, observed, restarted)
+    if restarted and not errors(findings):
+        findings += check_logins(run, complete_facts(request, backend, observed))
     if work := find_work(run.request, backend, observed):
         primary_text = f"{format_message('await-tasks', what=describe_tasks(work))}; {primary_text}"
     texts = {

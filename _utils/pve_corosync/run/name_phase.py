@@ -18,6 +18,7 @@ from pve_corosync.rules.forced_quorum import check_pmxcfs_restart
 from pve_corosync.rules.networks import check_stability
 from pve_corosync.rules.pillar_match import check_name_addresses
 from pve_corosync.run.backend import Observation
+from pve_corosync.run.logins import check_logins
 from pve_corosync.run.phase import Phase, phase
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Outage
@@ -29,7 +30,7 @@ from pve_corosync.verification.acceptance import check_layout
 
 
 @phase
-def move_primary(run: Phase, test: bool = False, services: bool = True) -> Result:
+def move_primary(run: Phase, test: bool = False, services: bool = True, tests_logins: bool = True) -> Result:
     """Move the node names, migration and replication to the layout's primary network.
 
     The phase edits ``/etc/hosts``, restarts pve-cluster node by node so that pmxcfs publishes the new
@@ -38,6 +39,8 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
     :param test: Whether to only report what would change.
     :param services: Whether to reload the services that cache addresses. A failover passes False, because it
         has a later phase for that.
+    :param tests_logins: Whether to test SSH on the new network. A failover passes False, because it has done
+        that before it changed the links.
     """
     try:
         # Gathering also adapts run.request.layout to the cluster, so the layout is read only afterwards.
@@ -69,6 +72,10 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
         return run.ends("refused", format_message("node-refused"))
     movers = phases.movers(observed.toward(run.request.layout, [*run.request.skip, *unmounted]))
     movers = [name for name in movers if name in every]
+    if tests_logins and movers:
+        measured = complete_facts(run.request, run.backend, observed)
+        if run.refused(check_logins(run, measured)):
+            return "refused"
     hosts = [name for name in every if names[name]["changed"]]
     diffs = {name: names[name]["diff"] for name in hosts}
     changes: Changes = {"hosts": hosts, "restart": movers, "diffs": diffs}

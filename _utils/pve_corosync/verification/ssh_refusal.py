@@ -33,7 +33,7 @@ def describe_refusal(
         "ban": format_message("ssh-ban", node=target),
         **ports,
     }
-    return found("ssh-refused", cause, node=target, address=addresses[target], words=words)
+    return found("ssh-refused", cause, forceable=False, node=target, address=addresses[target], words=words)
 
 
 def lacks_our_rule(node: Node, source: str) -> bool:

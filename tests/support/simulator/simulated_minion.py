@@ -160,6 +160,11 @@ class PeerSsh:
         if not self.machine.sim.daemons[name].mounted:
             self.machine.sim.refused_logins.append((self.machine.name, address))
             return DENIED
+        if command[0] == "ssh":
+            target = next(word for word in command if word.startswith("root@")).removeprefix("root@")
+            with on_node(self.machine.backend, name) as peer:
+                error = peer.log_in(target)
+            return subprocesses.Result(255 if error else 0, "", error, 0.0)
         if command[0] != "salt-call":
             return subprocesses.Result(0, name if command == ["sh", "-s"] else "", "", 0.0)
         function, *words = [word for word in command[1:] if not word.startswith("--")]

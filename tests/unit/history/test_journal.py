@@ -150,7 +150,6 @@ REFUSED = make_error("ssh-refused", "refused")
     "run, is_failure",
     [
         (make_run("probe", "failed", [REFUSED]), True),
-        (make_run("probe", "done", [REFUSED]), True),  # with force
         (make_run("", "refused", [REFUSED]), True),
         (make_checklist(False), True),
         (make_checklist(False, layout="avoid-vrack-via-public"), True),

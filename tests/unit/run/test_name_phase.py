@@ -21,6 +21,7 @@ def test_names_first_then_one_node_after_the_other_behind_a_gate_then_services()
     acts = [row for row in names(backend) if row[0] != "migration_network"]
     assert acts == [
         ("names", ["pve1", "pve2"]),
+        ("stage", ["pve1", "pve2"]),  # the test of SSH
         ("names", ["pve1", "pve2"]),
         ("restart_pve_cluster", ["pve1"]),
         ("primary_gate", ["pve1", "pve2"]),

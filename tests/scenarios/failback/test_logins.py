@@ -1,0 +1,212 @@
+"""A planned move of the node names logs in on the new network first, by every way in."""
+
+import contextlib
+
+import pytest
+
+from tests.support.incidents.sequence import Sequence
+from tests.support.incidents.world import build_world
+from tests.support.simulator.failback_site import FAILBACK, FAILOVER, list_codes, run
+from tests.support.simulator.failed_over_site import (
+    ask,
+    describe,
+    failed_over,
+    open_site,
+    run_highstate,
+    set_down,
+)
+
+pytestmark = pytest.mark.slow
+
+PRIVATE, PUBLIC = frozenset({"private"}), frozenset({"public"})
+FIREWALL_ON = "[OPTIONS]\nenable: 1\n"
+CONSOLE = "salt-call --local corosync.apply"
+FAILBACKS = [FAILBACK, f"{FAILBACK} test=True", f"{CONSOLE} nominal names=True"]
+
+
+@contextlib.contextmanager
+def repaired(design="guide/2", network="private"):
+    with failed_over(design, network) as (world, before):
+        del world.pillar["failback"]
+        set_down(world)
+        world.nodes.sleep(700)
+        yield world, before
+
+
+def snapshot(world):
+    return describe(world), [daemon.local for daemon in world.sim.daemons.values()], repr(world.nodes.reached)
+
+
+def list_refusing(report):
+    return [item["data"]["node"] for item in report["findings"] if item["code"] == "ssh-refused"]
+
+
+def count_tests(world):
+    return sum("rehearsal" in arguments for _function, _nodes, arguments in world.calls)
+
+
+def find_names(world):
+    return {world.sim.nets[daemon.published] for daemon in world.sim.daemons.values()}
+
+
+@pytest.mark.parametrize("fault", ["no_login", "no_sshd", "no_ssh"])
+@pytest.mark.parametrize("command", FAILBACKS)
+def test_a_failback_is_refused_before_anything_changes_and_works_once_ssh_is_mended(command, fault):
+    with repaired() as (world, _before):
+        setattr(world.sim, fault, PRIVATE)
+        away = snapshot(world)
+
+        report = run(world, command)
+
+        assert (report["result"], list_refusing(report)) == ("refused", ["pve1", "pve2"])
+        assert snapshot(world) == away
+        assert len(world.sim.refused_logins) == (2 if fault == "no_login" else 0)
+        setattr(world.sim, fault, frozenset())
+        assert run(world, command)["retcode"] == 0
+
+
+@pytest.mark.parametrize("command", [FAILBACK, f"{CONSOLE} nominal names=True"])
+def test_force_moves_the_names_without_the_test(command):
+    with repaired() as (world, _before):
+        world.sim.no_login = PRIVATE
+        assert "ssh-refused" not in list_codes(run(world, f"{command} force=ssh-refused"))
+        assert world.sim.daemons["pve1"].published == world.sim.address("private", "pve1")
+
+
+def test_force_does_not_let_a_probe_pass():
+    with open_site() as world:
+        world.sim.no_login = PUBLIC
+        assert run(world, "salt-run corosync.probe force=ssh-refused")["retcode"] == 1
+
+
+@pytest.mark.parametrize("closed", ["pve1", "pve2"])
+def test_a_console_tests_its_own_sshd_and_that_of_its_peer(closed):
+    with repaired() as (world, _before):
+        log_in, address = world.sim.log_in, world.sim.address("private", closed)
+        world.sim.log_in = lambda one, to, is_reached: log_in(one, to, is_reached and to != address)
+        assert list_refusing(run(world, f"{CONSOLE} nominal names=True")) == [closed]
+
+
+@pytest.mark.parametrize("command", [f"{FAILOVER} degraded", f"{CONSOLE} degraded degraded=True"])
+def test_a_planned_failover_is_refused(command):
+    with open_site() as world:
+        world.sim.no_login = PUBLIC
+        before = snapshot(world)
+        assert list_refusing(run(world, command)) == ["pve1", "pve2"]
+        assert snapshot(world) == before
+
+
+@pytest.mark.parametrize("way_in", ["move_primary", "move_primary services=False", "failback", "highstate"])
+def test_the_names_do_not_follow_links_that_have_moved_alone(way_in):
+    with repaired() as (world, _before):
+        world.sim.no_login = PRIVATE
+        assert run(world, "salt-run corosync.apply nominal")["retcode"] == 0
+        assert not world.sim.refused_logins
+
+        if way_in == "highstate":
+            for name in world.running:
+                assert not all(row["result"] for row in world.highstate(name).values())
+        else:
+            assert list_refusing(run(world, f"salt-run corosync.{way_in}")) == ["pve1", "pve2"]
+
+        assert find_names(world) == {"public"}
+
+
+def test_a_failback_logs_in_once_and_a_failover_in_an_outage_not_at_all():
+    with repaired() as (world, before):
+        assert count_tests(world) == 0
+        assert run(world, FAILBACK)["retcode"] == 0
+        assert (count_tests(world), describe(world)) == (1, before)
+        assert run(world, FAILBACK)["retcode"] == 0
+        assert count_tests(world) == 1
+
+
+def test_a_move_off_a_failed_network_is_not_tested_although_quorum_stays():
+    with repaired("recommended/3", "lan") as (world, _before):
+        assert count_tests(world) == 0
+
+
+def test_a_failback_from_a_failed_spare_network_is_not_tested():
+    with repaired() as (world, _before):
+        world.sim.no_login = PRIVATE
+        set_down(world, "public")
+        run(world, FAILBACK)
+        assert (count_tests(world), find_names(world)) == (0, {"private"})
+
+
+def test_a_network_that_is_down_is_not_blamed_on_ssh():
+    with failed_over() as (world, _before):
+        report = run(world, f"{CONSOLE} nominal names=True")
+        assert report["retcode"] == 1 and "ssh-refused" not in list_codes(report)
+
+
+def test_a_failback_goes_ahead_if_ssh_fails_where_the_names_are_now_too():
+    with repaired() as (world, _before):
+        world.sim.no_login = PRIVATE | PUBLIC
+        assert "ssh-refused" not in list_codes(run(world, FAILBACK))
+        assert find_names(world) == {"private"}
+
+
+def test_a_skipped_node_does_not_count():
+    with repaired("guide/3") as (world, _before):
+        world.nodes.no_ssh.add("pve3")
+        assert run(world, f"{FAILBACK} skip=pve3")["retcode"] == 0
+
+
+def test_a_node_that_reports_no_logins_refuses_nothing():
+    with repaired() as (world, before):
+        stage = world.nodes.corosync_stage
+        world.nodes.corosync_stage = lambda name, **call: (
+            "ERROR: no space left" if "rehearsal" in call else stage(name, **call)
+        )
+        assert run(world, FAILBACK)["retcode"] == 0
+        assert describe(world) == before
+
+
+def test_a_port_that_the_failover_opens_in_the_firewall_refuses_nothing():
+    with build_world(Sequence("guide", 3, "generated", routed="public")) as world:
+        world.nodes.cluster_fw = FIREWALL_ON
+        assert not world.sim.admits_peer_ssh("public", "pve1", "pve2")
+        assert run(world, f"{FAILOVER} degraded")["retcode"] == 0
+        assert find_names(world) == {"public"}
+
+
+def test_the_firewall_is_no_excuse_for_a_refused_login():
+    with build_world(Sequence("guide", 3, "generated", routed="public")) as world:
+        world.nodes.cluster_fw = FIREWALL_ON
+        world.highstate("pve1", "corosync.firewall")
+        world.sim.no_login = PUBLIC
+        assert list_refusing(run(world, f"{FAILOVER} degraded")) == world.running
+
+
+def test_status_names_the_refusal_until_the_failback_has_worked():
+    with repaired() as (world, _before):
+        world.sim.no_login = PRIVATE
+        run(world, FAILBACK)
+        assert any("Permission denied" in note for note in world.ask_status()["also"])
+        world.sim.no_login = frozenset()
+        run(world, FAILBACK)
+        assert not any("Permission denied" in note for note in world.ask_status()["also"])
+
+
+def test_highstate_tries_a_refused_automatic_failback_only_once():
+    with failed_over() as (world, before):
+        set_down(world)
+        world.sim.no_login = PRIVATE
+        away = describe(world)
+
+        for _ in range(3):
+            run_highstate(world)
+            world.nodes.sleep(3600)
+
+        assert describe(world) == away
+        assert len(world.sim.refused_logins) == 2
+        assert [ask(world, name) for name in world.running] == ["given-up"] * 2
+        world.sim.no_login = frozenset()
+        assert run(world, FAILBACK)["retcode"] == 0
+        assert describe(world) == before
+        set_down(world, "private")
+        run(world, FAILOVER)
+        set_down(world)
+        run_highstate(world)
+        assert describe(world) == before
