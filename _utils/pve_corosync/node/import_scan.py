@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pve_corosync.node import incoming_vms, processes, stalled_transfers, transfers
+from pve_corosync.node import processes, stalled_transfers, transfers
 from pve_corosync.node.processes import ProcessTable
 
 
@@ -24,4 +24,4 @@ class ImportScan:
         self._others = (pids & self._listed) - imports
         self._listed = pids
         # A QEMU with much memory takes long to start, so it may begin to listen after two searches.
-        return bool(imports or incoming_vms.list_listeners()) and stalled_transfers.has_silent_import()
+        return bool(imports or transfers.list_listeners()) and stalled_transfers.has_silent_import()

@@ -16,30 +16,13 @@ from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from dataclasses import dataclass, replace
-from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster.stalls import (
-    STALL_S,
-    Cause,
-    Stall,
-    has_sender,
-    is_orphaned_import,
-    is_unanswered,
-    list_migrations,
-)
-from pve_corosync.node import (
-    etc_pve_client,
-    files,
-    incoming_vms,
-    replication_state,
-    subprocesses,
-    tasks,
-    transfers,
-)
+from pve_corosync.cluster.stalls import STALL_S, Cause, Stall, has_sender, is_orphaned_import, is_unanswered
+from pve_corosync.node import files, incoming_vms, replication_state, subprocesses, tasks, transfers
 from pve_corosync.node.processes import Process, ProcessTable
 from pve_corosync.node.transfer_peers import TransferPeer, find_address, find_member, find_owner, read_etc_pve
-from pve_corosync.tools import connections, datacenter, guests
+from pve_corosync.tools import connections, datacenter
 from pve_corosync.tools.connections import Connection
 from pve_corosync.tools.tasks import can_stop_migration
 from pve_corosync.tools.transfers import (
@@ -223,7 +206,7 @@ def _select_connections(
             # Return no connections, so that it never counts as hanging.
             return []
         if is_incoming_vm(transfer):
-            return [_choose_vm_connection(family[0], login, table)]
+            return [incoming_vms.choose_connection(family[0], login, table)]
         of_sshd = (login["from"], login["from_port"], login["to_port"])
         own += [row for row in table if (row.peer, row.peer_port, row.port) == of_sshd]
     # Cap each connection's silence at the age of the transfer's youngest process, because starting a process
@@ -234,22 +217,6 @@ def _select_connections(
     if transfer["kind"] == "backup" or (transfer["task"] and unanswered):
         return unanswered
     return own
-
-
-def _choose_vm_connection(qemu: Process, login: dict[str, Any], table: list[Connection]) -> Connection:
-    """Return the connection whose silence makes an incoming VM suspect.
-
-    In an insecure migration, QEMU holds it. A tunnel is another login than the one that has started QEMU, so
-    the most silent login of the source stands for it. Without any connection, QEMU has been alone since its
-    start.
-    """
-    inodes = qemu.list_sockets()
-    of_source = [row for row in table if row.peer == login["from"]]
-    direct = [row for row in of_source if row.port in MIGRATION_PORTS and row.inode in inodes]
-    logins = [row for row in of_source if row.port == login["to_port"]]
-    closed = Connection(login["to_port"], login["from"], login["from_port"], 0, qemu.age, 0)
-    chosen = max(direct or logins or [closed], key=lambda row: row.silent_s)
-    return replace(chosen, silent_s=min(chosen.silent_s, qemu.age))
 
 
 def _examine_samples(samples: dict[Process, _Sample], find: Finder) -> dict[Process, Stall]:
@@ -275,7 +242,7 @@ def _examine(sample: _Sample) -> Stall | None:
     name = _find_peer(sample)
     cause: Cause | None
     if is_incoming_vm(transfer):
-        cause = "orphaned" if _is_orphaned_vm(transfer["guest"], name) else None
+        cause = "orphaned" if incoming_vms.is_orphan(transfer["guest"], name) else None
     elif transfer["kind"] == "receive":
         cause = _examine_import(sample, name)
     else:
@@ -326,35 +293,6 @@ def _examine_import(sample: _Sample, source: str) -> Cause | None:
     # Proxmox VE. So a missing sender makes it ``orphaned``, which gets it killed, only if its connection is
     # broken too.
     return "orphaned" if is_abandoned else "unanswered"
-
-
-def _is_orphaned_vm(guest: str, owner: str) -> bool:
-    """Return whether the QEMU of an incoming VM is proven to wait in vain.
-
-    Either the VM's file is on another node, which answers and has no migration of it. Or the file is here
-    without a lock, as after HA's recovery. If it is here and locked, the migration is in its last moment, and
-    this QEMU may be the only copy of the VM.
-
-    The order matters, because a migration can finish meanwhile. It moves the file before its task ends, and
-    QEMU leaves the state ``inmigrate`` before the lock is removed. So the file is read after the tasks, and
-    QEMU is asked last.
-
-    :param owner: The node that had the VM's file a moment ago, or "".
-    """
-    if not owner:
-        return False
-    is_here = owner == files.host()
-    if not is_here:
-        of_owner = TransferPeer(owner).list_processes()
-        if not of_owner or list_migrations(of_owner, guest, age=0):
-            return False
-    # Without quorum, /etc/pve may not show that the file has moved. A write proves that it is up to date.
-    if etc_pve_client.why_no_write():
-        return False
-    config = read_etc_pve(f"nodes/{owner}/qemu-server/{guest}.conf")
-    if not config or (is_here and guests.find_lock(config)):
-        return False
-    return incoming_vms.is_waiting(guest)
 
 
 def _find_peer(sample: _Sample) -> str:

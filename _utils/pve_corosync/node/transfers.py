@@ -4,21 +4,29 @@ from __future__ import annotations
 
 import logging
 import os
+import re
 import signal
 from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.node import files, incoming_vms, partial_volumes, processes, replication_state
+from pve_corosync.node import files, partial_volumes, processes, replication_state
 from pve_corosync.node.processes import Process, ProcessTable
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools import ssh, system
-from pve_corosync.tools.transfers import Transfer, identify_transfer, is_migration_import, is_tunnel
+from pve_corosync.tools.transfers import (
+    Transfer,
+    find_migration_listeners,
+    identify_transfer,
+    is_migration_import,
+    is_tunnel,
+)
 
 log = logging.getLogger(__name__)
 
 #: seconds to wait for a killed transfer to end: ZFS has to discard the incomplete stream, or the replication
 #: job has to delete its snapshots.
 END_TIMEOUT = 30.0
+_PID_FILE = re.compile(r"/run/qemu-server/([0-9]+)\.pid$", re.MULTILINE)
 
 
 def list_transfers() -> list[Transfer]:
@@ -51,11 +59,36 @@ def find_imports(table: ProcessTable) -> dict[Process, Transfer]:
     A migration's ``pvesm import`` must also have been started over SSH without a terminal, because its
     command line alone proves little.
     """
-    return incoming_vms.find_vms(table) | {
+    return find_vms(table) | {
         process: transfer
         for process, transfer in _identify_processes(table, "pvesm", "perl").items()
         if transfer["kind"] == "receive" and (transfer["job"] or read_login(process))
     }
+
+
+def list_listeners() -> set[int]:
+    """Return the inodes of the sockets that listen where a live migration would arrive."""
+    tables = [files.read_text(files.path(f"/proc/net/{name}")) for name in ("unix", "tcp", "tcp6")]
+    return find_migration_listeners("".join(tables))
+
+
+def find_vms(table: ProcessTable) -> dict[Process, Transfer]:
+    """Return the QEMU processes that still listen for a migration, each as a ``receive`` without a volume.
+
+    QEMU closes that socket when the VM has arrived (``socket_incoming_migration_end`` in its
+    migration/socket.c), whereas ``-incoming`` stays on its command line. Nothing here can block, so the facts
+    may use it in an outage: it reads neither a command line nor ``/etc/pve``, and does not ask QEMU.
+    """
+    listeners = list_listeners()
+    if not listeners:
+        return {}
+    found = {}
+    for qemu in table.list_trusted("kvm", "qemu-system-"):
+        # QEMU keeps its pid file open. So a stale pid file, whose pid is in use again, misleads nobody.
+        vmid = _PID_FILE.search("\n".join(qemu.list_open_files()))
+        if vmid and listeners.intersection(qemu.list_sockets()):
+            found[qemu] = Transfer(kind="receive", pid=qemu.pid, guest=vmid[1], job="", volume="", task="")
+    return found
 
 
 def find_tunnels(table: ProcessTable) -> dict[Process, Transfer]:
