@@ -366,6 +366,14 @@ def play_cut_transfer(operator):
     assert first["command"].endswith(" pvesr.end_receives 100")
 
 
+@situation(RUNBOOK, "pve-cluster does not start")
+def play_bare_entries(operator):
+    daemon = operator.start("guide/2/generated").sim.daemons["pve2"]
+    daemon.mounted, daemon.has_bare_entries = False, True
+    command = operator.type("salt-run corosync.status", "errors")["verdict"]["command"]
+    assert "mv -T /etc/pve /etc/pve.bare && mkdir /etc/pve" in command
+
+
 @situation(RUNBOOK, "After a power cut")
 def play_power_cut(operator):
     world = operator.start()
