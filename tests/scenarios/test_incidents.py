@@ -337,6 +337,18 @@ MENDED = {
         the pillar is protected; operator; echoes are filtered on ring0; lossy links are mostly found down;
         pve2 goes off; ring0 fails between pve1 and pve3; ring0 drops packets above 1000 bytes; pve2 boots;
         ring1 fails after change 3; hasty operator""",
+    "the network fails again in a failback from an edited degraded": """guide/3/bare:
+        the pillar is protected; the pillar wants degraded; highstate; the pillar wants nominal;
+        renumber public unapplied; private fails after change 5; failback""",
+    "migration's network fails beside an edit, and another layout has the running links": """home lab/3/bare:
+        the pillar is protected; operator; drop_ring cable unapplied; cable fails; the watch checks""",
+    "the names' network fails beside an edit that drops the backup link": """guide/2/generated:
+        the pillar is protected; operator; drop_ring public unapplied; private fails; the watch checks""",
+    "the names' network fails beside an edit that moves the names": """guide/2/generated:
+        the pillar is protected; operator; move_names public unapplied; private fails; the watch checks""",
+    "the names' network drops large packets beside an edit that moves the names": """minimum/3/old:
+        the pillar is protected; operator; move_names ring0 unapplied; lan drops packets above 1000 bytes;
+        the watch checks""",
 }
 
 

@@ -138,9 +138,8 @@ class Diagnosis:
             active = locate(observed.without(self.skip), self.layouts).active
             self.position = replace(self.position, active=active)
         self.active_layouts = self.position.active
-        is_away = self.active_layouts and wanted not in self.active_layouts
-        #: the name of the active layout during a failover; "" if the pillar's layout or no layout is active.
-        self.active_layout = self.position.current if is_away else ""
+        #: the name of the active layout if it is not the pillar's, with or without a failover; else "".
+        self.active_layout = self.position.current if self.position.is_off_home else ""
         self.layout = self.layouts[self.active_layout or (edit.layout if edit else wanted)]
         self.name = self.layout.cluster_name
         removed = [item["data"]["node"] for item in self.findings if item["code"] == "node-not-in-cluster"]
@@ -330,7 +329,7 @@ class Diagnosis:
         return ""
 
     def describe_active_layout(self) -> str:
-        """Return the words for the failover's layout, and since when it is active; "" without a failover."""
+        """Return the words for the active layout and since when it runs; "" unless it is off the pillar's."""
         if not self.active_layout:
             return ""
         last_run = next((row for row in self.past_runs if row["result"] == "reached"), PastRun())

@@ -47,14 +47,17 @@ def choose_move(diagnosis: Diagnosis, down: Collection[str], force: Iterable[str
     """Return the failover that moves names, migration and replication off some networks, while quorum lasts.
 
     The layout whose links run is tried first if it avoids these networks. In that case an earlier run has
-    moved the links, but not the rest.
+    moved the links, but not the rest. The exception is the pillar's layout with an edit, which may avoid them
+    only by a ``primary`` that nobody has applied.
 
     :param down: The networks to leave.
     """
     choice = _Choice(diagnosis, down)
     sufficient = {name: layout for name, layout in diagnosis.layouts.items() if choice.is_sufficient(layout)}
     groups = choice.list_groups(sufficient)
-    if (running := find_running_layout(diagnosis)) and choice.is_sufficient(running):
+    running = find_running_layout(diagnosis)
+    is_edit = running is diagnosis.layouts.home and diagnosis.layouts.is_edited
+    if running and not is_edit and choice.is_sufficient(running):
         groups = itertools.chain([{running.name: running}], groups)
     helpful = ({name: row for name, row in group.items() if choice.is_helpful(row)} for group in groups)
     return choice.search(helpful, diagnosis.wanted, force, needs_steps=False)
@@ -249,18 +252,9 @@ class _Choice:
         The side effects are: applying an edit of the pillar, returning to a network under maintenance, and
         changing links while writes stall, although new priorities would be enough.
         """
-        return self._applies_edit(layout) or self._ends_work(layout) or self._is_detour(layout)
-
-    def _applies_edit(self, layout: Layout) -> bool:
-        """Return whether a failover to a layout would apply a pending edit of the pillar.
-
-        That is true of the edited layout itself, and of a layout with a link on a renumbered network.
-        """
-        home = self.diagnosis.layouts.home
-        replaced = [n for n, link in self.base.links.items() if link.network not in home.networks]
-        renumbered = {home.links[n].network for n in replaced if n in home.links}
-        has_link = any(link.network in renumbered for link in layout.links.values())
-        return self.diagnosis.layouts.is_edited and (layout is home or has_link)
+        return (
+            self.diagnosis.layouts.applies_edit(layout) or self._ends_work(layout) or self._is_detour(layout)
+        )
 
     def _is_detour(self, layout: Layout) -> bool:
         """Return whether a layout adds or removes links while writes stall, although a working link exists.

@@ -60,9 +60,24 @@ class Layouts(dict[str, Layout]):
         """Whether the pillar's layout was edited since the cluster has applied it.
 
         The layout that the cluster ran before any failover (:attr:`base`) then has the same name, but
-        differs.
+        differs in its links, its primary network or its totem settings.
         """
         return self.base.name == self.wanted and self.base is not self.home
+
+    def applies_edit(self, layout: Layout) -> bool:
+        """Return whether a run to a layout would apply a pending edit of the pillar's layout.
+
+        That is true of the edited layout itself. Other layouts share its networks and most totem settings, so
+        it is also true of one with a link on a renumbered network, or with an edited setting.
+        """
+        if not self.is_edited:
+            return False
+        home = self.home
+        replaced = [n for n, link in self.base.links.items() if link.network not in home.networks]
+        renumbered = {home.links[n].network for n in replaced if n in home.links}
+        has_link = any(link.network in renumbered for link in layout.links.values())
+        edited_settings = home.totem.items() - self.base.totem.items()
+        return layout is home or has_link or not edited_settings.isdisjoint(layout.totem.items())
 
     def with_base(self, base: Layout | None) -> Layouts:
         layouts = Layouts(self, self.wanted)

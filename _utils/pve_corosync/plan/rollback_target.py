@@ -3,8 +3,8 @@
 A rollback is an ordinary run to a layout, so it needs a pillar that defines that layout. After a failover or
 failback, the operator's pillar usually does. But if the change applies an edit of the pillar, the pillar no
 longer has the links that run. The target then gets a copy of the pillar, in which the active layout has the
-running links again. Nodes of every release can roll back to such a copy, and they record the same layout name
-as before the change.
+running links and node names again. Nodes of every release can roll back to such a copy, and they record the
+same layout name as before the change.
 
 ``run.rollback`` decides when to roll back, and hands the target to the nodes.
 """
@@ -24,6 +24,7 @@ from pve_corosync.cluster.layouts.base_layout import (
     is_leaving_lossy_links,
     read_link_options,
     read_own_options,
+    read_primary,
 )
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.topology import Topology
@@ -55,8 +56,8 @@ def find_rollback_target(
 
     The first of these that exists is taken:
 
-    1. An active layout other than the requested one, if its link options and totem settings run too.
-    2. The current layout, redefined with the running links in a copy of the pillar.
+    1. An active layout other than the requested one, if its link options, totem settings and names run too.
+    2. The current layout, redefined with the running links and names in a copy of the pillar.
     3. Another active layout, or else one of ``origins``, that has a link on a network which is not down.
 
     :param cluster: The cluster before any change, seen from the requested layout.
@@ -67,7 +68,9 @@ def find_rollback_target(
     position = locate(cluster, config.layouts)
     others = [name for name in position.active if name != cluster.layout.name]
     for name in others:
-        if not _has_running_settings(config.layouts[name], cluster):
+        layout = config.layouts[name]
+        has_names = read_primary(cluster, layout)["addresses"] == layout.primary_addresses
+        if not has_names or not _has_running_settings(layout, cluster):
             continue
         # A derived layout is not in the pillar. The nodes rebuild it from their layout record, which this run
         # replaces. So write its links into the pillar that the nodes get for the rollback.
@@ -123,7 +126,7 @@ def _has_running_settings(layout: Layout, cluster: Cluster) -> bool:
 
 
 def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -> ClusterConfig | None:
-    """Return a copy of the configuration in which the layout ``name`` has the running links and settings.
+    """Return a copy of the configuration in which the layout ``name`` has what runs: links, names, settings.
 
     The result is None if no daemon runs, if the daemons run different links, or if the changed pillar is not
     valid.
@@ -154,13 +157,17 @@ def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -
     # pillar has it, and the rollback must remove the settings that the edit adds.
     if name in layouts:
         layouts[find_free_name(f"{name}-edited", layouts)] = layouts[name]
-    primary = _add_network(pillar, config, defined.primary_addresses)
+    primary = _add_network(pillar, config, read_primary(cluster, defined)["addresses"])
     layouts[name] = {"links": links, "primary": primary, **totem}
     return parse_pillar(pillar).config
 
 
 def _read_running_links(cluster: Cluster) -> RunningLinks:
-    """Return the links that Corosync runs, with host names resolved; ``{}`` if the daemons' links differ."""
+    """Return the links that Corosync runs, with host names resolved; ``{}`` if the daemons' links differ.
+
+    The base of a failover (``read_running_base``) overlooks what a stopped run has left. A rollback must not:
+    if it finds such links, it returns to the layout from before that run.
+    """
     nodes = [node for node in cluster.members.values() if node.runs]
     if not nodes or any(node.running != nodes[0].running for node in nodes):
         return {}

@@ -135,18 +135,4 @@ KNOWN_FAILURES = {
         "The failed step leaves no record, so its priorities look like a pillar edit. The verdict is right.",
         faults=("the pillar skips pve3", "lan fails", "cable fails after change 1"),
     ),
-    "the network fails again in a failback from an edited degraded": KnownFailure(
-        """guide/3/bare: the pillar is protected; the pillar wants degraded; highstate;
-        the pillar wants nominal; renumber public unapplied; private fails after change 5; failback""",
-        "return: not restored on pve1: /etc/hosts, .members",
-        "The rollback is refused, so the guards' block outlasts the repair. Only a note names disarm_back.",
-    ),
-    "migration's network fails beside an edit, and another layout has the running links": KnownFailure(
-        """home lab/3/bare: the pillar is protected; operator; drop_ring cable unapplied; cable fails;
-        the watch checks""",
-        "watch: it did not end this: traffic: migration of pve1-pve2 is on cable, which is down, "
-        "though lan works",
-        "The base takes that layout's name, so is_edited is false. The watch reports the fault, and status "
-        "names the failover. If the watch alone ignored is_edited, its failover could apply the edit.",
-    ),
 }

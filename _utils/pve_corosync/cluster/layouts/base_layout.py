@@ -54,22 +54,27 @@ def resolve_base(stored: StoredBase, layouts: Layouts) -> Layout:
 def read_running_base(cluster: Cluster, layouts: Layouts) -> StoredBase | None:
     """Return the running configuration as a *base*, from which a failover derives its layout.
 
-    The result is None if that configuration is unknown, or no layout could describe it.
+    The base is named after the layout from which it came, and any difference from that layout is an edit of
+    the pillar (``Layouts.is_edited``). If the nodes' record names a layout, it is that one or the pillar's
+    layout. A third layout with the same links proves nothing: ``degraded`` often has the links that
+    ``nominal`` had before its edit.
+
+    The result is None if the configuration is unknown, or no layout could describe it.
     """
     view = _find_shared_view(cluster)
     running = _read_links(cluster, view, layouts.home.nodes)
     if 0 not in running or view.cluster_name != layouts.home.cluster_name:
         return None
     record = cluster.find_newest_note(layouts.home.cluster_name)
-    is_failover = record and record.wanted == layouts.wanted and record.layout in layouts
-    recorded = layouts[record.layout] if record and is_failover else layouts.home
-    candidates = [recorded, layouts.home, *layouts.values()]
+    reached = layouts.get(record.layout) if record else None
+    recorded = reached if record and reached and record.wanted == layouts.wanted else layouts.home
+    candidates = [recorded, layouts.home, *([reached] if reached else layouts.values())]
     defined = next((layout for layout in candidates if _has_links(layout, running)), recorded)
     failed = _list_failed(cluster, running) if defined.leaves_lossy_links else ()
     return {
         "layout": defined.name,
         "links": [_describe_link(number, running[number], view, defined, layouts) for number in running],
-        "primary": _read_primary(cluster, defined),
+        "primary": read_primary(cluster, defined),
         "totem": {key: view.totem.get(key) for key in defined.totem},
         "abandoned": defined.abandoned_addresses if defined is recorded else [],
         "leaves_lossy_links": is_leaving_lossy_links(view, running, defined, failed),
@@ -195,7 +200,7 @@ def _describe_link(
     }
 
 
-def _read_primary(cluster: Cluster, defined: Layout) -> StoredNetwork:
+def read_primary(cluster: Cluster, defined: Layout) -> StoredNetwork:
     """Return the network to which the node names resolve now.
 
     The primary network of ``defined`` is returned if any node's name is on it, or if the names give no usable

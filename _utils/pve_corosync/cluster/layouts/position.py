@@ -53,6 +53,20 @@ class Position:
         return record if self.layouts.has(record.layout) else None
 
     @property
+    def is_pinned(self) -> bool:
+        """Whether a failover holds the cluster, so that highstate leaves it there (:attr:`pin`)."""
+        return self.pin is not None
+
+    @property
+    def is_off_home(self) -> bool:
+        """Whether another layout is active than the pillar's.
+
+        That needs no failover: the operator may have just changed ``layout`` in the pillar. It is False if no
+        layout is active, as after an edit of the links.
+        """
+        return bool(self.active) and self.layouts.wanted not in self.active
+
+    @property
     def enforced(self) -> str:
         """The layout that highstate applies."""
         return self.pin.layout if self.pin else self.layouts.wanted

@@ -77,3 +77,21 @@ def test_without_an_active_layout_a_command_means_the_enforced_one():
     record = observe(0, "degraded").find_newest_note("prod")
     assert Position(load_layouts(), [], record).current == "degraded"
     assert Position(load_layouts(), [], None).current == "nominal"
+
+
+@pytest.mark.parametrize(
+    ("preferred", "recorded", "wanted", "is_off_home", "is_pinned"),
+    [
+        (0, "nominal", "nominal", False, False),
+        (1, "degraded", "nominal", True, True),
+        (0, "nominal", "degraded", True, False),
+        (1, "degraded", "degraded", False, False),
+    ],
+)
+def test_a_cluster_can_be_off_home_without_a_failover(preferred, recorded, wanted, is_off_home, is_pinned):
+    position = locate(observe(preferred, recorded), load_layouts(wanted))
+    assert (position.is_off_home, position.is_pinned) == (is_off_home, is_pinned)
+
+
+def test_a_cluster_that_runs_no_layout_is_not_off_home():
+    assert not Position(load_layouts(), [], None).is_off_home
