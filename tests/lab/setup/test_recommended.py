@@ -1,4 +1,7 @@
-"""The README's four commands and then the three main uses, on two nodes whose watch is armed throughout."""
+"""The README's four commands and then the three main uses, on two nodes whose watch is armed throughout.
+
+The nodes run a strict fail2ban, which must count no connection between members as an attack.
+"""
 
 import time
 
@@ -7,7 +10,7 @@ import pytest
 from lab.cluster import MASTER, wait_for
 from lab.runbook import commands
 from lab.stability import StabilityMonitor
-from tests.lab.support import installed
+from tests.lab.support import fail2ban, installed
 from tests.lab.support.installed import PILLAR, read_yaml, type_line
 from tests.lab.support.phases import PUBLIC, VRACK, codes, heal, members, run
 from tests.lab.support.watching import acted, said, watch
@@ -83,17 +86,30 @@ def let_the_watch_fail_over(lab):
     assert_position(lab, "degraded", PUBLIC)
 
 
+def fail_back(lab):
+    heal(lab)
+    type_line(lab, "salt-run corosync.failback")
+    assert_position(lab, "nominal", VRACK)
+
+
 @pytest.mark.core
 def test_the_four_commands_and_the_three_main_uses(boot):
-    lab = boot("root")
+    lab = boot("root", fail2ban.PACKAGES)
+    fail2ban.start(lab)
     installed.type_pip(lab, installed.PIP)
     installed.protect(lab)
     said(lab, "watch-healthy")
+    fail2ban.assert_no_strikes(lab)
 
     fail_over(lab)
     fail_back_too_early(lab)
-    rebuild(lab)
+    fail2ban.assert_no_strikes(lab)
+    with fail2ban.exempt_nodes(lab):  # a reinstalled node has no key yet
+        rebuild(lab)
     return_by_the_pillar(lab)
     assert watch(lab)["failovers"] == 0
 
     let_the_watch_fail_over(lab)
+    fail_back(lab)
+    fail2ban.strike_from_master(lab)
+    fail2ban.assert_no_strikes(lab)
