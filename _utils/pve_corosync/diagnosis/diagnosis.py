@@ -193,8 +193,11 @@ class Diagnosis:
         )
 
     def format_message(self, key: str, **data: Any) -> str:
-        """Format a message about this cluster."""
+        """Format a message about this cluster. Its field ``quorum`` names the nodes known to lack quorum."""
         quorum = format_message("quorum" if self.quorate else "quorum/none")
+        lost = [name for name, node in self.nodes.items() if node.lost_quorum or name in self.stopped_on]
+        if self.quorate and lost:
+            quorum = format_message("quorum/some", nodes=sorted(lost))
         return format_message(key, **{"cluster": self.name, "quorum": quorum} | data)
 
     def conclude(

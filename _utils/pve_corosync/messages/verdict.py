@@ -4,6 +4,7 @@ TEXT = """
 # parts of sentences
 quorum | has quorum
 quorum/none | has NO QUORUM
+quorum/some | has NO QUORUM on {nodes:and}
 quorum/unknown | does not answer
 all-nodes | all nodes
 since |  since {time}

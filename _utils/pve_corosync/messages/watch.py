@@ -126,8 +126,8 @@ mail/checked/text | The Salt master has checked {node} again.
 mail/checked/next | Next, on the Salt master: {salt-run:corosync.status cluster={cluster}}
 watch-certificates/new | the certificate is new on {nodes:and}
     -> give the new fingerprint to clients that pin it, such as Datacenter Manager: pvenode cert info
-watch-certificates/restored | the earlier certificate is back on {nodes:and}
-    -> give the earlier fingerprint to clients that pin it, such as Datacenter Manager: pvenode cert info
+watch-certificates/restored | the fingerprint has changed on {nodes:and}, where an earlier certificate is back
+    -> give the current fingerprint to clients that pin it, such as Datacenter Manager: pvenode cert info
 watch-no-sendmail | {nodes:and} {nodes:has|have} no sendmail, and can only log the mails of the watch
     -> for the mails of the watch, install postfix on {nodes:and}, or set corosync:watch:mail to false
 watch-no-timer | {nodes:and} would send no mail if the watch stopped
@@ -151,7 +151,8 @@ watch/blocked | BLOCKED: {why}
 watch/boot-grace | After a boot, the watch waits {time} more for switches and nodes. {verdict}, if you cannot wait:
 watch/holds | The watch fails over by itself in {time}. {verdict}, if you do not want to wait:
 watch/begins | The watch is about to fail over. {verdict}, if you do not want to wait:
-watch/running | {cluster} {quorum}, and the watch has been at work{since} (run {run}). You need not type anything. Its progress:
+watch/running | {cluster} {quorum}, and the watch has been at work{since} (run {run}). Its progress:
+watch/at-work | You need not type anything. {verdict}
 watch/no-failover | report only; to arm it, set corosync:watch:failover
 watch/also-paused | paused for {seconds:duration} more, and {text}
 watch/paused | paused for {seconds:duration} more, until {time}. Resume: {salt-run:corosync.watch resume=True}

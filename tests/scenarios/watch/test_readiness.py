@@ -192,7 +192,8 @@ def test_status_says_that_the_run_under_way_is_that_of_the_watch():
         with mock.patch.object(world.nodes, "corosync_stage", wraps=world.nodes.corosync_stage) as stage:
             line.watch(30)
         verdict = reports[0]["verdict"]
-        assert verdict["kind"] == "busy" and world.messages[verdict["text"]][0] == "watch/running"
+        (running,) = [text for text, (key, *_) in world.messages.items() if key == "watch/running"]
+        assert verdict["kind"] == "busy" and running in verdict["text"]
         assert "watch" in stage.call_args_list[0].kwargs["by"], "the finding run-busy names it"
 
 
