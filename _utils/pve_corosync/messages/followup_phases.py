@@ -119,7 +119,7 @@ certificates/failed | certificates or host keys still need attention
 certificates/already | valid, nothing was changed
 certificates/kept | kept on {nodes}, nothing was changed
 certificates/host-keys | host key file written on {nodes}; no new certificate
-certificates/restored | the earlier one is back on {nodes}, with its fingerprint
+certificates/restored | an earlier one is back on {nodes}, which changes the fingerprint
 certificates/done | new on {nodes}; API clients that pin the certificate need the new fingerprint
 
 # the preview of the phases after the links
@@ -127,7 +127,7 @@ forecast/hosts | point the names in /etc/hosts to {network} on {nodes}
 forecast/restart | restart pve-cluster on {nodes}, one at a time
 forecast/datacenter | change the network of replication and migration in datacenter.cfg
 forecast/renew | renew on {nodes}, which changes the fingerprint
-forecast/restore | put the earlier certificate back on {nodes}, with its fingerprint
+forecast/restore | put an earlier certificate back on {nodes}, which changes the fingerprint
 forecast/keep | keep on {nodes}
 forecast/host-key | write the host key file of {nodes}
 forecast/reload | reload pve-firewall, pvestatd, pvedaemon and pveproxy on {nodes}

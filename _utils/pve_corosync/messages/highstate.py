@@ -23,9 +23,9 @@ auto-failback/done | Failed back to {layout}, because the pillar has failback: a
 auto-failback/test | Would fail back to {layout}, because the pillar has failback: auto and the networks are stable.
 auto-failback/failed | The automatic failback to {layout} has failed.
 auto-failback/refused | The pillar has failback: auto, but the failback is refused: {why:;}
-edit/pending | The pillar has an edit that is not yet applied to the failover's layout. The next highstate applies it, unless a check refuses it.
-edit/waits | The pillar has an edit that depends on {networks:and}, so it waits for the failback.
-edit/refused | The pillar has an edit that cannot be applied yet: {why:;}
+edit/pending | The failover's layout does not match the pillar yet. The next highstate updates it, unless a check refuses that.
+edit/waits | The pillar differs from the layout that the cluster had before the failover. The difference depends on {networks:and}, so it waits for the failback.
+edit/refused | The failover's layout does not match the pillar, and cannot be updated yet: {why:;}
 job-cache/absent | The minion has no cached jobs.
 job-cache/kept | {path} is kept, because the minion's configuration has cache_jobs or cannot be read. Salt never prunes it.
 job-cache/running | {path} is being deleted in the background.
