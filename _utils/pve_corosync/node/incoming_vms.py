@@ -58,13 +58,12 @@ def is_orphan(guest: str, owner: str) -> bool:
     QEMU leaves the state ``inmigrate`` before the lock is removed. So the file is read after the tasks, and
     QEMU is asked last.
 
-    :param owner: The node that had the VM's file a moment ago, or "".
+    :param owner: The node that had the VM's file a moment ago. If it is "", no node answers.
     """
-    if not owner:
-        return False
     is_here = owner == files.host()
     if not is_here:
         of_owner = TransferPeer(owner).list_processes()
+        # ``age=0`` also counts a later attempt, which removes the QEMU by itself if it leads here.
         if not of_owner or list_migrations(of_owner, guest, age=0):
             return False
     # Without quorum, /etc/pve may not show that the file has moved. A write proves that it is up to date.
