@@ -227,7 +227,7 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
     if outage.up and outage.ok:
         return format_message("network-fails/up", network=network, networks=networks)
     # No test of the failover is known. Call it untested only if the diagnosis has the past runs, which it
-    # lacks on a console.
+    # lacks on a console, and at the end of most runs.
     if not test:
         key = "network-fails/untested" if diagnosis.past_runs else "network-fails"
         return format_message(key, network=network, networks=networks)

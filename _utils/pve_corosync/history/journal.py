@@ -255,10 +255,10 @@ def split_phases(lines: list[dict]) -> list[list[dict]]:
 def _list_phases(lines: list[dict]) -> list[dict]:
     rows = [_summarize_phase(part) for part in split_phases(lines)]
     rows = [row for row in rows if row["result"] != WITHDRAWN] or rows[-1:]
-    changes = [row for row in rows if row["phase"] == LINKS_PHASE and not row["rollback"]]
+    changes = [place for place, row in enumerate(rows) if row["phase"] == LINKS_PHASE and not row["rollback"]]
     for first, second in reversed([*itertools.pairwise(changes)]):
-        if first["layout"] != second["layout"]:
-            _supersede(rows[rows.index(first) : rows.index(second)], second["result"] or BROKEN_OFF)
+        if rows[first]["layout"] != rows[second]["layout"]:
+            _supersede(rows[first:second], rows[second]["result"] or BROKEN_OFF)
     return rows
 
 

@@ -412,7 +412,9 @@ class FailoverRun:
         if not has_failed and (down := state_rows.list_down_networks(request.view(observed))):
             self.progress.write_journal("networks down", down=down)
         report = self._build_report(observed)
-        past = [] if has_failed else self.backend.read_past_runs()
+        # A failback ends with the forecast of the next failover, which must know that failover's last test.
+        has_failed_back = not has_failed and request.layout.name == request.config.default_layout
+        past = self.backend.read_past_runs() if has_failed_back else []
         failover_report.add_verdict(report, self.outcomes, request, observed, past)
         return report
 

@@ -186,3 +186,9 @@ def test_what_cancels_a_failure_of_ssh(later, is_cancelled):
 
 def test_the_journal_knows_the_names_of_the_checks():
     assert {journal.SSH_ITEM, journal.LINKS_ITEM} <= checklist.ITEMS.keys()
+
+
+def test_a_run_may_change_the_links_twice_in_the_same_way():
+    there = lines_of(("", "reached"))
+    back = [line | {"layout": "nominal"} for line in there]
+    assert journal.summarize_run([*there, *back, *there], True)["result"] == "reached"
