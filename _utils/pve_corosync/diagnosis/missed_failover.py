@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from pve_corosync.cluster.layouts.active_layout import name_recorded_layout
+from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.diagnosis import outage
 from pve_corosync.diagnosis.diagnosis import Conclusion, Diagnosis
+from pve_corosync.report import PastRun
 
 
-def diagnose_missed_failover(diagnosis: Diagnosis, has_failed: bool = False) -> Conclusion | None:
+def diagnose_missed_failover(diagnosis: Diagnosis, run: PastRun | None = None) -> Conclusion | None:
     """Diagnose nodes that missed the active failover, if the network is repaired by now.
 
     The advice is to fail back at once. Completing the failover first would move these nodes' names twice.
 
-    :param has_failed: Whether the last run was this failover, and has failed. It would probably fail again.
+    :param run: The journal's last run, if that is this failover and has not finished.
     """
     record = diagnosis.position.pin
     if not record or diagnosis.planned_text or diagnosis.unreachable:
@@ -26,13 +28,8 @@ def diagnose_missed_failover(diagnosis: Diagnosis, has_failed: bool = False) -> 
         has_unmoved_name = node.published.get(name) == usual_address and usual_address != primary.get(name)
         if not has_record or has_unmoved_name:
             missed.append(name)
-    # The operator may still want an unfinished failover. So give it up only if it has failed, if its record
-    # names a fault as its cause, or if it was typed on a console, which is for outages. Never give up a
-    # failover that prepares work on a network.
-    is_unfinished = has_failed or len(missed) == len(diagnosis.nodes)
-    is_for_work = record.list_announced(home.networks, diagnosis.now)
-    is_needless = (has_failed or record.causes or record.console) and not is_for_work
-    if not missed or (is_unfinished and not is_needless):
+    is_unfinished = bool(run) or len(missed) == len(diagnosis.nodes)
+    if not missed or (is_unfinished and _may_be_wanted(diagnosis, record, run)):
         return None
     linked = [link.network for link in home.links.values() if not link.optional]
     networks = list(dict.fromkeys([*record.list_left(home.networks), *linked, home.primary]))
@@ -43,3 +40,14 @@ def diagnose_missed_failover(diagnosis: Diagnosis, has_failed: bool = False) -> 
     key = "away/needless" if is_unfinished else "away/missed"
     text = diagnosis.format_message(key, networks=networks, nodes=missed, layout=diagnosis.wanted)
     return Conclusion("away", text, diagnosis.layout_command(diagnosis.wanted), has_fault=is_unfinished)
+
+
+def _may_be_wanted(diagnosis: Diagnosis, record: LayoutRecord, run: PastRun | None) -> bool:
+    """Return whether the operator may want to finish a failover, although the networks that it leaves work.
+
+    That is so for announced work. Otherwise it is presumed, unless the failover has failed or was for an
+    outage. Only the record of a derived layout has the cause, but consoles are meant for outages too.
+    """
+    is_for_outage = record.causes or record.console or diagnosis.on_node
+    is_needless = is_for_outage or (run and run["result"] == "failed")
+    return not is_needless or bool(record.list_announced(diagnosis.layout.networks, diagnosis.now))

@@ -30,7 +30,7 @@ def diagnose_unfinished_run(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose an unfinished run that can be resumed, and give the command that resumes it.
 
     The rule applies even if the links match the layout, because the run's later phases may be missing.
-    After the repair, the advice on a failover that has failed to move the node names is the failback instead.
+    After the repair, the advice on a failover that has yet to move node names may be the failback instead.
     """
     run = _find_unfinished_run(diagnosis)
     if not run or _is_superseded(diagnosis, run):
@@ -40,7 +40,7 @@ def diagnose_unfinished_run(diagnosis: Diagnosis) -> Conclusion | None:
         return None
     notes = []
     if _is_to_layout(run) and run["layout"] != diagnosis.wanted:
-        if run["result"] == "failed" and (back := diagnose_missed_failover(diagnosis, has_failed=True)):
+        if back := diagnose_missed_failover(diagnosis, run):
             return back
         failback = failover_choice.try_layout(diagnosis, diagnosis.wanted)
         if failback.complete:

@@ -249,19 +249,36 @@ def test_after_the_repair_status_leads_with_the_failback(rent, is_protected, has
     assert world.ask_status()["kind"] == "healthy"
 
 
-def test_after_the_repair_a_console_leads_with_the_failback_too(rent):
+def test_it_does_so_after_an_interrupted_failover_too(rent):
+    world = rent("the hoster's firewall")
+    cut_off(world, "pve2")
+    stop_at_change(world, 2, Interrupted)
+    assert world.type(FAILOVER)[0]["result"] == "interrupted"
+    repair(world)
+
+    assert world.ask_status()["command"] == FAILBACK
+    assert world.type(FAILBACK)[0]["retcode"] == 0
+
+
+@pytest.mark.parametrize(("typed_on", "asked_on"), [(None, "pve1"), ("pve1", None)])
+def test_it_does_so_between_the_master_and_a_console_which_share_no_journal(rent, typed_on, asked_on):
     world = rent("the hoster's firewall")
     protect(world)
-    cut_off(world, "pve2")
-    world.type(FAILOVER)
+    if typed_on:  # a console needs its peers, so only the names' network fails, between two other nodes
+        world.sim.dead |= {("private", "pve2", "pve3")}
+        world.settle()
+    else:
+        cut_off(world, "pve2")
+    world.has_master = not typed_on
+    command = "salt-call --local corosync.apply degraded degraded=True" if typed_on else FAILOVER
+    assert world.type(command, [typed_on])[0]["result"] == "failed"
     repair(world)
-    world.has_master = False
-    assert world.type("salt-call --local corosync.apply degraded degraded=True", ["pve1"])[0]["retcode"]
+    world.has_master = not asked_on
 
-    command = world.ask_status("pve1")["command"]
+    command = world.ask_status(asked_on)["command"]
 
-    assert "corosync.apply nominal" in command
-    assert world.type(command, ["pve1"])[0]["retcode"] == 0
+    assert command == ("salt-call --local corosync.apply nominal names=True" if asked_on else FAILBACK)
+    assert world.type(command, [asked_on])[0]["retcode"] == 0
 
 
 @pytest.mark.parametrize(
