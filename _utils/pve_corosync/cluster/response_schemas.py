@@ -432,7 +432,13 @@ LAST_PILLAR = {
     "is_good": flag,
 }
 #: as ``corosync.stage`` returns it.
-STAGED = {"ok!": flag, "checks": [{"ok!": flag, "text code": text}], "back": text, "look": LOOK}
+STAGED = {
+    "ok!": flag,
+    "checks": [{"ok!": flag, "text code": text}],
+    "back": text,
+    "look": LOOK,
+    "ssh": {text: text},
+}
 #: what a step of a plan does.
 ACTS = ("local", "publish", "cluster", "restart")
 _OUTCOME = {

@@ -35,7 +35,7 @@ def describe_failover(diagnosis: Diagnosis) -> list[str]:
     network = config.get_layout().primary
     if test := find_ssh_failure(diagnosis.past_runs, diagnosis.layouts, network):
         ago = lasting(diagnosis.now - test["at"])
-        notes.append(format_message("failback/ssh", network=network, ago=ago, why=test["summary"]))
+        notes.append(format_message("failback/ssh", network=network, ago=ago, layout=config.default_layout))
     if config.failback == "auto":
         notes.append(wait.describe())
         if config.failback_after is None and wait.reason not in ("until", "announced", "given-up"):

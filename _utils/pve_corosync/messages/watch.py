@@ -51,6 +51,8 @@ watch-timers-wait | {networks:and} {networks:is|are} up again; the strict ping s
 watch-restore-timers | {networks:and} {networks:has|have} been stable; restoring the strict ping settings on link {links}
 watch-restore-timers/again | finishing the change of the ping settings of link {links}
 watch-refused/timers | the strict ping settings could not be changed: {why}
+watch-refused/ssh | nothing was changed, and the watch does not try again, because each refused login can earn a ban
+    -> when SSH is mended: {command}
 timers/changed | the strict ping settings are changed (config_version {version})
 
 # it brings back a skipped node

@@ -20,6 +20,7 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import summarize_findings
 from pve_corosync.diagnosis.failover_search import search_failover
 from pve_corosync.findings import Finding, errors, found
+from pve_corosync.history.journal import SSH_REFUSED
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.request import Request, build_request
@@ -155,6 +156,8 @@ class WatchAction:
         times = _round_times(times)
         has_waited = {item["code"] for item in errors(moved.get("findings", []))} == {TASKS_RUNNING}
         state = followup.after(state, decision, ok, links_ok, ended, has_waited)
+        if refused_logins := [item for item in moved.get("findings", ()) if item["code"] == SSH_REFUSED]:
+            state = followup.give_up(state)
         state = dataclasses.replace(state, times=times)
         if has_outage := _has_met_outage(moved):
             state = dataclasses.replace(state, suspect=suspicion.adopt_outage(self.policy.hold, ended))
@@ -165,7 +168,9 @@ class WatchAction:
             words = {"layout": layout, "why": self._describe_failure(moved)}
             words["command"] = commands.to_layout(layout, self.home)
             is_given_up = not state.goal
-            findings = [*refused, found("watch-refused", "by-hand" if is_given_up else "", words=words)]
+            variant = "by-hand" if is_given_up else ""
+            outcome = found("watch-refused", "ssh" if refused_logins else variant, words=words)
+            findings = [*refused, *refused_logins, outcome]
         findings = findings + mails.select_findings(moved)
         if goal:
             self.kept.save(mails.note_move(state, goal, findings))
@@ -347,6 +352,8 @@ class WatchAction:
                     known = (self.seen.with_dead_locks, self.seen.findings)
                 no_screen = ProgressScreen(lambda text: None, managed.elapsed)
                 about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
+                if state.goal and state.goal.faults:  # no test of SSH may delay or refuse this move
+                    about["ends_fault"] = True
                 if self.may_choose and request.layout.name != self.home and not request.keeps_links:
                     about["may_switch"] = may_switch
                 command = format_master_command(request)

@@ -155,7 +155,8 @@ class State:
     goal: Goal | None = None
     #: the failover that the watch may fail back from: its own, or a planned one whose time is over. None
     #: otherwise, as after a failover that an operator has typed. The keys are ``since``, ``layout`` and, once
-    #: a check has seen the nodes' record of the failover, the id ``run``.
+    #: a check has seen the nodes' record of the failover, the id ``run``. ``given_up`` is set if a failed
+    #: login has refused the failback, which is then left to the operator.
     away: dict[str, Any] | None = None
     #: the fault-free period of the networks that the watch's failback needs; None while one of them has a
     #: fault, or if the watch has no failover to fail back from

@@ -3,6 +3,8 @@
 import contextlib
 
 import pytest
+from pve_corosync.messages import format_message
+from pve_corosync.run import logins
 
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
@@ -15,6 +17,7 @@ from tests.support.simulator.failed_over_site import (
     run_highstate,
     set_down,
 )
+from tests.support.simulator.timeline import open_watched_cluster
 
 pytestmark = pytest.mark.slow
 
@@ -179,14 +182,15 @@ def test_the_firewall_is_no_excuse_for_a_refused_login():
         assert list_refusing(run(world, f"{FAILOVER} degraded")) == world.running
 
 
-def test_status_names_the_refusal_until_the_failback_has_worked():
-    with repaired() as (world, _before):
-        world.sim.no_login = PRIVATE
-        run(world, FAILBACK)
-        assert any("Permission denied" in note for note in world.ask_status()["also"])
+def test_status_names_the_probe_after_a_refusal_until_ssh_has_passed():
+    probe = "salt-run corosync.probe nominal"
+    with repaired("recommended/3", "lan") as (world, _before):
+        world.sim.no_login = frozenset({"lan"})
+        assert run(world, FAILBACK)["result"] == "refused"
+        assert any(probe in note for note in world.ask_status()["also"])
         world.sim.no_login = frozenset()
-        run(world, FAILBACK)
-        assert not any("Permission denied" in note for note in world.ask_status()["also"])
+        assert run(world, probe)["retcode"] == 0
+        assert not any(probe in note for note in world.ask_status()["also"])
 
 
 def test_highstate_tries_a_refused_automatic_failback_only_once():
@@ -210,3 +214,58 @@ def test_highstate_tries_a_refused_automatic_failback_only_once():
         set_down(world)
         run_highstate(world)
         assert describe(world) == before
+
+
+@contextlib.contextmanager
+def open_given_up_failback(failover="auto"):
+    """Yield the timeline of a cluster on which SSH has refused the watch's failback."""
+    with open_watched_cluster("guide/2", failover=failover, home="auto", healthy_for=60) as line:
+        line.cut_network("private")
+        line.watch(300)
+        line.world.nodes.mails.clear()
+        line.sim.no_login = PRIVATE
+        line.bring_up("private")
+        line.watch(4 * 3600)
+        yield line
+
+
+def test_the_watch_gives_a_refused_failback_up_and_mails_once():
+    with open_given_up_failback() as line:
+        assert find_names(line.world) == {"public"}
+        assert len(line.sim.refused_logins) == 2
+        ((_node, mail),) = line.world.nodes.mails
+        text = " ".join(mail.get_content().split())
+        assert format_message("mail-move/given-up", layout="nominal") in text
+        assert all(words in text for words in ("Permission denied", "fail2ban-client banned", FAILBACK))
+
+
+def test_the_watch_fails_back_again_after_its_next_failover():
+    with open_given_up_failback() as line:
+        line.sim.no_login = frozenset()
+        assert run(line.world, FAILBACK)["retcode"] == 0
+        line.cut_network("private")
+        line.watch(300)
+        assert find_names(line.world) == {"public"}
+        line.bring_up("private")
+        line.watch(2 * 3600)
+        assert find_names(line.world) == {"private"}
+
+
+@pytest.mark.parametrize(("failover", "fault"), [("auto", "down"), ("degraded", "lossy")])
+def test_the_watch_still_leaves_a_failed_spare_network(failover, fault):
+    with open_given_up_failback(failover) as line:
+        if fault == "down":
+            line.cut_network("public")
+        else:
+            line.begin()
+            line.sim.lose("public", 40)
+        line.watch(900)
+        assert find_names(line.world) == {"private"}
+
+
+def test_a_fault_that_only_the_watch_has_seen_is_enough_to_leave_the_test_out(monkeypatch):
+    monkeypatch.setattr(logins, "_is_planned_move", lambda _cluster: True)
+    with open_watched_cluster("guide/2") as line:
+        line.cut_network("private")
+        line.watch(300)
+        assert (count_tests(line.world), find_names(line.world)) == (0, {"public"})
