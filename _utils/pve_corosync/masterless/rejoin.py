@@ -12,6 +12,7 @@ from pve_corosync.masterless.layout_change import change_layout
 from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.masterless.node_run import NodeRun, build_single_step_plan
 from pve_corosync.messages import format_message
+from pve_corosync.node.peers import LOGIN_PAUSE_S
 from pve_corosync.plan import planner
 from pve_corosync.plan.plan import Step
 from pve_corosync.results import Result
@@ -25,8 +26,6 @@ START_TIMEOUT_S = 20.0
 #: how often corosync.conf is written at most, if the other nodes keep changing theirs before the daemon
 #: starts.
 START_ATTEMPTS = 3
-#: seconds to wait before asking unreachable peers again. The same command may be starting their pve-cluster.
-PEER_MOUNT_S = 5.0
 
 
 def needs_etc_pve(run: NodeRun) -> bool:
@@ -54,10 +53,10 @@ def mount_etc_pve(run: NodeRun) -> tuple[list[Finding], Finding | None]:
             "pve-not-mounted", "start", severity="error", node=run.node_name, words={"why": error}
         )
     findings = run.refresh_facts()
-    # Ask unreachable peers again after a pause. A peer refuses the SSH login until it has mounted /etc/pve
-    # too, which holds root's authorized_keys.
+    # Ask unreachable peers again after a pause. The same command may be starting their pve-cluster, and a
+    # peer refuses the SSH login until it has mounted /etc/pve, which holds root's authorized_keys.
     if not run.observed.with_quorum and {*run.request.peers} - {*run.observed.answered}:
-        run.backend.sleep(PEER_MOUNT_S)
+        run.backend.sleep(LOGIN_PAUSE_S)
         findings = run.refresh_facts()
     return findings, None
 

@@ -108,8 +108,13 @@ def test_nodes_that_all_lack_etc_pve_wait_for_each_other(plain_world, monkeypatc
     stop_both_services(world, *NODES[:2])
     command = world.ask_status()["command"]
     assert command.endswith(REJOIN)
-    # the same command runs on pve2, where pve-cluster takes longer to start
-    monkeypatch.setattr(LocalBackend, "sleep", lambda *_: world.nodes.start_pmxcfs("pve2"))
+
+    def start_pve2_meanwhile(_backend, seconds):
+        """The same command runs on pve2, where pve-cluster takes longer to start."""
+        world.nodes.sleep(seconds)
+        world.nodes.start_pmxcfs("pve2")
+
+    monkeypatch.setattr(LocalBackend, "sleep", start_pve2_meanwhile)
     world.follow(command)
     assert world.ask_status()["ok"]
 
