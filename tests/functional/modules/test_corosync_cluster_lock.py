@@ -38,6 +38,22 @@ def test_a_lock_that_went_to_somebody_else_is_lost_and_left_alone(pair, monkeypa
     assert (pair.one.pve / LOCK).exists()
 
 
+def test_a_lock_that_was_not_renewed_in_time_is_lost_and_left_alone(pair, monkeypatch):
+    """Without quorum nothing tells the holder that the lock has expired, and has gone to another node."""
+    monkeypatch.setattr(files, "root", lambda: str(pair.one.root))
+    with etc_pve_client.Lock({"node": "pve1", "run": "r"}, 1) as lock:
+        lock.renewed -= etc_pve_lock.EXPIRES_S
+        assert lock.lost()
+    assert (pair.one.pve / LOCK).exists()
+
+
+def test_a_lock_that_comes_after_its_caller_has_gone_is_given_back(tmp_path):
+    (tmp_path / "priv/lock").mkdir(parents=True)
+    with pytest.raises(etc_pve_lock.Refused):
+        etc_pve_lock.take({"node": "pve1"}, tmp_path, timeout=0)
+    assert etc_pve_lock.take({"node": "pve2"}, tmp_path)["taken"]
+
+
 def test_without_etc_pve_there_is_no_lock(pair, monkeypatch):
     monkeypatch.setattr(files, "root", lambda: str(pair.one.root))
     (pair.one.pve / "local").unlink()

@@ -9,7 +9,7 @@ import pytest
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.write_guard import has_change_failed
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import carrier_check, files, runs, subprocesses, write_guard
+from pve_corosync.node import carrier_check, etc_pve_client, files, runs, subprocesses, write_guard
 from pve_corosync.pillar.config import load_config
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -95,6 +95,54 @@ def test_with_one_link_left_a_guard_ends_and_lifts_its_block(guarded, guard, mon
     guard.run()
     assert not is_blocking(guarded) and not locate(guarded, "guard").exists()
     assert (guarded.root / "etc/corosync/corosync.conf").read_text() == conf(7)
+
+
+def test_a_guard_keeps_its_block_while_a_daemon_with_two_links_does_not_answer(guarded, guard):
+    guard.rule.state = "blocking"
+    guarded.tool("corosync-cmapctl", "exit 1")
+    assert guard.check() and is_blocking(guarded)
+
+
+def test_a_guard_that_was_released_ends_and_blocks_nothing(guarded, guard):
+    guard.rule.state = "blocking"
+    assert guard.check()
+    guarded.salt["corosync.disarm_back"]()
+    assert not guard.check() and not is_blocking(guarded)
+
+
+def test_a_guard_starts_one_rollback_even_after_the_run_has_ended(guarded, guard, monkeypatch):
+    """A second start would stop the rollback that is at work."""
+    monkeypatch.setattr("pve_corosync.cluster.networks.write_guard.RUN_FIRST_S", 0)
+    guarded.salt["corosync.finish"]("run1")
+    guard.rule.state = "blocking"
+    assert guard.check() and guard.check()
+    assert sum(call.endswith("corosync.go_back run1") for call in guarded.calls("systemd-run")) == 1
+
+
+def test_a_guard_that_has_fired_lets_the_name_move_to_another_network(guarded, guard):
+    guard.rule.state = "blocking"
+    guard.check()
+    guarded.salt["corosync.finish"]("run1")
+    write_guard.check_run()
+    write_guard.check_address(PUBLIC["pve1"])
+    with pytest.raises(write_guard.NetworkFailed):
+        write_guard.check_address(VRACK["pve1"])
+
+
+def test_writes_that_are_refused_again_and_again_count_from_the_first(guard, monkeypatch):
+    starts = []
+
+    def refuse(*_):
+        starts.append(guard.unwritten_since)
+        if len(starts) == 3:
+            guard.has_ended.set()
+        raise etc_pve_client.NoAnswer("busy")
+
+    monkeypatch.setattr(write_guard, "PAUSE_S", 0.01)
+    monkeypatch.setattr(etc_pve_client, "write_samples", refuse)
+    guard.rule.state = "watching"
+    guard._keep_writing()
+    assert starts[0] and starts == [starts[0]] * 3
 
 
 @pytest.mark.parametrize(

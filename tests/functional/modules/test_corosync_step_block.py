@@ -43,6 +43,31 @@ def test_a_block_may_come_before_any_reload_and_ends_at_its_limit(staged, read_r
     assert any("5405 timeout 1s" in line for line in read_rules())
 
 
+def test_a_reload_whose_new_link_does_not_connect_gets_a_block(staged, read_rules, monkeypatch):
+    monkeypatch.setattr("pve_corosync.node.step.CONNECT_S", 0.1)
+    staged.daemon(dead_links=[2])
+    outcome = staged.salt["corosync.step"]("run1", local(block=BLOCK, deadline_s=2))
+    assert "blocked" in outcome["seconds"] and any("10.66.0.1 . 5405" in line for line in read_rules())
+
+
+def test_a_reload_that_is_lost_is_repeated_under_a_block(staged, read_rules):
+    staged.daemon(lost_reloads=1)
+    outcome = staged.salt["corosync.step"]("run1", local(connected=[0], block=BLOCK))
+    assert outcome["ok"] and read_rules()
+
+
+@pytest.mark.parametrize("state", [{"refusals": 3}, {"running": False}], ids=str)
+def test_a_reload_that_fails_for_another_reason_than_the_network_gets_no_block(staged, read_rules, state):
+    staged.daemon(**state)
+    outcome = staged.salt["corosync.step"]("run1", local(block=BLOCK | {"after_s": {"pve1": 9}}))
+    assert not outcome["ok"] and not read_rules()
+
+
+def test_a_node_that_the_block_leaves_out_executes_the_step_without_one(staged, read_rules):
+    outcome = staged.salt["corosync.step"]("run1", local(block=BLOCK | {"after_s": {"pve2": 0}}))
+    assert outcome["ok"] and not read_rules()
+
+
 def run_trial(node):
     finish = node.distribute(reload=True)
     outcome = node.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], trial=TRIAL), "pve1")
@@ -105,6 +130,44 @@ def test_a_fault_in_the_nodes_fails_no_trial(staged, read_rules, monkeypatch, fa
     monkeypatch.setattr("pve_corosync.node.trial._write_samples", hang)
     outcome = run_trial(staged)
     assert outcome["ok"] and outcome["notes"] and not read_rules()
+
+
+def test_a_step_whose_test_writes_fail_without_a_fault_of_the_network_needs_one_write(
+    staged, read_rules, monkeypatch
+):
+    def refuse_from_now_on(*_):
+        staged.refuse_writes(monkeypatch)
+        return "they hang"
+
+    monkeypatch.setattr("pve_corosync.node.trial._write_samples", refuse_from_now_on)
+    outcome = run_trial(staged)
+    assert not outcome["ok"] and not read_rules()
+    assert "trial" not in outcome["seconds"], "the master would take the step for merely late"
+
+
+def test_a_link_that_has_not_connected_in_time_does_not_count_as_tried(staged, read_rules):
+    staged.reload(BOTH)
+    staged.local.write_text(BOTH)
+    (staged.pve / "priv").mkdir()
+    staged.daemon(dead_links=[2])
+    entry = step(1, "cluster", BOTH, 6, [2], trial=TRIAL, deadline_s=1)
+    outcome = staged.salt["corosync.step"]("run1", entry, "pve2")
+    assert outcome["code"] == "timed-out" and "trial" not in outcome["seconds"] and not read_rules()
+
+
+def test_a_failed_trial_is_not_reported_as_a_mere_timeout(staged, read_rules, monkeypatch):
+    """The master rolls back after stalled writes, but waits for a step that is only late."""
+    monkeypatch.setattr("pve_corosync.node.step.run_trial", lambda *_: ("they hang", True))
+    staged.reload(BOTH)
+    staged.daemon(dead_links=[2])
+    entry = step(1, "cluster", BOTH, 6, [2], trial=TRIAL, deadline_s=0.5)
+    assert staged.salt["corosync.step"]("run1", entry, "pve2")["code"] == "writes-stalled"
+
+
+def test_a_link_that_the_daemon_has_not_loaded_is_not_put_on_trial(staged, read_rules, monkeypatch):
+    monkeypatch.setattr("pve_corosync.node.step.run_trial", lambda *_: ("they hang", True))
+    entry = step(1, "cluster", BOTH, 6, [2], trial=TRIAL, deadline_s=0.2)
+    assert staged.salt["corosync.step"]("run1", entry, "pve2")["code"] == "timed-out"
 
 
 @pytest.mark.parametrize(

@@ -54,6 +54,20 @@ def test_a_cluster_step_keeps_a_file_that_pmxcfs_replaced_first(staged):
     assert [backup.read_text() for backup in staged.backups] == [conf(5)]
 
 
+def test_a_cluster_step_reaches_a_node_that_has_lost_its_local_file(staged):
+    staged.local.unlink()
+    done = staged.distribute(reload=True)
+    outcome = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve1")
+    done()
+    assert outcome["ok"] and staged.local.read_text() == BOTH, outcome
+
+
+def test_a_cluster_step_fails_if_the_daemon_runs_another_file_of_its_version(staged):
+    staged.local.write_text(BOTH + "# by hand\n")
+    staged.reload(BOTH)
+    assert not staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")["ok"]
+
+
 def test_a_late_cluster_step_is_reported_before_the_runner_gives_up(staged):
     times = parse_settings(None)
     assert GRACE_S + 14 < times["step_margin"] + times["outcome_patience"]
@@ -159,6 +173,13 @@ def test_in_a_publish_step_the_other_nodes_wait_for_the_new_content(staged):
     assert outcome["missing"] == ["/etc/pve/corosync.conf has version 7, version 6 wanted"]
 
 
+def test_a_publish_step_reports_a_missing_cluster_file(staged):
+    staged.reload(BOTH)
+    staged.cluster.unlink()
+    outcome = staged.salt["corosync.step"]("run1", step(1, "publish", BOTH, 6, deadline_s=0.2), "pve2")
+    assert outcome["code"] == "timed-out"
+
+
 def test_a_hand_edit_between_plan_and_stage_is_found_before_anything_is_changed(node):
     entry = local(starts_from=[digest(conf(5))])
     node.local.write_text(conf(5) + "# by hand\n")
@@ -186,6 +207,7 @@ def test_a_hand_edit_between_stage_and_step_is_not_overwritten(staged):
 
 def test_what_the_run_itself_wrote_is_no_hand_edit(staged):
     assert staged.salt["corosync.step"]("run1", local(starts_from=[digest(conf(5))]))["ok"]
+    assert staged.salt["corosync.stage"]("run1", [local(starts_from=[digest(conf(5))])])["ok"]
     seven = conf(7, {0: VRACK})
     outcome = staged.salt["corosync.step"]("run1", local(2, seven, 7, [0], starts_from=[digest(conf(5))]))
     assert outcome["ok"], outcome

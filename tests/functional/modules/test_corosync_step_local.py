@@ -8,7 +8,7 @@ import pytest
 from salt.exceptions import CommandExecutionError
 
 from lab.patience import patient
-from tests.support.builders.plan_steps import BOTH, local
+from tests.support.builders.plan_steps import BOTH, digest, local
 from tests.support.fakes._corosync_world import conf
 
 pytestmark = pytest.mark.slow
@@ -140,6 +140,16 @@ def test_a_refused_file_is_taken_back(staged, quiet):
     assert staged.salt["corosync.outcome"]("run1", 1) == outcome
 
 
+@pytest.mark.parametrize("left", [None, "\0" * 64], ids=["no file", "only NULs"])
+def test_what_a_crash_has_left_is_replaced_and_not_restored_after_a_refusal(staged, left):
+    staged.local.unlink()
+    if left:
+        staged.local.write_text(left)
+    staged.daemon(refusals=2)
+    outcome = staged.salt["corosync.step"]("run1", local(starts_from=[digest(left or conf(5))]))
+    assert not outcome["ok"] and staged.local.read_text() == BOTH
+
+
 def test_one_refusal_is_not_final(staged):
     staged.daemon(refusals=1)
     assert staged.salt["corosync.step"]("run1", local())["ok"]
@@ -184,6 +194,13 @@ def test_a_missing_effect_is_named_at_the_deadline(staged):
     assert staged.local.read_text() == BOTH, "the daemon runs it: it stays"
 
 
+def test_a_node_that_is_still_cut_off_passes_a_step_that_awaits_no_quorum(staged):
+    staged.daemon(quorate=False)
+    staged.mount(writable=False)
+    outcome = staged.salt["corosync.step"]("run1", local(wait={"quorate": False, "writable": False}))
+    assert outcome["ok"], outcome
+
+
 def test_pairs_of_others_and_links_that_are_not_asked_for_do_not_count(staged):
     staged.daemon(dead_links=[2])
     entry = local(connected=[0])
@@ -194,7 +211,7 @@ def test_pairs_of_others_and_links_that_are_not_asked_for_do_not_count(staged):
 @pytest.mark.parametrize("version", [6, 9])
 def test_a_version_that_is_not_above_the_local_file_is_refused(staged, version):
     staged.local.write_text(conf(version))
-    outcome = staged.salt["corosync.step"]("run1", local())
+    outcome = staged.salt["corosync.step"]("run1", local(starts_from=[digest(conf(version))]))
     assert outcome["ok"] is False and f"has version {version}" in outcome["error"]
     assert staged.local.read_text() == conf(version) and staged.calls("corosync-cfgtool") == []
 

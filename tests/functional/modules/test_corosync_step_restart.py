@@ -74,3 +74,10 @@ def test_a_daemon_that_exits_after_the_restart_is_found(staged):
     )
     assert outcome["ok"] is False and "corosync is inactive after the restart" in outcome["error"]
     assert outcome["missing"][0] == "runtime not running, version 6 wanted"
+
+
+def test_a_restart_whose_link_stays_down_ends_at_its_deadline(staged):
+    staged.local.write_text(BOTH)
+    staged.daemon(dead_links=[2])
+    entry = step(1, "restart", BOTH, 6, [2], deadline_s=1)
+    assert staged.salt["corosync.step"]("run1", entry, "pve1", phase="restart")["code"] == "timed-out"

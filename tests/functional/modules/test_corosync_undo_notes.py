@@ -32,6 +32,20 @@ def test_the_note_is_removed_once_the_node_sees_ha_armed(node):
     assert node.salt["corosync.facts"]()["undo"] is None and not note.exists()
 
 
+def test_the_note_that_a_new_run_writes_during_the_check_stays(node, monkeypatch):
+    note = leave_note(node, "arm", HOUR_S)
+    write_manager_status(node)
+    may_be_fulfilled = ha_undo.may_be_fulfilled
+
+    def begin_new_run(facts):
+        leave_note(node, "arm", 0)
+        return may_be_fulfilled(facts)
+
+    monkeypatch.setattr(ha_undo, "may_be_fulfilled", begin_new_run)
+    node.salt["corosync.facts"]()
+    assert note.exists()
+
+
 @pytest.mark.parametrize("doubt", ["the run has yet to disarm", "no quorum", "a damaged status"])
 def test_the_note_stays_while_an_armed_ha_proves_nothing(node, doubt):
     note = leave_note(node, "arm", 60 if doubt == "the run has yet to disarm" else HOUR_S)
