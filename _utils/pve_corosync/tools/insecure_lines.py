@@ -70,11 +70,13 @@ class NamePlaces:
     def leads_back(self, row: dict) -> bool:
         """Return whether the layout restores a recorded line, once the names have moved.
 
-        It must give the names the addresses that they had before the failover. ``degraded`` and the derived
-        layouts are for emergencies, so they never turn encryption off on public addresses.
+        It must give the names the addresses that they had before the failover. On public addresses, only a
+        failback turns encryption off: a move to the pillar's layout, or off a pillar that says ``degraded``.
+        ``degraded`` itself and the derived layouts are for emergencies, so no move to them is a failback.
         """
         is_emergency = self.layout == FAILOVER or self.layout.startswith(PREFIX)
-        if is_emergency and not all(map(_is_private, self.wanted.values())):
+        is_failback = self.home in (self.layout, FAILOVER) and not is_emergency
+        if not is_failback and not all(map(_is_private, self.wanted.values())):
             return False
         return _has_address(row, self.wanted.values())
 

@@ -152,6 +152,20 @@ def test_a_failback_is_no_failover_while_the_pillar_says_degraded(design_world):
     assert (list_name_networks(world), world.nodes.datacenter_cfg) == ({"public"}, SECURE)
 
 
+def test_a_failover_to_a_layout_of_another_name_restores_nothing_on_public_addresses(design_world):
+    """While the pillar says ``backup``, the failback looks like a failover, and records the line."""
+    world = design_world("guide/2/generated")
+    world.pillar["layouts"]["backup"] = world.pillar["layouts"].pop("degraded")
+    world.pillar["layout"] = "backup"
+    world.run("corosync.failover", "backup")
+    world.nodes.datacenter_cfg = INSECURE
+    assert world.run("corosync.failback", "nominal")["retcode"] == 0
+    world.pillar["layout"] = "nominal"
+    set_down(world, "private")
+    assert world.run("corosync.failover", "backup")["retcode"] == 0
+    assert (list_name_networks(world), world.nodes.datacenter_cfg) == ({"public"}, SECURE)
+
+
 @pytest.mark.parametrize("pillar", ["generated", "bare"])
 def test_a_record_that_has_the_wrong_direction_restores_nothing(open_cluster, pillar):
     """Release 0.15.0 has stored this after a failback, while the pillar said ``degraded``."""

@@ -75,18 +75,22 @@ def test_which_moves_make_the_line_secure(old, new, layout, home, is_left, is_se
 
 
 @pytest.mark.parametrize(
-    ("addresses", "layout", "is_restored"),
+    ("addresses", "layout", "home", "is_restored"),
     [
-        (PUBLIC, "nominal", True),
-        (PUBLIC, "degraded", False),
-        (PUBLIC, "avoid-vrack-via-public", False),
-        (VRACK, "degraded", True),
-        (VRACK, "avoid-bulk", True),
+        (PUBLIC, "nominal", "nominal", True),
+        (PUBLIC, "nominal", "degraded", True),
+        (PUBLIC, "backup", "nominal", False),
+        (PUBLIC, "degraded", "nominal", False),
+        (PUBLIC, "degraded", "degraded", False),
+        (PUBLIC, "avoid-vrack-via-public", "nominal", False),
+        (PUBLIC, "avoid-vrack-via-public", "degraded", False),
+        (VRACK, "degraded", "nominal", True),
+        (VRACK, "avoid-bulk", "nominal", True),
     ],
 )
-def test_no_emergency_layout_restores_the_line_on_public_addresses(addresses, layout, is_restored):
+def test_only_a_failback_restores_the_line_on_public_addresses(addresses, layout, home, is_restored):
     rows = {"migration": {"value": " insecure", "layout": "nominal", "addresses": addresses}}
-    names = NamePlaces(addresses, addresses, layout, "nominal", (), LISTED)
+    names = NamePlaces(addresses, addresses, layout, home, (), LISTED)
     assert follow_names(SECURE, rows, names) == ((INSECURE, {}, []) if is_restored else (SECURE, rows, []))
 
 
