@@ -46,8 +46,11 @@ def _may_be_wanted(diagnosis: Diagnosis, record: LayoutRecord, run: PastRun | No
     """Return whether the operator may want to finish a failover, although the networks that it leaves work.
 
     That is so for announced work. Otherwise it is presumed, unless the failover has failed or was for an
-    outage. Only the record of a derived layout has the cause, but consoles are meant for outages too.
+    outage. Only the record of a derived layout has the cause. For other layouts, the operator's ``why``
+    stands for work, and a console for an outage.
     """
-    is_for_outage = record.causes or record.console or diagnosis.on_node
-    is_needless = is_for_outage or (run and run["result"] == "failed")
-    return not is_needless or bool(record.list_announced(diagnosis.layout.networks, diagnosis.now))
+    if record.list_announced(diagnosis.layout.networks, diagnosis.now):
+        return True
+    is_needless = record.console or diagnosis.on_node or (run and run["result"] == "failed")
+    has_reason = record.why and not record.until  # with ``until``, the work is over by now
+    return not record.causes and bool(has_reason or not is_needless)

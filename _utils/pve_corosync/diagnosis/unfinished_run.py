@@ -41,7 +41,8 @@ def diagnose_unfinished_run(diagnosis: Diagnosis) -> Conclusion | None:
     notes = []
     if _is_to_layout(run) and run["layout"] != diagnosis.wanted:
         if back := diagnose_missed_failover(diagnosis, run):
-            return back
+            has_failed = run["result"] == "failed"  # the note on an interrupted run has the command already
+            return replace(back, notes=command.format_note("run/finish") if has_failed else ())
         failback = failover_choice.try_layout(diagnosis, diagnosis.wanted)
         if failback.complete:
             home = diagnosis.layout_command(diagnosis.wanted, skip=failback.skip)

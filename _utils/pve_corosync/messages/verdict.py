@@ -202,6 +202,7 @@ rollback | {cluster} {quorum}, and the nodes are rolling back a change by themse
 rollback/due | {cluster} {quorum}. {network} failed during the change to {layout}, so Corosync stays off it, and the nodes are rolling back to {target} by themselves. That begins within {seconds} s:
 run/guard-blocks | Note: {network} failed during a change, so the write guard on {nodes:and} blocks its link, even after a repair. Only if {network} is repaired, remove the block on each node:
 run/guard-fired | Note: {network} failed during a change, so the write guard on {nodes:and} has stopped that change. Only if {network} is repaired, end the write guard on each node:
+run/finish | If you still want the failover, finish it:
 run/home | Or fail back to {layout}:
 run/show | What it did: {show}
 next | {cluster} works until the next start of Corosync: on {nodes:and} {why}.

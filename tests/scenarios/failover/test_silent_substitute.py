@@ -297,6 +297,40 @@ def test_status_does_not_give_up_a_failover_that_the_operator_still_wants(rent, 
     assert world.ask_status()["command"] == command
 
 
+@pytest.mark.parametrize("option", ["", " why=switch"])
+def test_a_failover_to_degraded_that_fails_on_working_networks_can_be_continued(rent, option):
+    """Its record has no cause, so only the operator's reason shows that it is for work."""
+    world = rent("no firewall")
+    protect(world)
+    world.nodes.returns["pve_node.restart_pve_cluster", "pve1"] = "ERROR: it does not start"
+    assert world.type(FAILOVER + option)[0]["layout"] == "degraded"
+
+    verdict = world.ask_status()
+
+    commands = [verdict["command"], *(note.strip() for note in verdict["also"] if note.startswith(" "))]
+    assert commands == ([FAILOVER + option, FAILBACK] if option else [FAILBACK, FAILOVER])
+
+
+def test_a_reason_ends_with_the_time_of_its_work(rent):
+    world = rent("no firewall")
+    protect(world)
+    world.nodes.returns["pve_node.restart_pve_cluster", "pve1"] = "ERROR: it does not start"
+    assert world.type(f"{FAILOVER} why=switch until=1h")[0]["result"] == "failed"
+    world.nodes.sleep(7200)
+    world.has_master = False
+
+    assert world.ask_status("pve1")["command"] == "salt-call --local corosync.apply nominal names=True"
+
+
+def test_a_reason_does_not_keep_a_failover_whose_cause_was_a_fault(rent):
+    world = rent("the hoster's firewall")
+    cut_off(world, "pve2")
+    assert world.type(f"{FAILOVER} why=outage")[0]["result"] == "failed"
+    repair(world)
+
+    assert world.ask_status()["command"] == FAILBACK
+
+
 @PILLARS
 @pytest.mark.parametrize("actor", ["operator", "watch"])
 def test_nothing_changes_if_the_network_is_really_down(rent, pillar, actor):
