@@ -253,16 +253,16 @@ def test_a_new_link_brings_no_warning_of_names_that_the_next_state_adds(plain_wo
     assert "warnings" not in links
 
 
-@pytest.mark.parametrize(("kind", "count"), [("insecure", 1), ("secure", 0)])
-def test_unencrypted_migration_moves_to_a_public_network_with_a_warning(plain_world, kind, count):
+@pytest.mark.parametrize("kind", ["insecure", "secure"])
+def test_migration_follows_an_edit_to_a_public_network_encrypted(plain_world, kind):
     world = plain_world(THREE)
     world.nodes.datacenter_cfg = f"migration: {kind}\n"
     world.pillar["layouts"]["nominal"]["primary"] = "public"
     state = world.highstate("pve1")["pve_node.primary"]
-    assert state["result"] and "hosts" in state["changes"] and len(state.get("warnings", ())) == count
-    users = ["migration", "replication"]
-    text = format_message("migration-clear", layout="nominal", network="public", users=users)
-    assert all(warning.startswith(text) for warning in state.get("warnings", ()))
+    assert state["result"] and "hosts" in state["changes"] and "warnings" not in state
+    assert world.nodes.datacenter_cfg == "migration: secure\n"
+    note = format_message("datacenter-stays-secure", key="migration")
+    assert (note in state["comment"]) == (kind == "insecure")
 
 
 # ---- procedures
