@@ -80,13 +80,14 @@ def _has_moved_names(record: LayoutRecord) -> bool:
 def _find_peers_failover(request: NodeRequest, observed: Cluster) -> str:
     """Return the layout to which another node has begun to fail over; "" if none has.
 
-    Such a node cannot write to ``/etc/pve``, and has added a link to its local corosync.conf. The result is
-    the first failover candidate that has a link on the same network and is sufficient for the outage.
+    Such a node has added a link to its local corosync.conf, and may have regained quorum by it. The result is
+    the first failover candidate that has a link on the same network and is sufficient for the outage. A node
+    that can write to ``/etc/pve`` joins none.
     """
-    can_write = set() if quality.list_disturbing_paths(observed) else set(observed.with_quorum)
-    peers = [node for name, node in observed.answered.items() if name not in {request.node_name, *can_write}]
+    can_write = request.node_name in observed.with_quorum and not quality.list_disturbing_paths(observed)
+    peers = [node for name, node in observed.answered.items() if name != request.node_name]
     added = {network for node in peers for network in list_added_networks(request, node)}
-    if not added or request.node_name in can_write:
+    if not added or can_write:
         return ""
     diagnosis = diagnose_request(request, observed)
     added = {network for network in added if not diagnosis.networks.is_cut_off(network, request.node_name)}

@@ -195,3 +195,14 @@ def test_a_console_reaches_a_node_that_restarts_pve_cluster_when_the_run_begins(
 
     assert refused and report["result"] == "reached", report
     assert is_working(last_console)
+
+
+def test_a_console_joins_the_failover_of_a_peer_with_quorum_although_another_is_unreachable(
+    monkeypatch, last_console
+):
+    refuse_logins(monkeypatch, last_console, lambda _command: True, 1)
+
+    report = type_on(last_console, "pve2", PLAIN)
+
+    assert report["layout"] == "degraded"
+    assert last_console.has_quorum()
