@@ -60,10 +60,11 @@ def _list_movers(cluster: Cluster) -> list[str]:
 def _is_planned_move(cluster: Cluster) -> bool:
     """Return whether node names move from a working network to another working network.
 
-    A move that ends an outage or leaves a failed network must not wait. A target network that is down has an
-    error of its own.
+    A run that ends an outage, starts Corosync on a node or leaves a failed network must not wait. A target
+    network that is down has an error of its own.
     """
-    if not _list_movers(cluster) or view_networks(cluster).is_outage:
+    have_all_quorum = all(node.quorate for node in cluster.members.values())
+    if not _list_movers(cluster) or not have_all_quorum or view_networks(cluster).is_outage:
         return False
     return not (task_wait.leaves_failed_network(cluster) or task_wait.list_failed_targets(cluster))
 

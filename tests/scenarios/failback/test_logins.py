@@ -3,6 +3,7 @@
 import contextlib
 
 import pytest
+from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
 from pve_corosync.run import logins
 
@@ -23,6 +24,7 @@ pytestmark = pytest.mark.slow
 
 PRIVATE, PUBLIC = frozenset({"private"}), frozenset({"public"})
 FIREWALL_ON = "[OPTIONS]\nenable: 1\n"
+DENIED = "root@pve1: Permission denied (publickey)."
 CONSOLE = "salt-call --local corosync.apply"
 FAILBACKS = [FAILBACK, f"{FAILBACK} test=True", f"{CONSOLE} nominal names=True"]
 
@@ -41,7 +43,8 @@ def snapshot(world):
 
 
 def list_refusing(report):
-    return [item["data"]["node"] for item in report["findings"] if item["code"] == "ssh-refused"]
+    """Return the nodes whose SSH has refused a run. The exit checklist has that code only as a warning."""
+    return [item["data"]["node"] for item in errors(report["findings"]) if item["code"] == "ssh-refused"]
 
 
 def count_tests(world):
@@ -72,7 +75,7 @@ def test_a_failback_is_refused_before_anything_changes_and_works_once_ssh_is_men
 def test_force_moves_the_names_without_the_test(command):
     with repaired() as (world, _before):
         world.sim.no_login = PRIVATE
-        assert "ssh-refused" not in list_codes(run(world, f"{command} force=ssh-refused"))
+        assert not list_refusing(run(world, f"{command} force=ssh-refused"))
         assert world.sim.daemons["pve1"].published == world.sim.address("private", "pve1")
 
 
@@ -137,6 +140,24 @@ def test_a_failback_from_a_failed_spare_network_is_not_tested():
         assert (count_tests(world), find_names(world)) == (0, {"private"})
 
 
+def test_a_refused_login_keeps_no_node_out_of_the_cluster():
+    with open_site("guide/3") as world:
+        world.power_off("pve1")
+        set_down(world, "private")
+        run(world, f"{FAILOVER} skip=pve1")
+        set_down(world)
+        world.nodes.sleep(700)
+        world.boot("pve1")
+        log_in, address = world.sim.log_in, world.sim.address("public", "pve1")
+        world.sim.log_in = lambda one, to, reached: DENIED if to == address else log_in(one, to, reached)
+        assert not world.sim.has_quorum("pve1")
+
+        report = run(world, f"{CONSOLE} degraded=True")
+
+        assert not list_refusing(report)
+        assert world.sim.has_quorum("pve1")
+
+
 def test_a_network_that_is_down_is_not_blamed_on_ssh():
     with failed_over() as (world, _before):
         report = run(world, f"{CONSOLE} nominal names=True")
@@ -146,7 +167,7 @@ def test_a_network_that_is_down_is_not_blamed_on_ssh():
 def test_a_failback_goes_ahead_if_ssh_fails_where_the_names_are_now_too():
     with repaired() as (world, _before):
         world.sim.no_login = PRIVATE | PUBLIC
-        assert "ssh-refused" not in list_codes(run(world, FAILBACK))
+        assert not list_refusing(run(world, FAILBACK))
         assert find_names(world) == {"private"}
 
 
