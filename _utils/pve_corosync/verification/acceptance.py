@@ -13,6 +13,7 @@ from pve_corosync.verification import checklist
 from pve_corosync.verification.guest_disks import check_guest_disks
 from pve_corosync.verification.receives import check_receives
 from pve_corosync.verification.services import check_services
+from pve_corosync.verification.ssh_refusal import check_refusals
 from pve_corosync.verification.stalls import check_stalls
 from pve_corosync.verification.web_port import check_web_port
 
@@ -28,7 +29,7 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistIt
     that follow the link change must not be held up by an arbiter, or by a node without ``/etc/pve``.
 
     With ``full``, the warnings also cover imports that endanger disks, missing disks, stopped services,
-    hanging transfers and a closed port 8006.
+    hanging transfers, failed logins and a closed port 8006.
 
     :param cluster: The cluster, viewed against the layout to check.
     :param full: Whether to include the items of the phases after the links; see ``checklist.attach``. Only
@@ -46,6 +47,7 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistIt
             + check_guest_disks(cluster)
             + check_services(cluster)
             + check_stalls(cluster)
+            + check_refusals(cluster)
             + check_web_port(cluster)
         )
     else:

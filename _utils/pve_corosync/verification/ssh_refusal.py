@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks.reach import view_networks
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -34,6 +35,25 @@ def describe_refusal(
         **ports,
     }
     return found("ssh-refused", cause, forceable=False, node=target, address=addresses[target], words=words)
+
+
+def check_refusals(cluster: Cluster) -> list[Finding]:
+    """Return that finding as a warning for each node at which the exit checklist's logins have failed.
+
+    The failed check fails the run, but has no remedy. SSH is not to blame if the network is down, or if the
+    node's name has yet to arrive there.
+    """
+    addresses = cluster.layout.primary_addresses
+    warnings = []
+    for target, node in cluster.members.items():
+        logins = {source: peer.get_login_error(target) for source, peer in cluster.members.items()}
+        errors = {source: error for source, error in logins.items() if ssh.classify_login_error(error)}
+        if not errors or node.published.get(target) != addresses[target]:
+            continue
+        port = ssh.read_error_port(next(iter(errors.values())))
+        item = describe_refusal(cluster, target, addresses, errors, {"port": port, "current": port})
+        warnings.append(item | {"severity": "warning"})
+    return [] if warnings and view_networks(cluster).is_down(cluster.layout.primary) else warnings
 
 
 def lacks_our_rule(node: Node, source: str) -> bool:

@@ -59,6 +59,5 @@ def check_web_port(cluster: Cluster) -> list[Finding]:
     for name, node in cluster.members.items():
         if node.published.get(name) == cluster.layout.primary_addresses.get(name):
             handshakes[name] = node.exit.get("web") or {}
-            rows = node.exit.get("ssh") or {}
-            logins[name] = {peer: row.get("error") or "" for peer, row in rows.items() if row}
+            logins[name] = {peer: node.get_login_error(peer) for peer in cluster.members}
     return check_handshakes(cluster, handshakes, logins)

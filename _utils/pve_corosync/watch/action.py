@@ -154,9 +154,9 @@ class WatchAction:
         elif moved:
             times["links"] = ended
         times = _round_times(times)
-        has_waited = {item["code"] for item in errors(moved.get("findings", []))} == {TASKS_RUNNING}
-        state = followup.after(state, decision, ok, links_ok, ended, has_waited)
-        if refused_logins := [item for item in moved.get("findings", ()) if item["code"] == SSH_REFUSED]:
+        codes = {item["code"] for item in errors(moved.get("findings", []))}
+        state = followup.after(state, decision, ok, links_ok, ended, has_waited=codes == {TASKS_RUNNING})
+        if SSH_REFUSED in codes:
             state = followup.give_up(state)
         state = dataclasses.replace(state, times=times)
         if has_outage := _has_met_outage(moved):
@@ -167,10 +167,8 @@ class WatchAction:
         if not ok:
             words = {"layout": layout, "why": self._describe_failure(moved)}
             words["command"] = commands.to_layout(layout, self.home)
-            is_given_up = not state.goal
-            variant = "by-hand" if is_given_up else ""
-            outcome = found("watch-refused", "ssh" if refused_logins else variant, words=words)
-            findings = [*refused, *refused_logins, outcome]
+            given_up = "ssh" if SSH_REFUSED in codes else "by-hand"
+            findings = [*refused, found("watch-refused", "" if state.goal else given_up, words=words)]
         findings = findings + mails.select_findings(moved)
         if goal:
             self.kept.save(mails.note_move(state, goal, findings))

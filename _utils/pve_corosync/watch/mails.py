@@ -20,6 +20,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.network_failure import find_faulty_networks
 from pve_corosync.findings import TASK_AT_RISK, Finding, found, select_tasks_at_risk
+from pve_corosync.history.journal import SSH_REFUSED
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.plan import phases
@@ -44,7 +45,7 @@ SAME_NEWS_S = 120
 SIDE_EFFECTS = ("watch-certificates", TASK_AT_RISK)
 #: codes of a run's warnings that its mail and its event repeat. They describe the cluster as the run has left
 #: it, so only those of the last try count, and they cause no mail by themselves.
-MAILED_WARNINGS = ("guest-locked", "guest-lock-stale", "guests-not-started", web_port.CODE)
+MAILED_WARNINGS = ("guest-locked", "guest-lock-stale", "guests-not-started", SSH_REFUSED, web_port.CODE)
 
 
 def note_senders(state: State, policy: WatchPolicy, observed: Cluster) -> State:

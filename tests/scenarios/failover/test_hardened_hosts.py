@@ -1,6 +1,7 @@
 """Nodes whose sshd, pveproxy or own firewall is closed on the network that a failover moves them to."""
 
 import pytest
+from pve_corosync.watch.followup import REST_TRIES
 
 from tests.support.simulator.firewall_scenes import apply_state
 from tests.support.simulator.simulated_firewall import FIREWALL_ON
@@ -107,3 +108,29 @@ def test_the_mail_on_a_failover_names_a_closed_port_8006():
         ((_node, mail),) = line.world.nodes.mails
         assert "8006" in mail.get_content() and "LISTEN_IP" in mail.get_content()
         assert len(line.world.watch_runs) == 1
+
+
+@pytest.mark.parametrize(("fault", "hint"), [("no_login", "PermitRootLogin"), ("no_sshd", "ListenAddress")])
+def test_a_failover_that_fails_on_ssh_names_the_cause_and_the_ban(plain_world, fault, hint):
+    world = plain_world(PAIR)
+    setattr(world.sim, fault, PUBLIC)
+    world.sim.dead.add("vrack")
+
+    (report,) = world.type(FAILOVER)
+
+    refusals = list_findings(report, "ssh-refused")
+    assert report["retcode"] == 1 and [item["data"]["node"] for item in refusals] == [*PAIR]
+    assert all(hint in item["remedy"] and "fail2ban-client banned" in item["remedy"] for item in refusals)
+    setattr(world.sim, fault, frozenset())
+    (report,) = world.type(FAILOVER)
+    assert report["retcode"] == 0 and not list_findings(report, "ssh-refused")
+
+
+def test_the_mail_on_a_failover_that_fails_on_ssh_names_the_ban():
+    with open_watched_cluster("guide/2") as line:
+        line.sim.no_login = PUBLIC
+        line.cut_network("private")
+        line.watch(900)
+        ((_node, mail),) = line.world.nodes.mails
+        assert "fail2ban-client banned" in " ".join(mail.get_content().split())
+        assert len(line.world.watch_runs) == REST_TRIES

@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync.tools import ssh
-from pve_corosync.verification.ssh_refusal import describe_refusal
+from pve_corosync.verification.ssh_refusal import check_refusals, describe_refusal
 
 from tests.support.simulator.simulated_cluster import cluster
 
@@ -60,3 +60,25 @@ def test_each_cause_has_its_own_remedy_with_the_commands_that_find_a_ban():
 )
 def test_the_firewall_state_is_named_only_if_it_can_help(error, facts, can_help):
     assert (STATE in advise(error, **facts)) == can_help
+
+
+def check(error, dead=(), primary="vrack"):
+    """Return the checklist's warnings on a cluster with its names on the vRack, if pve1 has this error."""
+    backend = cluster(dead=dead)
+    observed = backend.gather()[0]
+    exit_facts = {"ssh": {"pve2": {"ok": False, "error": error}, "pve3": None}}
+    observed = observed.with_nodes(observed.node("pve1").with_facts(exit=exit_facts))
+    layout = next(row for row in backend.request.config.layouts.values() if row.primary == primary)
+    return check_refusals(observed.toward(layout))
+
+
+def test_the_checklist_warns_of_a_failed_login_with_the_port_that_ssh_has_used():
+    (item,) = check(SILENT.replace("port 22", "port 2222"))
+    assert (item["severity"], item["data"]["node"]) == ("warning", "pve2")
+    assert "2222" in item["remedy"]
+
+
+def test_the_checklist_blames_ssh_neither_for_a_missing_answer_nor_for_the_network_or_the_names():
+    assert check("not reported") == []
+    assert check(SILENT, dead=("vrack",)) == []
+    assert check(DENIED, primary="public") == []
