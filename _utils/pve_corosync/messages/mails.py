@@ -15,5 +15,6 @@ mail-subject/down | {networks:and} {networks:is|are} down
 mail-subject/unstable | {networks:and} {networks:is|are} unstable
 mail-subject/repaired | {networks:and} {networks:is|are} up again, and the cluster has not failed back yet
 mail-subject/ready | the cluster can fail back
+mail-subject/qemu-ended | {cluster}: the watch has ended a leftover QEMU of VM {guests:and}
 mail-subject/other | the cluster needs attention
 """

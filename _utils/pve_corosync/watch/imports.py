@@ -27,6 +27,7 @@ from pve_corosync.report import Report
 from pve_corosync.run.stalled_transfers import WAIT_S
 from pve_corosync.tools import salt_errors
 from pve_corosync.verification.receives import check_receives
+from pve_corosync.watch import mails
 from pve_corosync.watch.decisions import Decision
 from pve_corosync.watch.store import REPEAT_AFTER_S, WatchStore
 
@@ -57,6 +58,7 @@ def guard_disks(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore,
         ended, left = [], _add_orphans(managed, nodes)
     for item in ended:
         store.fire(item["code"], Decision("nothing", item).to_dict())
+    mails.queue_ended_vms(store, ended)
     dangers = check_receives(observed.with_nodes(*left).as_seen_by(*(node.name for node in left)))
     if not dangers:
         store.remove_import_note()

@@ -1,7 +1,7 @@
 """Composes and sends the mails of an armed watch.
 
 A mail has the first paragraph of status. It is sent after a failover or failback, or for a lasting condition
-(``watch.mail_topics``).
+(``watch.mail_topics``). Only the mail on an orphaned QEMU that the watch has ended goes without status.
 
 A check only queues the mails, in the cluster's folder on the master. They are handed to a node once the
 watch's lock is free and no run is due, so that no mail delays a failover. The node sends them to root
@@ -179,6 +179,19 @@ def queue_mail(store: WatchStore, state: State, subject: str, text: str) -> Stat
     seconds = SAME_NEWS_S if is_urgent else ROUTINE_S
     store.queue_mail(Mail(subject=subject, body="\n\n".join(paragraphs), key=key, seconds=seconds))
     return replace(state, mail=replace(kept, move="", notes=[]))
+
+
+def queue_ended_vms(store: WatchStore, ended: list[Finding]) -> None:
+    """Queue a mail on the orphaned QEMUs that the watch has ended, because their VMs may need a start.
+
+    :param ended: The findings ``watch-import-ended``. The import of a disk leaves nothing to do at night.
+    """
+    vms = [item for item in ended if not item["data"]["volume"]]
+    if vms and store.load().senders:
+        guests = [item["data"]["guest"] for item in vms]
+        subject = format_message("mail-subject/qemu-ended", cluster=store.name, guests=guests)
+        body = "\n\n".join(map(_format, vms))
+        store.queue_mail(Mail(subject=subject, body=body, key=" ".join(guests), seconds=SAME_NEWS_S))
 
 
 def exclude_members_without_mail(managed: ManagedCluster, observed: Cluster) -> None:

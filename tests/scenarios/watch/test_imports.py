@@ -27,6 +27,7 @@ def test_an_armed_watch_ends_an_orphan_and_counts_no_failover(node, is_replicati
         node.recover_guest()
     report, events = node.check()
     assert not node.imports and report["result"] == events[-1] == "watch-import-ended"
+    assert not node.world.nodes.mails
     assert "ended" not in events and not node.world.watch_runs and "steps" not in report
     assert node.check()[0]["result"] == "watch-healthy"
 
@@ -128,6 +129,16 @@ def test_an_armed_watch_ends_an_orphaned_qemu(node):
     report, events = node.check()
     assert not node.imports and events[-1] == "watch-import-ended" and not node.world.watch_runs
     assert report["findings"] == [found("watch-import-ended", "vm", node="pve1", guest="100", volume="")]
+
+
+@pytest.mark.parametrize("wants_mail", [True, False])
+def test_root_gets_one_mail_on_an_ended_qemu_because_its_vm_may_need_a_start(node, wants_mail):
+    node.world.pillar["watch"]["mail"] = wants_mail
+    node.leave_qemu("pve1")
+    (ended,) = node.check()[0]["findings"]
+    node.check()
+    bodies = [message.get_content() for _node, message in node.world.nodes.mails]
+    assert [ended["remedy"] in body for body in bodies] == [True] * wants_mail
 
 
 def test_a_failover_ends_an_orphaned_qemu(node):
