@@ -24,7 +24,8 @@ def diagnose_rewritten_hosts(diagnosis: Diagnosis) -> Conclusion | None:
     if record.layout not in diagnosis.active_layouts or diagnosis.unreachable:
         return None
     layout = diagnosis.layouts[record.layout]
-    nodes = [name for name, node in diagnosis.nodes.items() if _is_rewritten(node, layout, record.since)]
+    members = diagnosis.topology.cluster.members  # no run changes a skipped node
+    nodes = [name for name, node in members.items() if _is_rewritten(node, layout, record.since)]
     has_missed_it = any(node.version < record.version for node in diagnosis.nodes.values())
     if not nodes or has_missed_it or not diagnosis.networks.is_up(layout.primary):
         return None

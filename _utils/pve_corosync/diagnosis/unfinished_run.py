@@ -6,6 +6,7 @@ is still advisable.
 
 from __future__ import annotations
 
+import re
 import shlex
 from dataclasses import replace
 
@@ -236,6 +237,7 @@ def _describe_run(diagnosis: Diagnosis, run: PastRun) -> str:
     what = format_message(f"ended/{run.get('does') or 'apply'}", layout=run["layout"], node=run.get("node"))
     how = format_message(f"ended/{run['result'].replace(' ', '-')}")
     if error := run.get("error"):
+        error = re.sub(r"\. [^.]*force=.*", "", error)  # that remedy was for the run; status takes no force=
         how = format_message("ended/error", how=how, error=error.rstrip("."))
     return format_message("ended", what=what, when=diagnosis.format_time(run["begun_at"]), how=how)
 
