@@ -10,7 +10,7 @@ import warnings
 import pytest
 
 from tests.support.incidents.backups import BACKUP_SEEDS
-from tests.support.incidents.drawing import NODE_SEEDS, PROTECTED_SEEDS, draw_sequence
+from tests.support.incidents.drawing import FIREWALL_SEEDS, NODE_SEEDS, PROTECTED_SEEDS, draw_sequence
 from tests.support.incidents.known_failures import KNOWN_FAILURES
 from tests.support.incidents.player import play, shrink
 from tests.support.incidents.power_cuts import POWER_SEEDS
@@ -18,7 +18,15 @@ from tests.support.incidents.rules import GRAVE_RULES
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.transcript import Transcript
 
-CI_SEEDS = {*range(6), *NODE_SEEDS[:2], *POWER_SEEDS[:2], *PROTECTED_SEEDS[:7], 4_000_246, *BACKUP_SEEDS[:2]}
+CI_SEEDS = {
+    *range(6),
+    *NODE_SEEDS[:2],
+    *POWER_SEEDS[:2],
+    *PROTECTED_SEEDS[:7],
+    4_000_246,
+    *BACKUP_SEEDS[:2],
+    *FIREWALL_SEEDS[:2],
+}
 NIGHTLY_SEEDS = {
     *CI_SEEDS,
     *range(150),
@@ -26,8 +34,9 @@ NIGHTLY_SEEDS = {
     *POWER_SEEDS[:60],
     *PROTECTED_SEEDS[:60],
     *BACKUP_SEEDS[:40],
+    *FIREWALL_SEEDS[:60],
 }
-FIXED_SEEDS = {*range(NODE_SEEDS.stop), *NIGHTLY_SEEDS, *PROTECTED_SEEDS[:500]}
+FIXED_SEEDS = {*range(NODE_SEEDS.stop), *NIGHTLY_SEEDS, *PROTECTED_SEEDS[:500], *FIREWALL_SEEDS[:200]}
 FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", NODE_SEEDS.stop))
 NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
@@ -215,12 +224,14 @@ MENDED = {
         cable fails on pve2; lan fails""",
     "one node is cut off, and Proxmox's firewall silences the substitute": """guide/3/bare/routed=public:
         Proxmox's firewall is on; private fails on pve2; the watch checks""",
-    "the only link loses packets, and the routed substitute is down": """guide/3/bare/routed=public:
-        public fails; private loses 30 %""",
+    "Proxmox's firewall silences the network of a new link": """guide/3/bare/routed=public:
+        Proxmox's firewall is on; the pillar is protected""",
+    "the error of the last run offers force=": """recommended/4/generated:
+        bulk fails on pve4; ring0 fails after change 2; lan fails; hasty operator""",
+    "a skipped node has the hosts file of an earlier failover": """home lab/3/generated:
+        kill after change 5; failover; the pillar skips pve3; cable loses 30 % on pve2""",
     "the pillar has a new link on a routed network that one node has lost": """guide/4/old/routed=public:
         public fails on pve1; add_ring public""",
-    "a node without quorum keeps a link to one of the others": """home lab, spare card/3/bare/routed=bulk:
-        bulk fails; lan fails on pve3; operator; cable fails on pve2""",
     "a console skips a node that keeps links to the others": """home lab, cable as link 1/4/generated:
         cable fails on pve3; operator; the master is cut off; lan fails on pve1""",
     "a console ends a failover that has removed the dead link": """home lab, cable as link 1/3/generated:
@@ -409,6 +420,17 @@ def test_half_of_the_new_seeds_draw_the_protected_pillar_and_no_earlier_one_does
 
     assert [count_protected(first) for first in (0, NODE_SEEDS.start, 1_000_000)] == [0, 0, 0]
     assert [count_protected(first) for first in (NODE_SEEDS.stop, 202_701_020_000)] == [10, 10]
+
+
+def test_a_third_of_the_new_seeds_draw_proxmoxs_firewall_and_no_earlier_one_does():
+    def count_firewalls(first):
+        sequences = map(draw_sequence, range(first, first + 30))
+        return sum("Proxmox's firewall is on" in sequence.events for sequence in sequences)
+
+    earlier = 0, NODE_SEEDS.start, 1_000_000, 2_000_000, POWER_SEEDS[0], PROTECTED_SEEDS[0], BACKUP_SEEDS[0]
+    assert {count_firewalls(first) for first in earlier} == {0}
+    assert [count_firewalls(first) for first in (NODE_SEEDS.stop, 202_701_020_000)] == [10, 10]
+    assert count_firewalls(FIREWALL_SEEDS.start) == 30
 
 
 @pytest.mark.slow

@@ -5,19 +5,21 @@ import random
 
 from tests.support.incidents import pillar_mistakes
 from tests.support.incidents.absences import add_absence
-from tests.support.incidents.backups import add_backups
-from tests.support.incidents.conditions import add_conditions
+from tests.support.incidents.backups import BACKUP_SEEDS, add_backups
+from tests.support.incidents.conditions import add_conditions, add_firewall
 from tests.support.incidents.instability import add_instability
 from tests.support.incidents.lossy_links import FIRST_SEED, add_lossy_links
 from tests.support.incidents.node_faults import draw_node_fault
 from tests.support.incidents.power_cuts import POWER_SEEDS, draw_power_cut
-from tests.support.incidents.sequence import DESIGNS, Sequence
+from tests.support.incidents.sequence import DRAWN_DESIGNS, Sequence
 from tests.support.simulator.network_designs import PILLARS
 
 #: the seeds that draw a fault in a node; of the later ones, every fifth does.
 NODE_SEEDS = range(550, 650)
 #: the seeds that all begin with the pillar of ``protect=True``, whose failover keeps both links.
 PROTECTED_SEEDS = range(4_000_000, 5_000_000)
+#: the seeds that all begin with Proxmox's firewall.
+FIREWALL_SEEDS = range(BACKUP_SEEDS.stop, 9_000_000)
 
 
 def is_protected(seed):
@@ -26,11 +28,17 @@ def is_protected(seed):
     return seed in PROTECTED_SEEDS or (is_new and seed % 2 == 1)
 
 
+def has_firewall(seed):
+    """Return whether a seed draws Proxmox's firewall. Every third new one does, and no other fixed one."""
+    is_new = NODE_SEEDS.stop <= seed < FIRST_SEED or seed >= FIREWALL_SEEDS.stop
+    return seed in FIREWALL_SEEDS or (is_new and seed % 3 == 0)
+
+
 def draw_sequence(seed):
     """Return a sequence of 4 to 10 events, besides the operator's responses."""
     rng = random.Random(seed)
-    name = rng.choice(sorted(DESIGNS))
-    design = DESIGNS[name]
+    name = rng.choice(sorted(DRAWN_DESIGNS))
+    design = DRAWN_DESIGNS[name]
     unlinked = [network for network in design.networks if network not in design.links]
     routed = rng.choice(unlinked) if unlinked and rng.random() < 0.25 else ""
     spares = design.unused if len(design.networks) > 2 else ()
@@ -55,6 +63,8 @@ def draw_sequence(seed):
         sequence = dataclasses.replace(sequence, events=events, uncabled="")
     else:
         sequence = add_lossy_links(sequence, seed)
+    if has_firewall(seed):
+        sequence = add_firewall(sequence, seed)
     return add_backups(sequence, seed)
 
 

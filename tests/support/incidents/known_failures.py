@@ -135,4 +135,55 @@ KNOWN_FAILURES = {
         "The failed step leaves no record, so its priorities look like a pillar edit. The verdict is right.",
         faults=("the pillar skips pve3", "lan fails", "cable fails after change 1"),
     ),
+    "two routed networks are silent, and the first one is down": KnownFailure(
+        """one link, two spares/3/generated: Proxmox's firewall is on; public is routed; lan is routed;
+        public fails; private fails on pve2; the watch checks""",
+        "watch: it did not end this: quorum: none on pve2, though lan connects all",
+        "Each check forgets the failed port test. The screen of a typed failover names the other network.",
+    ),
+    "the only link loses packets, and the routed substitute is down": KnownFailure(
+        "guide/3/bare/routed=public: public fails; private loses 30 %",
+        "progress: salt-run corosync.failover avoid-private-via-public has just changed nothing, "
+        "and is named again",
+        "Status forgets the port test that has refused the failover, and presumes a firewall again.",
+    ),
+    "a node without quorum keeps a link to one other, and the routed substitute is down": KnownFailure(
+        """home lab, spare card/3/bare/routed=bulk: bulk fails; lan fails on pve3; operator;
+        cable fails on pve2""",
+        "progress: salt-run corosync.failover avoid-cable+lan-via-bulk has just changed nothing, "
+        "and is named again",
+        "Status forgets the port test that has refused the failover, and presumes a firewall again.",
+    ),
+    "a console must move the names, and Proxmox's firewall admits SSH only on their network": KnownFailure(
+        "minimum/2/bare: Proxmox's firewall is on; lan fails; the master is cut off",
+        "progress: salt-call --local corosync.apply avoid-lan-via-ring0 degraded=True was named, "
+        "and is refused: node-silent",
+        "Without this project's firewall rules, no console reaches its peers. Quorum stays.",
+        seeds=(8_000_074, 8_000_116, 8_000_129),
+    ),
+    "work is announced beside an edit of the names, while a link is down": KnownFailure(
+        """recommended, replication apart/2/generated: move_names cable unapplied; ring0 fails;
+        work on lan is announced""",
+        "rank: pve1 still prefers the link on ring0, which is down",
+        "The failover avoids only the network that it names, and keeps the links. Status names the repair.",
+        seeds=(8_000_132,),
+    ),
+    "a new link drops large packets behind Proxmox's firewall and closed test ports": KnownFailure(
+        """guide/2/generated: Proxmox's firewall is on; add_ring public; public closes the test ports;
+        public drops packets above 1000 bytes""",
+        "progress: salt-run corosync.apply was named, and is refused: network-unstable",
+        "No test packet of status passes. Only the run's test on the link's own port shows the fault.",
+    ),
+    "a killed failover blocks a lossy link, the other one loses packets, and a node goes off": KnownFailure(
+        """home lab/3/generated: kill after change 5; failover; cable loses 30 % on pve2; lan loses 10 %;
+        pve2 goes off""",
+        "stability: writes stall on pve1, though cable is sound",
+        "The bad cable has gone with its node. The guards still block that link, as their rollback hangs.",
+        seeds=(8_000_192,),
+    ),
+    "one of two nodes goes off at the end of a check": KnownFailure(
+        "home lab, cable as link 0/2/generated: pve1 goes off after call 5; the watch checks",
+        "mail: there has been no quorum for 300 s, and root has only []",
+        "No beacon reports here, so the watch sees the outage only at its next check, and counts from there.",
+    ),
 }

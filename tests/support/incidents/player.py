@@ -7,6 +7,7 @@ import itertools
 import re
 import traceback
 
+from pve_corosync.messages import format_message
 from pve_corosync.run.run import Interrupted
 
 from tests.support.incidents import (
@@ -359,8 +360,6 @@ class Player(
             screen = self.reports[-1] if typed and self.reports else {}
             is_followed = who != "operator" or screen.get("result") == "waiting" or in_vain in tested
             advice = self._read_advice(screen.get("verdict") if is_followed else None) or self._ask_status()
-            if advice in tested:
-                break
             if advice and advice == in_vain and self._can_know(advice[1]):
                 raise BrokenRule("progress", f"{advice[0]} has just changed nothing, and is named again")
             if not advice or advice == in_vain:
@@ -396,13 +395,15 @@ class Player(
     def _has_found_silent_network_down(self):
         """Return whether only the port test has refused a failover in an outage, on a routed network's cut.
 
-        Status cannot tell that cut from a firewall, which would pass the link.
+        Status cannot tell that cut from a firewall, which would pass the link. That excuses one refusal, and
+        not that the command is named again.
         """
-        sim, routed, running = self.world.sim, self.sequence.routed, self.world.running
+        sim, running = self.world.sim, self.world.running
         is_outage = running not in sim.partitions() or any(map(sim.is_disturbed, running))
-        if not (routed and is_outage and self._list_refusals() == ["port-filtered"]):
+        if not (is_outage and self._list_refusals() == ["port-filtered"]):
             return False
-        return not all(sim.alive(routed, *pair) for pair in itertools.combinations(running, 2))
+        pairs = [*itertools.combinations(running, 2)]
+        return not all(sim.alive(network, *pair) for network in sim.routed for pair in pairs)
 
     def _list_refusals(self):
         """Return the errors of the first screen that has refused the last command."""
@@ -443,9 +444,19 @@ class Player(
             if verdict.get("kind") == "busy":
                 self.world.nodes.sleep(LOCK_TTL_S + 1)
                 verdict = self._type(line, [console])[0]["verdict"]
-            if advice := self._read_advice(verdict, console):
+            if advice := self._read_advice(verdict, console) or self._test_edit(verdict):
                 return advice
         return None
+
+    def _test_edit(self, verdict):
+        """Type the probe that status wants before an edit; if it passes, return the advice that follows."""
+        is_untested = verdict.get("kind") == "pillar-changed" and "corosync.probe" in verdict["command"]
+        if not is_untested or self.held_edits or not self.world.has_master:
+            return None
+        if self._type(verdict["command"])[0]["retcode"]:
+            return None
+        notes = verdict["also"]
+        return notes[notes.index(format_message("edit/if-tested")) + 1].strip(), ()
 
     def _read_advice(self, verdict, console=None):
         command = verdict and verdict["command"]

@@ -9,7 +9,7 @@ quorum    If a network connects a majority of the nodes, there is quorum. If one
 traffic   Names, migration and replication work between the nodes with quorum, if a network connects those.
 rank      After a failover, Corosync would not return to a link that is down the moment it comes up.
 progress  No screen names a command that is refused, or one that has just changed nothing (``player.py``).
-          Status may name a failover to a routed network that is down, since only its port test shows that.
+          Status may once name a failover to a routed network that is down: only its port test shows that.
 truth     What a screen calls healthy, up, down or writable is so (``truth.py``).
 return    When all is repaired, one failback restores every file.
 

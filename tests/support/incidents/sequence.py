@@ -9,10 +9,12 @@ import dataclasses
 from tests.support.simulator import network_designs
 from tests.support.simulator.network_designs import Design
 
-DESIGNS = network_designs.DESIGNS | {
+#: the designs that seeds draw. A further one here would change the meaning of every seed.
+DRAWN_DESIGNS = network_designs.DESIGNS | {
     "guide, migration network": Design(("private",), "private", "bulk", unused=("public",)),
     "home lab, spare card": Design(("lan",), "lan", "cable", unused=("bulk",)),
 }
+DESIGNS = DRAWN_DESIGNS | {"one link, two spares": Design(("private",), "private", unused=("public", "lan"))}
 
 
 @dataclasses.dataclass(frozen=True)
