@@ -7,8 +7,9 @@ from typing import Any
 
 from pve_corosync.cluster.layouts.layout_record import HIGHSTATE, LayoutRecord
 from pve_corosync.cluster.layouts.pinned_layout import find_pin
+from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.diagnosis import verdict
-from pve_corosync.findings import Finding
+from pve_corosync.findings import Finding, found
 from pve_corosync.highstate.enforced_layout import check_record, select_enforced_layout
 from pve_corosync.history.journal import SSH_REFUSED
 from pve_corosync.masterless.node_request import NodeRequest
@@ -17,7 +18,9 @@ from pve_corosync.plan.plan import Plan
 from pve_corosync.report import Report, has_failed_midway
 from pve_corosync.rules import all_rules
 from pve_corosync.rules.nodes import members
+from pve_corosync.run import logins
 from pve_corosync.run.backend import NodeBackend
+from pve_corosync.run.request_commands import format_master_command
 from pve_corosync.run.survey import complete_facts
 
 
@@ -86,10 +89,22 @@ class HighstateRun(NodeRun):
         self.previous_record = self.pin or self.previous_record
         return super().build_record(version, wanted)
 
-    def _give_up_refused_failback(self) -> None:
-        """Record that SSH has refused an automatic failback. Each further highstate could earn a ban."""
-        if self.pin and any(item["code"] == SSH_REFUSED for item in self.report["findings"]):
-            self.give_back([self.node_name], reached=self.pin.to_dict() | {"refused": True})
+    def check_logins(self) -> list[Finding]:
+        """Test SSH before a move of the names, but leave the move to the operator once SSH has refused it.
+
+        Highstate may run on a schedule, and each further login could earn a ban. The refusal is kept in the
+        layout record, which the next change replaces.
+        """
+        record = locate(self.observed, self.request.config.layouts).record
+        network = self.request.layout.primary
+        if record and record.refused == network and logins.needs_test(self, self.observed):
+            address = self.request.layout.primary_addresses[self.node_name]
+            words = {"network": network, "command": format_master_command(self.request)}
+            return [found(SSH_REFUSED, "given-up", node=self.node_name, address=address, words=words)]
+        refusals = super().check_logins()
+        if record and refusals:
+            self.give_back([self.node_name], reached=record.to_dict() | {"refused": network})
+        return refusals
 
     def _report_missing_members(self) -> None:
         """Warn of nodes that are in the pillar but not in the cluster, as after ``pvecm delnode``."""
@@ -112,7 +127,6 @@ class HighstateRun(NodeRun):
         No verdict is added if the state has the argument ``degraded=True``, or runs over salt-ssh.
         """
         self._report_missing_members()
-        self._give_up_refused_failback()
         if self.result == "reached" and not self.joined:
             self._report_warnings()
         report = super().final_report()

@@ -30,6 +30,7 @@ from pve_corosync.plan import phases
 from pve_corosync.plan.backup_choice import BackupPolicy
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.report import Verdict
+from pve_corosync.run import logins
 from pve_corosync.run.backend import NodeBackend
 from pve_corosync.run.layout_choice import LayoutChoice
 from pve_corosync.run.layout_run import LayoutRun
@@ -127,6 +128,10 @@ class NodeRun(LayoutRun):
         if has_later_phases and not self.test and request.backup is BackupPolicy.REMOVE_LAST:
             request = replace(request, backup=BackupPolicy.KEEP)
         return plan_on_node(request, self.observed, findings)
+
+    def check_logins(self) -> list[Finding]:
+        """Return the errors of the test of SSH before a planned move of the node names."""
+        return logins.check_logins(self, self.observed)
 
     def stays_out(self) -> bool:
         """Return whether the node's Corosync must be left alone; never for a command that is typed."""

@@ -26,11 +26,10 @@ def check_logins(run: Run, observed: Cluster) -> list[Finding]:
 
     :param observed: The facts, with the pings of ``survey.complete_facts``.
     """
-    request = run.request
-    cluster = request.view(observed)
-    if SSH_REFUSED in request.force or not _is_planned_move(cluster):
+    if not needs_test(run, observed):
         return []
-    addresses = phases.wanted_primary(request.layout)
+    cluster = run.request.view(observed)
+    addresses = phases.wanted_primary(run.request.layout)
     logins = _log_in(run, {name: addresses[name] for name in _list_movers(cluster)})
     failed = {pair: error for pair, error in logins.items() if error}
     if failed and _opens_firewall(run):
@@ -50,6 +49,11 @@ def check_logins(run: Run, observed: Cluster) -> list[Finding]:
         remedy = format_message("ssh-force", remedy=item["remedy"])
         findings.append(item | {"forceable": True, "remedy": remedy})
     return findings
+
+
+def needs_test(run: Run, observed: Cluster) -> bool:
+    """Return whether a run is a planned move of the names, and the operator has not overridden its test."""
+    return SSH_REFUSED not in run.request.force and _is_planned_move(run.request.view(observed))
 
 
 def _list_movers(cluster: Cluster) -> list[str]:

@@ -47,6 +47,11 @@ def list_refusing(report):
     return [item["data"]["node"] for item in errors(report["findings"]) if item["code"] == "ssh-refused"]
 
 
+def list_failures(world, name):
+    """Apply the highstate on a node, and return the comments of its failed states."""
+    return [row["comment"] for row in world.highstate(name).values() if not row["result"]]
+
+
 def count_tests(world):
     return sum("rehearsal" in arguments for _function, _nodes, arguments in world.calls)
 
@@ -235,6 +240,29 @@ def test_highstate_tries_a_refused_automatic_failback_only_once():
         set_down(world)
         run_highstate(world)
         assert describe(world) == before
+
+
+@pytest.mark.parametrize("cause", ["the links have moved alone", "the pillar's layout has changed"])
+def test_no_scheduled_highstate_repeats_a_refused_login(cause):
+    with open_site("guide/2") as world:
+        run_highstate(world)
+        world.pillar["layout"] = "degraded"
+        if cause == "the links have moved alone":
+            assert run(world, "salt-run corosync.apply")["retcode"] == 0
+        world.sim.no_login = PUBLIC
+
+        for _ in range(3):
+            comments = [list_failures(world, name) for name in world.running]
+            world.nodes.sleep(3600)
+
+        assert len(world.sim.refused_logins) == 2 and find_names(world) == {"private"}
+        command = f"{FAILOVER} degraded"
+        assert all(command in " ".join(failures[0].split()) for failures in comments)
+        world.sim.no_login = frozenset()
+        assert run(world, command)["retcode"] == 0
+        world.pillar["layout"] = "nominal"
+        run_highstate(world)
+        assert find_names(world) == {"private"}
 
 
 @contextlib.contextmanager

@@ -49,9 +49,9 @@ FORM = {
         "leaves_lossy_links": response_schemas.flag,
     },
     "causes": _TEXTS,
-    "announced finishing keeps_links halfway refused": response_schemas.flag,
+    "announced finishing keeps_links halfway": response_schemas.flag,
     "relapses": response_schemas.COUNT,
-    "console": response_schemas.text,
+    "console refused": response_schemas.text,
     "lowest": [response_schemas.LINK],
 }
 #: the link options by which ``cluster.layouts.backup_link`` recognizes a backup link.
@@ -142,9 +142,9 @@ class LayoutRecord:
     #: the run has stopped before its end, so this layout record alone does not prove that the layout is
     #: active.
     halfway: bool | None = None
-    #: an automatic failback was refused because SSH fails where the names would move, so highstate does not
-    #: try it again.
-    refused: bool | None = None
+    #: the network on which a failed login has refused a highstate's move of the names. No highstate tries
+    #: that move again.
+    refused: str | None = None
 
     def list_left(self, networks: Networks) -> list[str]:
         """Return the networks that the recorded failover moved away from, as the pillar names them now."""
