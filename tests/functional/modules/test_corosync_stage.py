@@ -109,6 +109,7 @@ def test_a_step_of_a_killed_run_is_waited_for_before_its_lock_is_taken(staged):
     timer = threading.Timer(0.5, lambda: staged.daemon(dead_links=[]))
     timer.start()
     assert staged.salt["corosync.stage"]("run2", [local(2)], takes_over=["run1"])["ok"]
+    assert staged.salt["corosync.outcome"]("run1", 1), "the step had ended when the lock was taken"
     thread.join(patient(10))
     timer.join(patient(10))
     assert collected and collected[0]["ok"], "it ended, and wrote no more after the lock was taken"

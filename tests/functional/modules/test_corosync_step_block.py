@@ -188,6 +188,11 @@ def test_a_link_is_not_removed_while_it_stands_in_for_an_unused_one(staged):
     staged.daemon(sends_on=2)
     with pytest.raises(CommandExecutionError, match="pve2"):
         staged.salt["corosync.stage"]("run1", [removal])
+    for other in (
+        {"act": "local"},
+        {"trial": TRIAL},
+    ):  # a failover in an outage, and a step with its own test
+        assert staged.salt["corosync.stage"]("run1", [removal | other])["ok"]
     staged.daemon(sends_on=0)
     assert staged.salt["corosync.stage"]("run1", [removal])["ok"]
 

@@ -48,6 +48,14 @@ def test_a_lock_of_another_node_stays(node, monkeypatch, alone):
     assert the_lock(node).exists()
 
 
+def test_a_lock_that_another_process_of_this_node_may_work_under_stays(node):
+    """PVE's API takes no lock on the node before it edits a file such as datacenter.cfg."""
+    left(node.pve / "priv/lock/file-datacenter_cfg")
+    with pytest.raises(etc_pve.Refused):
+        etc_pve.replace("datacenter.cfg", b"new", None, "file-datacenter_cfg", str(node.pve), lock_wait=0)
+    assert not (node.pve / "datacenter.cfg").exists()
+
+
 def test_a_writer_that_is_late_is_left_alone_and_gives_its_lock_back(node, monkeypatch):
     """Its caller has gone. It is not killed in mkdir(2), and writes nothing once it comes out of it."""
     gate = node.bin.parent / "gate"

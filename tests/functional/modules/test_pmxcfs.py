@@ -90,8 +90,9 @@ def test_a_version_that_is_not_higher_is_refused(node, text):
     assert untouched(node)
 
 
-def test_a_version_in_a_comment_counts_as_it_does_for_pmxcfs(node):
-    node.cluster.write_text("# config_version: 9\n" + conf(5))
+@pytest.mark.parametrize(("in_comment", "real"), [(9, 5), (1, 9)])
+def test_a_version_in_a_comment_counts_as_it_does_for_pmxcfs_and_hides_no_higher_one(node, in_comment, real):
+    node.cluster.write_text(f"# config_version: {in_comment}\n" + conf(real))
     with pytest.raises(CommandExecutionError, match="has version 9 already"):
         node.salt["pmxcfs.write_conf"](conf(6))
 

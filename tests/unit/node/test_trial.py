@@ -4,6 +4,7 @@ import itertools
 from types import SimpleNamespace
 
 import pytest
+from pve_corosync.cluster.networks.blame import Evidence
 from pve_corosync.cluster.networks.samples import Sample
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import etc_pve_client, trial
@@ -44,3 +45,10 @@ def test_a_refused_write_is_repeated_until_the_time_is_over(monkeypatch, refusal
     monkeypatch.setattr(etc_pve_client, "write_samples", write_samples)
     error, _is_network = trial.run_trial("pve1", TRIAL, {2: ["pve2"]})
     assert bool(error) == fails and next(tries) <= trial.TRIAL_S
+
+
+def test_writes_that_pass_at_once_need_no_other_proof(monkeypatch):
+    """The counters may still show the loss that the failover was made for."""
+    monkeypatch.setattr(etc_pve_client, "write_samples", lambda *_: None)
+    monkeypatch.setattr(trial, "collect_evidence", lambda *_, **_how: Evidence(loses_packets=True))
+    assert trial.run_trial("pve1", TRIAL, {2: ["pve2"]}) == ("", False)

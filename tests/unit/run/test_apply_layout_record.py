@@ -83,6 +83,29 @@ def test_a_failover_that_stops_half_way_is_resumed():
     assert run(backend)["result"] == "failed" and held(backend) == "degraded"
 
 
+def test_a_run_that_finds_its_layout_active_ends_the_note_of_a_stop_half_way():
+    backend = cluster()
+    run(backend)
+    for record in backend.reached.values():
+        record["halfway"] = True
+    after = again(backend, "degraded")
+    assert run(after)["result"] == "already"
+    assert not any(record.get("halfway") for record in after.reached.values())
+
+
+def test_files_that_no_daemon_has_started_with_leave_no_note():
+    backend = cluster(strategy="restart")
+    carry_out = backend.carry_out
+
+    def fail_restart(name, step, writer, phase):
+        if phase == "restart":
+            backend.fails[name, step["number"]] = "Job failed"
+        return carry_out(name, step, writer, phase)
+
+    backend.carry_out = fail_restart
+    assert run(backend)["result"] == "failed" and backend.reached == {}
+
+
 def test_a_run_that_changed_nothing_leaves_no_note():
     backend = cluster()
     backend.fails = {("pve1", 1): "disk full", ("pve2", 1): "disk full"}

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 from pve_corosync import render
 from pve_corosync.cluster.layouts.position import locate
+from pve_corosync.cluster.step_outcome import WRITES_STALLED
 from pve_corosync.findings import errors
 from pve_corosync.masterless import local_step, node_request
 from pve_corosync.masterless.node_planning import plan_on_node
@@ -59,6 +60,51 @@ def test_a_run_leaves_the_cluster_where_it_is_if_it_is_told_so():
     backend, report = homeward(lost[-1:], back=False)
     assert "back" not in report and not quorate(backend)
     assert "go back: salt-run corosync.apply degraded" in report["next"]
+
+
+def test_back_false_arms_no_rollback_timer_unless_the_run_is_to_be_confirmed():
+    backend = homeward(back=False)[0]
+    assert not any("back" in kwarg for _function, _nodes, kwarg in backend.calls)
+    backend = failed_over()
+    apply(backend.request, backend, back=False, confirm=120)
+    assert [row and row["due"] for row in backend.ready.values()] == [120, 120]
+
+
+def stall_first_trial(backend):
+    """Let the writes hang in the first step that tests them; the facts show nothing of it afterwards."""
+    carry_out, stalled = backend.carry_out, []
+
+    def stall(name, step, *more):
+        outcome = carry_out(name, step, *more)
+        if step.get("trial") and not stalled:
+            stalled.append(name)
+            return outcome | {"ok": False, "error": "the test writes hang", "code": WRITES_STALLED}
+        return outcome
+
+    backend.carry_out = stall
+
+
+@pytest.mark.parametrize("back", [True, False])
+def test_writes_that_have_stalled_are_reason_enough_for_a_rollback_that_is_wanted(back):
+    backend = failed_over()
+    stall_first_trial(backend)
+    report = apply(backend.request, backend, back=back, confirm=120)
+    assert report["result"] == "failed" and ("back" in report) == back
+    assert (in_force(backend) == ["degraded"]) == back
+
+
+def test_a_run_that_needs_a_rollback_and_has_no_target_ends_with_a_report():
+    backend = cluster("nominal", dead=(), links={1: "public", 2: "third"})
+    stall_first_trial(backend)
+    report = run(backend)
+    assert report["result"] == "failed" and "back" not in report and report["next"]
+
+
+def test_the_guards_outlast_a_run_that_has_failed_half_way():
+    backend = failed_over()
+    backend.fails["pve2", 2] = "disk full"
+    assert run(backend)["result"] == "failed"
+    assert sorted(backend.guards) == ["pve1", "pve2"]
 
 
 def test_a_way_back_that_is_refused_says_so():
@@ -323,6 +369,14 @@ def test_no_node_takes_a_run_for_lost_while_ha_is_released_or_put_in_service():
     assert backend.ha_done, "HA was released"
     stage = next(kwarg for function, _nodes, kwarg in backend.calls if function == "corosync.stage")
     assert stage["back"]["quiet"] > SETTINGS["ha_timeout"]
+
+
+def test_an_armed_ha_does_not_delay_the_rollback_timers_of_a_run_that_leaves_it_armed():
+    backend = failed_over()
+    for daemon in backend.sim.daemons.values():
+        daemon.ha = {"armed": True, "configured": True}
+    apply(backend.request, backend, confirm=120)
+    assert not backend.ha_done and backend.ready["pve1"]["quiet"] < SETTINGS["ha_timeout"]
 
 
 def test_a_run_that_is_to_be_confirmed_needs_a_way_back_on_every_node():
