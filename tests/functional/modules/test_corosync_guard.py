@@ -9,7 +9,7 @@ import pytest
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.write_guard import has_change_failed
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import carrier_check, etc_pve_client, files, runs, subprocesses, write_guard
+from pve_corosync.node import carrier_check, etc_pve_client, files, runs, sampler, subprocesses, write_guard
 from pve_corosync.pillar.config import load_config
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -225,6 +225,17 @@ def test_a_step_that_hangs_ends_early_only_if_its_carrier_has_failed(guarded, gu
     outcome = pytest.raises(carrier_check.CarrierFailed) if does_end else contextlib.nullcontext()
     with outcome, carrier_check.watching_carrier("pve1", carrier):
         assert subprocesses.run(["sleep", "1"], timeout=30).rc == 0
+
+
+def test_a_step_that_hangs_ends_early_for_retransmits_that_no_echo_explains(guarded, guard, monkeypatch):
+    now = sampler.take_sample()
+    earlier = [now._replace(at=now.at - 0.1 * (5 - count), retransmits=count) for count in range(5)]
+    monkeypatch.setattr(sampler, "sampling", lambda: contextlib.nullcontext(earlier))
+    monkeypatch.setattr(sampler, "take_sample", lambda: now._replace(retransmits=5))
+    monkeypatch.setattr("pve_corosync.node.burst.start_bursts", lambda *_: dict)
+    monkeypatch.setattr(carrier_check, "CHECK_AFTER_S", 0)
+    with pytest.raises(carrier_check.CarrierFailed), carrier_check.watching_carrier("pve1", VRACK):
+        subprocesses.run(["sleep", "3"], timeout=30)
 
 
 def test_the_facts_show_a_rollback_that_is_under_way(guarded, guard):

@@ -1,5 +1,6 @@
 """``corosync.stage`` and ``corosync.finish``: the check of a run's files, and its lock on a node."""
 
+import fcntl
 import threading
 import time
 
@@ -113,6 +114,15 @@ def test_a_step_of_a_killed_run_is_waited_for_before_its_lock_is_taken(staged):
     thread.join(patient(10))
     timer.join(patient(10))
     assert collected and collected[0]["ok"], "it ended, and wrote no more after the lock was taken"
+
+
+def test_no_lock_is_taken_over_from_a_step_that_does_not_end(staged, monkeypatch):
+    monkeypatch.setattr("pve_corosync.node.stage.TAKE_OVER_S", 0.1)
+    with open(staged.root / "run/pve-corosync/step.lock", "ab") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        with pytest.raises(CommandExecutionError):
+            staged.salt["corosync.stage"]("run2", [local()], takes_over=["run1"])
+    assert staged.salt["corosync.busy"]()["txn"] == "run1"
 
 
 @pytest.mark.parametrize(
