@@ -13,6 +13,7 @@ from pve_corosync.node import carrier_check, etc_pve_client, files, runs, sample
 from pve_corosync.pillar.config import load_config
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
+from lab.patience import patient
 from tests.support.builders.plan_steps import local
 from tests.support.fakes._corosync_world import PUBLIC, VRACK, conf
 from tests.support.fakes._two_nodes import PILLAR
@@ -183,6 +184,34 @@ def test_a_guard_blocks_while_another_link_is_up_and_rolls_back_only_with_a_peer
     assert not check(2)
     assert json.loads(locate(guarded, "back").read_text())["names"]
     assert guarded.calls("systemd-run")[-1].endswith("corosync.go_back run1")
+
+
+@pytest.mark.parametrize("leaves", [True, False], ids=["a rollback", "a run that it has stopped"])
+def test_a_guard_that_ends_unlocks_the_node_only_for_a_run_that_it_has_stopped(guarded, guard, leaves):
+    last = local(2, conf(7, {2: PUBLIC} if leaves else {0: VRACK}), 7)
+    guarded.salt["corosync.stage"]("run2", [last], takes_over=["run1"])
+    guard.record["failed"] = time.time()
+    guard.end()
+    assert bool(guarded.salt["corosync.busy"]()) == leaves
+
+
+def test_the_rollback_of_a_guard_belongs_to_the_run_that_holds_the_node_now(guarded, guard, monkeypatch):
+    monkeypatch.setattr("pve_corosync.cluster.networks.write_guard.RUN_FIRST_S", 0)
+    guarded.salt["corosync.stage"]("run2", [local(2, conf(7), 7)], takes_over=["run1"])
+    guard.rule.state = "blocking"
+    guard.check()
+    assert json.loads(locate(guarded, "back").read_text())["txn"] == "run2"
+
+
+def test_a_guard_that_has_fired_frees_the_lock_that_an_aborted_write_has_left(guarded, guard):
+    """No other node can, and the rollback would wait two minutes for it."""
+    lock = guarded.pve / "priv/lock/file-corosync_conf"
+    lock.mkdir(parents=True)
+    guard.record["failed"] = time.time()
+    writer = threading.Thread(target=guard._keep_writing, daemon=True)
+    writer.start()
+    writer.join(patient(10))
+    assert not lock.exists() and not writer.is_alive()
 
 
 def test_a_failure_ends_a_step_that_hangs_but_no_run_that_leaves_the_network(guarded):
