@@ -57,6 +57,7 @@ def apply(
     confirm: float = 0,
     seen: Observation | None = None,
     keep_facts: Callable[[Observation], None] = lambda observation: None,
+    ends_fault: bool = False,
     **about: Any,
 ) -> Report:
     """Take a cluster to a layout, and return the report.
@@ -67,6 +68,7 @@ def apply(
     :param confirm: seconds in which the run is to be confirmed after its last step, or the nodes roll back.
     :param seen: what ``backend.gather`` returned a moment ago, if that is known: the first look is this.
     :param keep_facts: gets the facts and measurements after a step that was given up, for the next layout.
+    :param ends_fault: whether the caller has seen a fault that this run ends. No test of SSH delays it then.
     :param about: more for the first line of the journal.
     """
     run = LayoutRun(request, backend, jid, str(about.get("by") or ""))
@@ -77,7 +79,7 @@ def apply(
         overdue: list[Finding] = []
         if run.has_later_phases and run.jid == backend.jid:  # neither a rollback nor a further layout
             findings, overdue = await_start(run, findings, run.refresh_facts)
-            run.tests_logins = not about.get("ends_fault")
+            run.tests_logins = not ends_fault
         result = attempt(run, rollback, [*findings, *overdue])
         if (
             result == "failed" and run.rounds and not rollback.has_stalled

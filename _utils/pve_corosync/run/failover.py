@@ -73,7 +73,8 @@ def run_failover(
     :param may_switch: Lets the run switch to another layout if the link change fails, although the request
         names a layout. The callback must approve each switch. The watch passes it, having chosen the layout
         itself.
-    :param journal_fields: Extra fields for the first line of the journal.
+    :param journal_fields: Extra fields for the first line of the journal, and ``ends_fault`` of
+        :func:`.apply.apply`.
     """
     run = FailoverRun(
         request, backend, screen, command, replication_timeout, observation, may_switch, **journal_fields

@@ -350,8 +350,7 @@ class WatchAction:
                     known = (self.seen.with_dead_locks, self.seen.findings)
                 no_screen = ProgressScreen(lambda text: None, managed.elapsed)
                 about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
-                if state.goal and state.goal.faults:  # no test of SSH may delay or refuse this move
-                    about["ends_fault"] = True
+                about["ends_fault"] = bool(state.goal and state.goal.faults)
                 if self.may_choose and request.layout.name != self.home and not request.keeps_links:
                     about["may_switch"] = may_switch
                 command = format_master_command(request)
