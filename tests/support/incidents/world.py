@@ -137,7 +137,7 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
     def corosync_stage(self, name, txn, steps, by, **options):
         self.report_facts(name)
         answer = super().corosync_stage(name, txn, steps, by, **options)
-        if name in self.locks:
+        if name in self.locks and options.get("rehearsal") is None:  # a rehearsal takes no lock
             self.busy[name], self.locked_at[name] = txn, self.clock
         if self.ready.get(name):
             self.ready[name] = self.ready[name] | {"txn": txn, "quorate": self.sim.has_quorum(name)}
