@@ -25,6 +25,7 @@ def test_the_lock_is_one_for_all_and_named(tmp_path):
     assert etc_pve_lock.renew(now, now + 20, tmp_path)["held"] is False
     assert list((tmp_path / "priv/lock").iterdir()) == [] and not (tmp_path / etc_pve_lock.HOLDER).exists()
     assert etc_pve_lock.drop(tmp_path) == {"dropped": True}
+    assert etc_pve_lock.drop(tmp_path, now) == {"dropped": True}, "its holder may find it gone"
 
 
 def test_a_lock_that_went_to_somebody_else_is_lost_and_left_alone(pair, monkeypatch):

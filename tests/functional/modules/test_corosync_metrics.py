@@ -39,6 +39,12 @@ def test_the_text_has_the_node_and_its_last_run(node):
     assert "pve_corosync_last_run_ok 0\n" in text and "pve_corosync_last_run_time_seconds 1002\n" in text
 
 
+def test_a_damaged_outcome_costs_only_the_metrics_of_the_last_run(node):
+    node.file("var/lib/pve-corosync/outcomes/2026-1.json", "{")
+    text = node.salt["corosync.metrics"]()
+    assert "pve_corosync_quorate 1\n" in text and "last_run" not in text
+
+
 def test_a_node_that_votes_but_cannot_write(node, monkeypatch):
     monkeypatch.setattr(writes, "HANGING_S", 2.5)
     node.file("etc/pve/priv/known_hosts", "")

@@ -7,7 +7,8 @@ import time
 
 import pytest
 from pve_corosync.api.settings import parse_settings
-from pve_corosync.node import cluster_file, files
+from pve_corosync.cluster.compat import TIMED_OUT
+from pve_corosync.node import cluster_file, etc_pve_client, files
 from pve_corosync.node.step import GRACE_S
 
 from lab.patience import patient
@@ -244,6 +245,18 @@ def test_a_file_that_may_still_arrive_is_reported_until_a_later_one_has(staged):
     written()
     assert outcome["ok"] and not left_by_killed_writer.exists(), "the writer is another node now"
     assert "sent" not in staged.salt["corosync.facts"]()
+
+
+def test_a_step_ends_although_the_lock_of_an_earlier_write_cannot_be_freed(staged, monkeypatch):
+    def refuse(_timeout):
+        assert next(attempts) < 10, "the step has outlasted its deadline"
+        raise etc_pve_client.NoAnswer("no quorum")
+
+    attempts = itertools.count()
+    staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=0.2), "pve2")
+    monkeypatch.setattr(etc_pve_client, "clean_up", refuse)
+    outcome = staged.salt["corosync.step"]("run1", step(2, "cluster", BOTH, 6, [2], deadline_s=0.5), "pve2")
+    assert outcome["code"] == TIMED_OUT, outcome
 
 
 def test_a_local_step_does_not_forget_a_file_that_may_still_arrive(staged):
