@@ -269,6 +269,18 @@ def test_force_does_not_overrule_a_guard_that_has_fired():
         assert is_stable(world) and list_used_networks(world) == {"public"}
 
 
+def test_a_change_to_a_third_network_keeps_the_block_of_the_guards_that_have_fired():
+    with open_site("recommended") as world:
+        world.pillar["layouts"]["third"] = {"primary": "lan", "links": {0: {"network": "bulk"}}}
+        prepare(world, "master", "ring0")
+        Relapse(world, 1, "all cables", "ring0", end=Interrupted)
+        run(world, FAILBACK)
+        world.nodes.sleep(15)
+        assert world.sim.shunned
+        assert run(world, "salt-run corosync.apply third")["retcode"] == 0
+        assert is_stable(world) and list_links(world) == ["bulk"]
+
+
 def test_no_highstate_tries_the_last_step_after_the_guards_have_fired():
     """Without nft the link stays up, so only the guards' record speaks against that step."""
     with open_site() as world:

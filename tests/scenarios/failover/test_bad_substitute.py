@@ -116,6 +116,18 @@ def test_a_named_layout_stays_and_the_run_soon_names_the_failover(kind):
         assert_served(world)
 
 
+def test_a_failed_substitute_is_not_tried_again_when_the_old_network_returns_lossy():
+    def strike(world):
+        FAULTS["loss of UDP"](world, find_substitute(world))
+        world.sim.repair("private")
+        world.sim.lose("private", 30)
+
+    with open_outage() as world:
+        fault = Fault(world, STEP, strike)
+        assert run(world, FAILOVER)["retcode"] == 0 and fault.stalled_s <= LIMIT_S
+        assert_served(world)
+
+
 @pytest.mark.parametrize("kind", ["cut", "loss"])
 def test_without_another_network_the_step_waits_for_its_deadline(kind):
     with open_site() as world:

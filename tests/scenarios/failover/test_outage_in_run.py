@@ -164,6 +164,15 @@ def test_an_outage_ends_the_wait_for_ha_and_the_failover_arms_it_again(command, 
         assert is_stable(world) and world.nodes.ha_done[-1][0] == "arm" and not world.nodes.undo
 
 
+def test_the_outage_that_a_restart_is_to_end_does_not_end_its_wait_for_ha():
+    with open_site() as world:
+        world.sim.dead.add("private")
+        world.settle()
+        slow_answer = Fault(world, "ha_manager.facts", lambda world: world.nodes.sleep(5))
+        report = run(world, "salt-run corosync.apply degraded strategy=restart")
+        assert slow_answer.has_struck and report["retcode"] == 0 and is_stable(world)
+
+
 def test_the_names_are_refused_in_an_outage_that_began_before():
     with open_outage() as world:
         report = world.run("corosync.move_primary", "avoid-private-via-public")

@@ -6,6 +6,7 @@ from pve_corosync.run.run import Run
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
 from tests.support.simulator.node_pillars import override_pillar
+from tests.support.simulator.second_fault import Fault
 
 pytestmark = pytest.mark.slow
 
@@ -76,6 +77,21 @@ def test_an_outage_refuses_only_the_failback(world):
         0,
         0,
     ]
+
+
+def test_a_conflict_that_appears_after_the_first_step_does_not_leave_a_change_half_done():
+    """A ring fails as well, so the run makes a second plan."""
+
+    def strike(world):
+        world.sim.dead.add("ring0")
+        override_pillar(world, "pve2", "token", 5000)
+
+    with build_world(Sequence.parse("recommended/3/generated")) as world:
+        world.pillar["layouts"]["nominal"]["links"][1] = {"network": "bulk"}
+        Fault(world, "corosync.step", strike)
+        report = world.type("salt-run corosync.apply")[0]
+    assert report["result"] == "reached" and "first" in report
+    assert "pillar-differs" in [item["code"] for item in report["findings"]]
 
 
 def test_no_pillar_undoes_a_reboot(world):

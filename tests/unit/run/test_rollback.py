@@ -172,6 +172,22 @@ def test_a_second_plan_that_is_refused_does_not_hide_the_steps_of_the_first():
     assert "port-filtered" in [item["code"] for item in report["findings"]] and report["next"]
 
 
+@pytest.mark.parametrize(
+    ("number", "dead", "back"),
+    [
+        pytest.param(1, {"vrack"}, False, id="a second plan would be refused"),
+        pytest.param(1, {"vrack", "public"}, False, id="no step would end the split"),
+        pytest.param(2, {"vrack", "public"}, True, id="the rollback is due"),
+    ],
+)
+def test_a_failed_step_stays_in_the_findings_if_no_second_plan_can_help(number, dead, back):
+    backend = failed_over(nodes=THREE)
+    backend.cuts = {number: dead}
+    report = run(backend, back=back)
+    assert report["result"] == "failed" and "first" not in report
+    assert "step-failed" in [item["code"] for item in report["findings"]]
+
+
 def test_where_a_run_came_from_is_not_lost_in_a_second_attempt():
     backend = cluster("degraded", dead=())
     backend.dies_in_step = "vrack"  # every step fails, the first attempt and the second

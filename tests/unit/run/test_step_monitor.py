@@ -55,3 +55,10 @@ def test_a_planned_step_is_left_to_the_nodes_only_if_they_check_its_carrier(back
     monitor, step = cut_first_step(backend)
     monitor.plan = replace(monitor.plan, path="planned")
     assert bool(monitor.check_step(replace(step, carrier=carrier))) == is_given_up
+
+
+def test_a_step_for_some_nodes_is_given_up_whatever_file_the_others_have(backend):
+    old = backend.sim.daemons["pve3"].local
+    monitor, step = cut_first_step(backend)
+    backend.sim.daemons["pve3"].local = old
+    assert monitor.check_step(replace(step, nodes=["pve1", "pve2"]))
