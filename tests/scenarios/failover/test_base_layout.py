@@ -148,6 +148,15 @@ def test_apply_takes_an_edit_into_the_active_failover_and_a_repeat_of_the_failov
     assert site.highstate() == [] and site.links == ["ring0"]
 
 
+def test_apply_also_takes_in_an_edit_that_changes_no_link(build):
+    site = build("recommended")
+    site.set_down("bulk")
+    site.run("failover")
+    pillar_edits.move_names(site.world, "ring1")
+    assert site.run("apply avoid-bulk")["result"] == "already"
+    assert site.run("failover avoid-bulk")["retcode"] == 0 and site.find_network("names") == "ring1"
+
+
 def test_the_record_has_the_base_by_address_and_the_causes(build):
     site = build("recommended")
     site.run("failover avoid-lan-via-bulk")

@@ -91,6 +91,19 @@ def test_highstate_meanwhile_does_not_lock_the_node_out():
         Judge(line.world).check_traffic()
 
 
+def test_a_failover_is_no_longer_active_once_an_edit_by_hand_prefers_the_failed_network():
+    with open_watched_cluster("home lab, cable as link 1/3") as line:
+        fail_while_off(line, "cable", "pve3")
+        assert line.world.run("corosync.status")["in_force"] == ["avoid-cable"]
+        for name in line.world.running:
+            daemon = line.sim.daemons[name]
+            text = daemon.local.replace(f"config_version: {daemon.version}", "config_version: 99")
+            text = text.replace("linknumber: 1\n", "linknumber: 1\n    knet_link_priority: 99\n")
+            daemon.local = daemon.cluster = text
+        line.sim.change(line.world.running)
+        assert "avoid-cable" not in line.world.run("corosync.status")["in_force"]
+
+
 def test_the_links_wait_for_the_last_of_two_nodes():
     with open_watched_cluster("guide/5", protect=True) as line:
         fail_while_off(line, "private", "pve4", "pve5")

@@ -191,6 +191,22 @@ def test_a_false_checklist_is_a_failure_though_all_steps_are_done():
     assert SETTINGS["verify_timeout"] <= report["seconds"]["total"] < SETTINGS["verify_timeout"] + 10
 
 
+def test_an_arbiter_that_votes_some_seconds_after_the_last_step_is_not_reported_as_mute():
+    backend = cluster()
+    backend.sim.add_qdevice("mute")
+    (arbiter,) = backend.sim.arbiters.values()
+    gather = backend.gather
+
+    def gather_with_late_vote():
+        arbiter.is_up = backend.elapsed() >= 8
+        return gather()
+
+    backend.gather = gather_with_late_vote
+    report = run(backend)
+    assert report["result"] == "reached"
+    assert "qdevice-mute" not in [item["code"] for item in report["findings"]]
+
+
 def test_a_skipped_node_is_not_staged_and_asked_at_the_end_only():
     nodes = ("pve1", "pve2", "pve3")
     backend = cluster(
