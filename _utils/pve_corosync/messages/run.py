@@ -180,7 +180,7 @@ quorum-without-device | as expected, without the vote of the quorum device
 
 # HA around a run
 ha-guard/refuse | {why}
-    -> first: {status}
+    -> first: {salt-run:corosync.status}
 ha-guard/note | {node} could not note that HA has to be armed again: {error}
     -> correct it, then repeat the command
 ha-guard/release | {text}: {node}: {error}

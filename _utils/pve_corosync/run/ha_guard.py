@@ -17,7 +17,6 @@ from pve_corosync.plan.request import Request
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.leftovers import await_leftovers
 from pve_corosync.run.outage_monitor import OutageMonitor
-from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Outage, Run
 from pve_corosync.verification.ha_release import find_pending_undo
 
@@ -77,8 +76,7 @@ class HaGuard:
         run.backend.report_progress(format_message("of-ha", text=decision["text"]))
         if decision["action"] == "refuse":
             run.report["summary"] = format_message("ha-in-the-way")
-            words = {"why": decision["text"], "status": format_command(self.request, "status")}
-            return [found("ha-guard", "refuse", words=words)]
+            return [found("ha-guard", "refuse", words={"why": decision["text"]})]
         undo = decision["after"]
         if any(node.disarmed for node in observed.answered.values() if node.quorate):
             # the operator has done that; if an aborted run has, its entry is added below

@@ -173,6 +173,16 @@ def test_the_outage_that_a_restart_is_to_end_does_not_end_its_wait_for_ha():
         assert slow_answer.has_struck and report["retcode"] == 0 and is_stable(world)
 
 
+def test_a_restart_that_ha_refuses_names_a_status_that_works():
+    with open_site() as world:
+        world.nodes.ha = dict.fromkeys(world.running, ARMED)
+        world.sim.dead = {("private", "pve3", peer) for peer in ("pve1", "pve2")}
+        world.settle()
+        report = run(world, "salt-run corosync.apply degraded strategy=restart")
+        (refusal,) = (item for item in report["findings"] if item["code"] == "ha-guard")
+        assert refusal["remedy"].endswith("salt-run corosync.status")
+
+
 def test_the_names_are_refused_in_an_outage_that_began_before():
     with open_outage() as world:
         report = world.run("corosync.move_primary", "avoid-private-via-public")
