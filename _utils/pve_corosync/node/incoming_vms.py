@@ -89,7 +89,7 @@ def _is_waiting(guest: str) -> bool:
                 if message.get("id") == "ours":
                     return message["return"]["status"] == "inmigrate"
     except (OSError, ValueError, KeyError) as exc:
-        log.info("the QEMU of VM %s has not told its state: %r", guest, exc)
+        log.info("the QEMU of VM %s has not reported its state: %r", guest, exc)
     return False
 
 

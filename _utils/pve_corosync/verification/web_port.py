@@ -48,7 +48,8 @@ def _opens_with_move(cluster: Cluster, source: str, target: str) -> bool:
     The firewall state opens it together with SSH. Without that state's rules, only the target's handshake
     with itself shows whether pveproxy would accept the others.
     """
-    node, addresses = cluster.node(target), cluster.layout.primary_addresses
+    node = cluster.node(target)
+    addresses = cluster.layout.primary_addresses
     return lacks_our_rule(node, addresses[source]) and node.published.get(target) != addresses[target]
 
 
