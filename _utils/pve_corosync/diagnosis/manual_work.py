@@ -93,7 +93,9 @@ def _diagnose_bare_entries(diagnosis: Diagnosis) -> Conclusion | None:
     name = next((name for name, node in diagnosis.nodes.items() if node.has_bare_entries), None)
     if not name or (diagnosis.networks.is_outage and diagnosis.failed_networks):
         return None
-    move = diagnosis.node_command([name], "cmd.run 'mv -T /etc/pve /etc/pve.bare && mkdir /etc/pve'")
+    # After five failed starts, systemd refuses another for up to 10 s, unless the unit is reset.
+    repair = "mv -T /etc/pve /etc/pve.bare && mkdir /etc/pve && systemctl reset-failed pve-cluster"
+    move = diagnosis.node_command([name], f"cmd.run '{repair}'")
     # A plain start of pve-cluster would also start a stopped Corosync, even with an outdated corosync.conf.
     start = diagnosis.node_command(
         [name], REJOIN if name in diagnosis.stopped_on else "service.start pve-cluster"

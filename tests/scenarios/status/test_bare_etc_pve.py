@@ -8,6 +8,7 @@ pytestmark = pytest.mark.slow
 
 NODES = ("pve1", "pve2", "pve3")
 MOVE = "mv -T /etc/pve /etc/pve.bare && mkdir /etc/pve"
+RESET = "systemctl reset-failed pve-cluster"
 
 
 def leave_entries(world, name, *faults):
@@ -18,7 +19,7 @@ def leave_entries(world, name, *faults):
 
 def follow(world, verdict, name):
     """Type the verdict's command, of which the simulator cannot run the first part; return the second."""
-    move, _, start = verdict["command"].partition(f" cmd.run '{MOVE}' && ")
+    move, _, start = verdict["command"].partition(f" cmd.run '{MOVE} && {RESET}' && ")
     assert move in (f"salt {name}.site.example", "salt-call --local"), verdict
     world.sim.daemons[name].has_bare_entries = False
     world.type(start, verdict.get("on", ()))
