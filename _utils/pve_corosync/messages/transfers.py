@@ -6,6 +6,7 @@ import-orphaned/vm | a QEMU on {node} still waits for VM {guest}, from a migrati
 import-orphaned/vm-here | VM {guest} is down, although Proxmox VE shows it as running: its QEMU on {node} still waits for a migration that has ended. Without that QEMU, you or HA can start the VM
 import-ended | {node} has ended the import of {volume}, whose migration no longer runs
 import-ended/vm | {node} has ended the QEMU that waited for VM {guest}, whose migration no longer runs
+    -> if VM {guest} is off and not under HA, start it
 checks/orphaned | the cluster works, but the import of an ended migration endangers a guest
 end-stalled/imports | ended the orphaned {volumes:import|imports} of {volumes}
 volume-partial | {volume} on {node} is an incomplete copy, from a migration that was cut off

@@ -42,7 +42,7 @@ SEND_S = 25
 #: it.
 SAME_NEWS_S = 120
 #: codes of the findings on a run's side effects. They are collected over all tries of a move, for its mail.
-SIDE_EFFECTS = ("watch-certificates", TASK_AT_RISK)
+SIDE_EFFECTS = ("watch-certificates", "import-ended", TASK_AT_RISK)
 #: codes of a run's warnings that its mail and its event repeat. They describe the cluster as the run has left
 #: it, so only those of the last try count, and they cause no mail by themselves.
 MAILED_WARNINGS = ("guest-locked", "guest-lock-stale", "guests-not-started", SSH_REFUSED, web_port.CODE)

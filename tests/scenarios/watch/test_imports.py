@@ -141,6 +141,19 @@ def test_root_gets_one_mail_on_an_ended_qemu_because_its_vm_may_need_a_start(nod
     assert [ended["remedy"] in body for body in bodies] == [True] * wants_mail
 
 
+def test_the_mail_on_a_failover_of_the_watch_names_the_qemu_that_it_has_ended(node):
+    node.leave_qemu("pve1")
+    node.world.sim.dead = {"vrack"}
+    node.world.settle()
+    for _ in range(4):
+        node.check()
+        node.world.nodes.sleep(30)
+    ended = found("import-ended", "vm", node="pve1", guest="100", volume="")
+    bodies = [message.get_content() for _node, message in node.world.nodes.mails]
+    assert not node.imports and "start" in ended["remedy"]
+    assert sum(ended["text"] in body and ended["remedy"] in body for body in bodies) == 1
+
+
 def test_a_failover_ends_an_orphaned_qemu(node):
     node.leave_qemu("pve2")
     report = node.world.run("corosync.failover")
