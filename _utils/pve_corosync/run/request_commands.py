@@ -10,8 +10,10 @@ from pve_corosync.plan.request import Request
 
 def format_call(request: Request, function: str) -> str:
     """Return a function's name and the request's arguments, without ``salt-run`` or ``salt-call``."""
-    purpose = request.purpose if function == "apply" else {}
-    return commands.call(function, request.layout.name, **request.options, **purpose)
+    arguments = request.options | (request.purpose if function == "apply" else {})
+    if function not in ("apply", "plan"):  # the later phases and their check do not touch the links
+        del arguments["strategy"]
+    return commands.call(function, request.layout.name, **arguments)
 
 
 def format_command(request: Request, function: str) -> str:

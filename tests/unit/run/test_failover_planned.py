@@ -1,6 +1,7 @@
 """A failover on purpose: until when, why, and that nothing moves the cluster before that."""
 
 import time
+from dataclasses import replace
 from datetime import datetime
 
 import pytest
@@ -20,6 +21,7 @@ from pve_corosync.run.request_commands import format_command, format_master_comm
 
 from tests.support.builders.clusters import as_cluster
 from tests.support.builders.watch_world import Watch, seen
+from tests.support.package_layout import REPO
 from tests.support.simulator.simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run
 
 WHY = "OVH ticket 4711"
@@ -165,6 +167,15 @@ def test_the_command_to_resume_has_time_and_reason_and_the_rollback_has_not():
     assert format_command(request, "plan") == "salt-run corosync.plan degraded"
     on, _, back = commands.next_commands("degraded", ["nominal"], **request.options, **request.purpose)
     assert words in on and back == "go back: salt-run corosync.apply nominal"
+
+
+@pytest.mark.parametrize("function", ["plan", "apply", "verify", "move_primary", "update_certs", "replicate"])
+def test_a_remedy_repeats_the_strategy_only_for_a_function_that_takes_it(function):
+    request = replace(planned(at("2026-12-23 01:30")), strategy="restart")
+    runners = "".join(path.read_text() for path in (REPO / "_runners").glob("corosync*.py"))
+    signature = runners.partition(f"\ndef {function}(")[2].partition(") -> Report:")[0]
+    assert "layout:" in signature
+    assert ("strategy=restart" in format_command(request, function)) == ("strategy:" in signature)
 
 
 def test_the_report_of_the_run_has_time_and_reason():
