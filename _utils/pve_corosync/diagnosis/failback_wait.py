@@ -110,7 +110,7 @@ def _find_hold(pin: LayoutRecord, view: NetworkView, now: float) -> str:
     """
     if pin.is_held(now):
         return "until" if pin.until else "announced"
-    if pin.refused:
+    if pin.refused == view.cluster.layout.primary:
         return "given-up"
     for node in view.cluster.members.values():
         record = node.reached

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from pve_corosync.cluster.layouts.layout_record import HIGHSTATE, LayoutRecord
-from pve_corosync.cluster.layouts.pinned_layout import find_pin
+from pve_corosync.cluster.layouts.pinned_layout import build_record, find_pin
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, found
@@ -93,18 +93,25 @@ class HighstateRun(NodeRun):
         """Test SSH before a move of the names, but leave the move to the operator once SSH has refused it.
 
         Highstate may run on a schedule, and each further login could earn a ban. The refusal is kept in the
-        layout record, which the next change replaces.
+        layout record, which the next change, or any run from the master, replaces.
         """
-        record = locate(self.observed, self.request.config.layouts).record
+        position = locate(self.observed, self.request.config.layouts)
+        record = position.record
         network = self.request.layout.primary
         if record and record.refused == network and logins.needs_test(self, self.observed):
             address = self.request.layout.primary_addresses[self.node_name]
             words = {"network": network, "command": format_master_command(self.request)}
             return [found(SSH_REFUSED, "given-up", node=self.node_name, address=address, words=words)]
         refusals = super().check_logins()
-        if record and refusals:
-            self.give_back([self.node_name], reached=record.to_dict() | {"refused": network})
+        if refusals:
+            stored = record.to_dict() if record else self._build_first_record(position.current)
+            self.give_back([self.node_name], reached=stored | {"refused": network})
         return refusals
+
+    def _build_first_record(self, layout: str) -> dict[str, Any]:
+        """Return a record for a cluster that has none. It claims neither a failover nor a reached layout."""
+        config, version = self.request.config, self.local_node.version
+        return build_record(config, layout, version, self.by, self.jid, None, layout) | {"halfway": True}
 
     def _report_missing_members(self) -> None:
         """Warn of nodes that are in the pillar but not in the cluster, as after ``pvecm delnode``."""

@@ -27,6 +27,7 @@ from pve_corosync.findings import errors
 from pve_corosync.masterless.local_step import EXPECTED_CODES
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.plan import phases
 from pve_corosync.rules import all_rules
 from pve_corosync.tools.corosync import RELOADED
 from pve_corosync.verification import checklist
@@ -66,6 +67,8 @@ def list_unproved(facts: dict, layout: Layout, node_name: str, note: object = No
     # apply the rules and the exit checklist of a full check to this node
     others = [name for name in layout.nodes if name != node_name]
     cluster = Cluster({node_name: node}).toward(layout, others)
+    if phases.movers(cluster):  # only a full check tests SSH before a later state moves the name
+        return [format_message("unproved-primary", network=layout.primary)]
     problems = errors(all_rules.check(cluster))
     items = checklist.checklist(cluster, checklist.LINK_ITEMS)
     reasons = [item["text"] for item in problems if item["code"] not in EXPECTED_CODES]

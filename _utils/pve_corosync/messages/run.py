@@ -160,6 +160,7 @@ unproved-reload | Corosync refused its file
 unproved-runtime | Corosync runs other links
 unproved-address | no interface has the address of link {link}
 unproved-link | link {link} to {node} is not connected
+unproved-primary | this node's name is not on {network}
 unproved-members | members are [{members}], not [{ids}]
 unproved-cluster | .members is of another cluster, or not quorate
 unproved-version | .members has version {version}

@@ -333,13 +333,13 @@ def _arm_inherited_ha(run: LayoutRun) -> bool:
 
 def _note_active(run: LayoutRun, version: int) -> None:
     """Have the nodes note a layout that is active already, if highstate would leave it, if its run had
-    stopped, or if its plan, its base or the pillar's layout has changed."""
+    stopped, if SSH has refused a highstate, or if its plan, its base or the pillar's layout has changed."""
     request = run.request
     known = run.previous_record.to_dict() if run.previous_record else {}
     record = run.build_record(version)
     changed = bool(request.purpose) and any(known.get(key) != record[key] for key in pinned_layout.WORK)
     changed = changed or (request.applies_edits and known.get("base") != record["base"])
-    changed = changed or bool(known.get("halfway"))
+    changed = changed or bool(known.get("halfway") or known.get("refused"))
     changed = changed or pinned_layout.is_record_outdated(request.config, run.observed)
     if changed or locate(run.observed, request.config.layouts).enforced != request.layout.name:
         run.give_back(request.nodes, reached=record)

@@ -265,6 +265,79 @@ def test_no_scheduled_highstate_repeats_a_refused_login(cause):
         assert find_names(world) == {"private"}
 
 
+@pytest.mark.parametrize("design", ["guide/2", "guide/3"])
+def test_highstate_logs_in_before_it_applies_an_edit_of_the_primary_network_alone(design):
+    with open_site(design) as world:
+        run_highstate(world)
+        run_highstate(world)  # each node can now prove by itself that the links need no change
+        world.pillar["layouts"]["nominal"]["primary"] = "public"
+        world.sim.no_login = PUBLIC
+        assert all(list_failures(world, name) for name in world.running)
+        refused = len(world.sim.refused_logins)
+
+        assert all(list_failures(world, name) for name in world.running)
+
+        assert find_names(world) == {"private"} and len(world.sim.refused_logins) == refused
+
+
+@pytest.mark.parametrize("edit", ["layout", "primary", "primary and links"])
+def test_the_first_highstate_of_a_cluster_remembers_a_refused_login_too(edit):
+    with open_site("guide/2") as world:
+        if edit == "layout":
+            world.pillar["layout"] = "degraded"
+        else:
+            world.pillar["layouts"]["nominal"]["primary"] = "public"
+        if edit == "primary and links":
+            world.pillar["layouts"]["nominal"]["links"][2] = {"network": "public"}
+        world.sim.no_login = PUBLIC
+        before = describe(world)
+
+        for _ in range(3):
+            assert all(list_failures(world, name) for name in world.running)
+
+        assert len(world.sim.refused_logins) == 2 and describe(world) == before
+        world.sim.no_login = frozenset()
+        assert run(world, world.ask_status()["command"])["retcode"] == 0
+        run_highstate(world)
+        assert find_names(world) == {"public"}
+
+
+@pytest.mark.parametrize("is_remedy_typed", [False, True])
+def test_a_refused_move_to_the_spare_network_holds_back_no_automatic_failback(is_remedy_typed):
+    with open_site("guide/2") as world:
+        before = describe(world)
+        world.pillar |= {"failback": "auto", "failback_after": "2h"}
+        set_down(world, "private")
+        assert run(world, "salt-run corosync.apply degraded")["retcode"] == 0
+        set_down(world)
+        world.nodes.sleep(700)
+        world.sim.no_login = PUBLIC
+        assert list_failures(world, "pve1")
+        world.sim.no_login = frozenset()
+        if is_remedy_typed:
+            assert run(world, f"{FAILOVER} degraded")["retcode"] == 0
+
+        for _ in range(2):
+            comments = [list_failures(world, name) for name in world.running]
+            world.nodes.sleep(3 * 3600)
+
+        assert describe(world) == before and not any(comments)
+
+
+def test_highstate_tries_a_refused_move_again_after_a_run_of_the_operator():
+    with open_site("guide/2") as world:
+        run_highstate(world)
+        world.pillar["layout"], world.sim.no_login = "degraded", PUBLIC
+        assert list_failures(world, "pve1")
+        world.pillar["layout"], world.sim.no_login = "nominal", frozenset()
+        assert run(world, FAILBACK)["retcode"] == 0
+
+        world.pillar["layout"] = "degraded"
+        run_highstate(world)
+
+        assert find_names(world) == {"public"}
+
+
 @contextlib.contextmanager
 def open_given_up_failback(failover="auto"):
     """Yield the timeline of a cluster on which SSH has refused the watch's failback."""
