@@ -93,25 +93,26 @@ class HighstateRun(NodeRun):
         """Test SSH before a move of the names, but leave the move to the operator once SSH has refused it.
 
         Highstate may run on a schedule, and each further login could earn a ban. The refusal is kept in the
-        layout record, which the next change, or any run from the master, replaces.
+        layout record, until a failover, a failback or ``corosync.apply`` replaces that. A cluster without a
+        record gets one for the layout that it runs; if it runs none, there is nothing true to record.
         """
-        position = locate(self.observed, self.request.config.layouts)
-        record = position.record
+        if check_record(self.request, self.observed, self.home):
+            return []  # the plan refuses the run, and the unreadable record must not be replaced
+        config = self.request.config
+        position = locate(self.observed, config.layouts)
+        record = position.record.to_dict() if position.record else {}
         network = self.request.layout.primary
-        if record and record.refused == network and logins.needs_test(self, self.observed):
+        if record.get("refused") == network and logins.needs_test(self, self.observed):
             address = self.request.layout.primary_addresses[self.node_name]
             words = {"network": network, "command": format_master_command(self.request)}
             return [found(SSH_REFUSED, "given-up", node=self.node_name, address=address, words=words)]
         refusals = super().check_logins()
-        if refusals:
-            stored = record.to_dict() if record else self._build_first_record(position.current)
-            self.give_back([self.node_name], reached=stored | {"refused": network})
+        if refusals and not record and position.active:
+            running = position.current
+            record = build_record(config, running, self.local_node.version, self.by, self.jid, None, running)
+        if refusals and record:
+            self.give_back([self.node_name], reached=record | {"refused": network})
         return refusals
-
-    def _build_first_record(self, layout: str) -> dict[str, Any]:
-        """Return a record for a cluster that has none. It claims neither a failover nor a reached layout."""
-        config, version = self.request.config, self.local_node.version
-        return build_record(config, layout, version, self.by, self.jid, None, layout) | {"halfway": True}
 
     def _report_missing_members(self) -> None:
         """Warn of nodes that are in the pillar but not in the cluster, as after ``pvecm delnode``."""

@@ -280,15 +280,13 @@ def test_highstate_logs_in_before_it_applies_an_edit_of_the_primary_network_alon
         assert find_names(world) == {"private"} and len(world.sim.refused_logins) == refused
 
 
-@pytest.mark.parametrize("edit", ["layout", "primary", "primary and links"])
+@pytest.mark.parametrize("edit", ["layout", "primary"])
 def test_the_first_highstate_of_a_cluster_remembers_a_refused_login_too(edit):
     with open_site("guide/2") as world:
         if edit == "layout":
             world.pillar["layout"] = "degraded"
         else:
             world.pillar["layouts"]["nominal"]["primary"] = "public"
-        if edit == "primary and links":
-            world.pillar["layouts"]["nominal"]["links"][2] = {"network": "public"}
         world.sim.no_login = PUBLIC
         before = describe(world)
 
@@ -300,6 +298,32 @@ def test_the_first_highstate_of_a_cluster_remembers_a_refused_login_too(edit):
         assert run(world, world.ask_status()["command"])["retcode"] == 0
         run_highstate(world)
         assert find_names(world) == {"public"}
+
+
+def test_a_refused_highstate_does_not_make_a_failover_by_hand_look_like_an_edit():
+    with repaired() as (world, _):
+        world.nodes.reached.clear()
+        del world.pillar["layouts"]["degraded"]
+        verdict = world.ask_status()
+        world.sim.no_login = PRIVATE
+
+        assert list_failures(world, "pve1")
+
+        assert world.ask_status() == verdict and verdict["kind"] == "wrong"
+
+
+def test_a_refused_login_replaces_no_record_that_cannot_be_read():
+    with repaired() as (world, _):
+        world.nodes.reached.clear()
+        path = "/var/lib/pve-corosync/reached.json"
+        damaged = {"damaged": [{"path": path, "backup": f"{path}.damaged-0", "in_place": True}]}
+        report_facts = world.nodes.report_facts
+        world.nodes.report_facts = lambda name: report_facts(name) | damaged
+        world.sim.no_login = PRIVATE
+
+        assert path in list_failures(world, "pve1")[0]
+
+        assert not world.nodes.reached and not world.sim.refused_logins
 
 
 @pytest.mark.parametrize("is_remedy_typed", [False, True])
