@@ -58,6 +58,14 @@ def test_a_damaged_note_does_not_stop_a_failover(pair, failed_over):
     assert (pair.one.pve / data_network.CONFIG).read_bytes() == failed_over.read_bytes()
 
 
+def test_a_second_damaged_note_does_not_replace_the_copy_of_the_first(pair, failed_over):
+    put(pair.one.pve / data_network.CONFIG, failed_over.read_text())
+    put(pair.one.pve / data_network.DAMAGED_RECORD, DAMAGED_NOTES[0])
+    put(pair.one.pve / data_network.RECORD, "[]")
+    pair.call("pve_node.data_network", "degraded", "nominal", ["10.66.0.1"])
+    assert DAMAGED_NOTES[0] in (pair.one.pve / data_network.DAMAGED_RECORD).read_text()
+
+
 def test_metrics_go_on_beside_a_damaged_rehearsal(pair):
     path = pair.one.file("var/lib/pve-corosync/rehearsed.json", '{"layout": [], "ok": true, "time": "x"}')
     text = pair.call("corosync.metrics")

@@ -490,6 +490,25 @@ def test_replication_does_not_return_to_a_network_that_is_down_unless_forced(nod
     assert config.read_text() == text
 
 
+def test_a_preview_checks_replication_on_the_network_to_which_the_names_will_move(node, monkeypatch):
+    node.file("etc/pve/datacenter.cfg", "replication: secure,network=10.77.0.0/24\n")
+    bulk = {"pve1": "10.77.0.1", "pve2": "10.77.0.2"}
+    move = AWAY | {"left": [*AWAY["left"], *bulk.values()], "networks": [bulk], "primary": ADDRESSES}
+    own = [{"local": at, "prefixlen": 24} for at in ("10.66.0.1", bulk["pve1"], ADDRESSES["pve1"])]
+    node.tool("ip", f"echo '{json.dumps([{'ifname': 'eth0', 'addr_info': own}])}'")
+    cut(monkeypatch, "10.66.0.2")
+    assert node.salt["pve_node.data_network"](**move, test=True)["replaced"] == ["10.77.0.0/24"]
+    cut(monkeypatch, ADDRESSES["pve2"])
+    with pytest.raises(CommandExecutionError, match=ADDRESSES["pve2"]):
+        node.salt["pve_node.data_network"](**move, test=True)
+
+
+def test_a_master_that_sends_no_names_moves_replication_beside_an_insecure_line(node):
+    config = node.file("etc/pve/datacenter.cfg", "migration: insecure\nreplication: network=10.66.0.0/24\n")
+    node.salt["pve_node.data_network"](**AWAY)
+    assert "replication: secure\n" in config.read_text()
+
+
 def test_no_file_is_left_behind(node):
     node.salt["pve_node.names"](ADDRESSES)
     assert [name for name in os.listdir(node.root / "etc") if name.startswith(".hosts")] == []

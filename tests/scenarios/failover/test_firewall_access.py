@@ -10,6 +10,8 @@ import itertools
 import pytest
 from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
+from pve_corosync.run.name_phase import describe_data_move
 from pve_corosync.tools import firewall
 
 from lab.standins.firewall_lib import ruleset
@@ -204,6 +206,18 @@ def test_a_failover_to_a_routed_network_waits_until_the_firewall_admits_the_node
     assert site.cluster_fw == ON
     assert site.run("failover degraded")["retcode"] == 0
     assert site.can_nodes_connect() and site.list_visitors() == site.on_all("private")
+
+
+def test_replication_leaves_its_subnet_for_a_routed_network_only_once_the_firewall_admits_the_nodes(build):
+    site = build(routed="public")
+    nodes = site.world.nodes
+    nodes.datacenter_cfg = before = "replication: secure,network=10.66.0.0/24\n"
+    move = describe_data_move(build_request(load_config(site.pillar), "degraded"))
+    nodes.pve_node_data_network("pve1", **move)
+    assert nodes.datacenter_cfg == before
+    assert site.run("failover degraded test=True")["retcode"] == 0
+    assert site.run("failover degraded")["retcode"] == 0
+    assert nodes.datacenter_cfg == "replication: secure\n"
 
 
 def test_a_move_that_the_administrators_rule_blocks_is_refused_and_leaves_no_entry(build):

@@ -7,6 +7,7 @@ from tests.support.incidents.watch_duty import WATCH
 
 INSECURE = "migration: insecure\n"
 SECURE = "migration: secure\n"
+ON_PRIVATE = "replication: secure,network=10.66.0.0/24\n"
 
 pytestmark = pytest.mark.slow
 
@@ -133,6 +134,13 @@ def test_an_edit_that_moves_the_names_to_public_addresses_encrypts_for_good(open
     report = world.run("corosync.failback")
     assert report["retcode"] == 0 and "datacenter-stays-secure" in list_codes(report)
     assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (SECURE, {})
+
+
+def test_a_highstate_encrypts_before_an_edit_moves_its_name_to_a_public_address(open_cluster):
+    world = open_cluster()
+    world.pillar["layouts"]["nominal"]["primary"] = "public"
+    assert "hosts" in run_highstate(world, "pve1")["changes"]
+    assert world.nodes.datacenter_cfg == SECURE
 
 
 def test_a_failback_is_no_failover_while_the_pillar_says_degraded(design_world):
@@ -287,6 +295,29 @@ def test_no_name_moves_if_the_line_cannot_be_changed(open_cluster):
     world.nodes.returns.clear()
     assert world.follow(world.ask_status()["command"])["retcode"] == 0
     assert list_name_networks(world) == {"public"}
+
+
+def test_replication_keeps_its_subnet_until_a_name_has_moved(open_cluster):
+    world = open_cluster(INSECURE + ON_PRIVATE)
+    world.nodes.returns["pve_node.restart_pve_cluster", "pve1"] = "pve-cluster does not stop"
+    assert world.run("corosync.failover")["retcode"] == 1
+    assert world.nodes.datacenter_cfg == SECURE + ON_PRIVATE
+    world.nodes.returns.clear()
+    run_highstate(world, "pve1")
+    assert world.nodes.datacenter_cfg == SECURE + "replication: secure\n"
+
+
+def test_a_second_insecure_line_does_not_bring_the_first_back_before_the_names(open_cluster):
+    """While the pillar says ``backup``, the failback looks like a failover, and begins by encrypting."""
+    world = open_cluster()
+    world.pillar["layouts"]["backup"] = world.pillar["layouts"].pop("degraded")
+    world.run("corosync.failover", "backup")
+    world.pillar["layout"] = "backup"
+    world.nodes.datacenter_cfg += "replication: insecure\n"
+    world.on_change = world.on_effect = lambda: None
+    world.nodes.returns["pve_node.restart_pve_cluster", "pve1"] = "pve-cluster does not stop"
+    assert world.run("corosync.failback", "nominal")["retcode"] == 1
+    assert world.nodes.datacenter_cfg == SECURE + "replication: secure\n"
 
 
 def test_a_failover_that_leaves_the_names_alone_changes_no_line(design_world):
