@@ -14,6 +14,7 @@ from pve_corosync.node import (
     processes,
     replication_state,
     stalled_transfers,
+    transfers,
 )
 from pve_corosync.node.import_scan import ImportScan
 from salt.exceptions import CommandExecutionError, SaltInvocationError
@@ -108,6 +109,20 @@ def test_a_send_that_loses_packets_but_moves_goes_on(node):
     assert node.salt["pvesr.end_stalled"]() == NOTHING
 
 
+def test_a_send_goes_on_while_one_of_its_connections_moves(node):
+    job = node.send(retries=6)
+    stream = format_row(40001, 60000, silent_s=0.1, inode=os.stat(f"/proc/{job.pid}/fd/0").st_ino)
+    node.file("own", (node.root / "own").read_text() + stream)
+    assert node.salt["pvesr.end_stalled"]() == NOTHING and job.poll() is None
+
+
+def test_a_job_that_outlives_its_ssh_is_not_reported_as_ended(node, monkeypatch):
+    monkeypatch.setattr(transfers, "END_TIMEOUT", 0.1)
+    node.send(retries=6).send_signal(signal.SIGSTOP)
+    with pytest.raises(CommandExecutionError, match="100-0"):
+        node.salt["pvesr.end_stalled"]()
+
+
 @pytest.mark.parametrize(
     ("name", "subnet", "given_up", "is_ended"),
     [
@@ -122,6 +137,7 @@ def test_a_send_that_loses_packets_but_moves_goes_on(node):
 def test_a_stalled_send_ends_once_replication_has_left_its_network(node, name, subnet, given_up, is_ended):
     node.file("etc/hosts", f"{name} pve2\n")
     node.file("etc/pve/datacenter.cfg", subnet and f"migration: secure,network={subnet}\n")
+    node.place_guest("pve1")
     job = node.send(retries=6)
     preview = node.salt["pvesr.end_stalled"](given_up, test=True)
     assert job.poll() is None and node.salt["pvesr.end_stalled"](given_up) == preview
@@ -294,6 +310,14 @@ def test_a_replications_import_is_left_to_a_paused_sender_and_not_to_its_next_at
         (9, "ssh -- pvesm import tank:vm-100-disk-0 zfs - -snapshot __replicate_100-0_9__", HOST)
     )
     assert node.end_orphans()
+
+
+def test_an_idle_import_under_a_guest_of_this_node_is_ended_although_its_sender_lives(node):
+    receiver = node.receive()[0]
+    node.file("of-peer", format_row(40000, 22))
+    node.run_on_peer((AGE, f"ssh -- pvesm import tank:vm-100-disk-0 zfs - -snapshot {SNAPSHOT}", HOST))
+    node.place_guest("pve1")
+    assert node.salt["pvesr.end_stalled"]([])["ended"] and receiver.wait(10) == -signal.SIGKILL
 
 
 def test_an_import_that_moves_is_ended_only_under_a_guest_of_this_node(node):

@@ -66,6 +66,22 @@ def test_a_watch_that_may_not_act_reports_the_orphan_and_stops_calling_the_clust
     assert node.world.run("corosync.watch")["watch"]["said"]["code"] == "watch-import"
 
 
+def test_a_second_endangered_guest_is_reported_at_once(node):
+    node.world.pillar["watch"] = {}
+    node.recover_guest()
+    node.check()
+    node.more_facts = {"receiving_guests": ["100", "101"]}
+    assert node.check()[1] == ["watch-import"]
+
+
+def test_an_endangered_disk_does_not_hide_an_outage(node):
+    node.world.pillar["watch"] = {}
+    node.recover_guest()
+    node.world.sim.dead.add("vrack")
+    node.world.settle()
+    assert "watch-only-tells" in node.check()[1]
+
+
 def test_an_import_without_proof_is_no_news(node):
     node.is_orphan = False
     report, events = node.check()

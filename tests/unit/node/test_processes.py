@@ -1,5 +1,6 @@
 """Which processes count as those of Proxmox VE, and which get a signal."""
 
+import json
 import os
 import signal
 from unittest import mock
@@ -11,6 +12,7 @@ from pve_corosync.node import (
     hung_requests,
     migrations,
     processes,
+    replication_state,
     services,
     transfers,
 )
@@ -69,6 +71,17 @@ def test_only_a_process_of_root_on_the_node_counts(root, reader, owner, counts):
     assert bool(read()) == counts
 
 
+@pytest.mark.parametrize("is_in_container", [False, True])
+def test_a_container_cannot_pose_as_a_job_that_was_recorded_before_a_reboot(root, is_in_container):
+    add_process(root, PID, ["pvescheduler"], started=1000, is_in_container=is_in_container)
+    (root / f"proc/{PID}/fd").mkdir()
+    (root / f"proc/{PID}/fd/3").symlink_to(files.path(f"{replication_state.LOG_FOLDER}/100-0"))
+    states = root / replication_state.JOB_STATES.lstrip("/")
+    states.parent.mkdir(parents=True)
+    states.write_text(json.dumps({"100": {"local/pve2": {"pid": PID, "ptime": 1000}}}))
+    assert [row["job"] for row in transfers.list_transfers()] == ([] if is_in_container else ["100-0"])
+
+
 def test_the_command_line_of_a_container_is_never_read(root):
     add_process(root, PID, IMPORT, is_in_container=True)
     with mock.patch.object(processes.Process, "read_argv") as read_argv:
@@ -82,6 +95,12 @@ def test_no_signal_goes_to_a_process_that_has_inherited_the_id(root, signals):
     add_process(root, PID, ["kvm"], started=2000)
     add_process(root, PID + 1, ["swtpm"], parent=PID, started=2001)
     transfers.end_receive(receiver, IMPORT[2])
+    assert signals == []
+
+
+def test_a_job_that_has_just_finished_counts_as_ended(root, signals):
+    add_process(root, PID, ["pvescheduler"])
+    transfers.end_send(processes.find_process(PID))
     assert signals == []
 
 
