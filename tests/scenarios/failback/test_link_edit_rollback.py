@@ -80,6 +80,36 @@ def test_a_rollback_restores_the_earlier_token(site):
     assert {token for _links, token, _running in read_configuration(site).values()} == {"5000"}
 
 
+def test_a_rollback_restores_the_earlier_packet_size(site):
+    site.pillar["knet_mtu"] = 1280
+    assert site.world.run("corosync.apply")["result"] == "reached"
+    site.pillar["knet_mtu"] = 1400
+    assert site.world.run("corosync.apply", confirm=120)["result"] == "reached"
+    let_confirmation_expire(site)
+    assert {site.sim.get_packet_size(name) for name in site.nodes} == {1280}
+
+
+def test_a_rollback_to_a_derived_layout_restores_a_token_that_the_pillar_did_not_have(site):
+    site.pillar["token"] = 5000
+    assert site.world.run("corosync.apply")["result"] == "reached"
+    del site.pillar["token"], site.pillar["layouts"]["degraded"]
+    assert site.world.run("corosync.failover", "avoid-private-via-public")["retcode"] == 0
+    before = read_configuration(site)
+    site.pillar["token"] = 8000
+    assert site.world.run("corosync.apply", "nominal", confirm=120)["result"] == "reached"
+    let_confirmation_expire(site)
+    assert read_configuration(site) == before
+
+
+def test_the_rollback_of_a_failback_applies_no_edit_of_the_layout_that_was_left(site):
+    assert site.world.run("corosync.failover", "degraded")["retcode"] == 0
+    before = read_configuration(site)
+    site.pillar["layouts"]["degraded"]["token"] = 5000
+    assert site.world.run("corosync.apply", "nominal", confirm=120)["result"] == "reached"
+    let_confirmation_expire(site)
+    assert read_configuration(site) == before
+
+
 def test_an_earlier_failover_is_not_the_target(site):
     assert [site.world.run(f"corosync.{name}")["retcode"] for name in ("failover", "failback")] == [0, 0]
     before = read_configuration(site)
@@ -112,6 +142,16 @@ def test_a_mistyped_address_on_the_network_that_was_left_stops_no_rollback(site,
     assert site.world.run("corosync.apply", confirm=120)["result"] == "reached"
     reports = let_confirmation_expire(site)
     assert [row["retcode"] for row in reports] == [0, 0, 0], reports[0]["summary"]
+    assert read_configuration(site) == before
+
+
+@pytest.mark.parametrize("site", ["recommended"], indirect=True)
+def test_a_rollback_does_not_lead_to_an_absent_address_that_force_has_let_pass(site):
+    before = read_configuration(site)
+    remove_link(site.pillar)
+    site.pillar["nodes"]["pve2"]["addresses"]["ring1"] += "2"
+    assert site.world.run("corosync.apply", confirm=120, force="address-absent")["result"] == "reached"
+    let_confirmation_expire(site)
     assert read_configuration(site) == before
 
 

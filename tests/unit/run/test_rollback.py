@@ -9,6 +9,7 @@ from pve_corosync.cluster.step_outcome import WRITES_STALLED
 from pve_corosync.findings import errors
 from pve_corosync.masterless import local_step, node_request
 from pve_corosync.masterless.node_planning import plan_on_node
+from pve_corosync.plan.rollback_target import find_rollback_target
 from pve_corosync.run import rollback
 from pve_corosync.run.apply import apply
 
@@ -53,6 +54,17 @@ def test_a_return_whose_network_dies_goes_back_by_itself_and_fails():
             assert "going back" in [row["event"] for row in backend.notes]
             assert all(row["quorate"] for row in report["state"])
     assert went_back, "there is a step in which the quorum is lost"
+
+
+def test_a_run_that_only_removes_the_backup_link_is_rolled_back_if_that_costs_quorum():
+    backend = failed_over()
+    last = len(homeward()[1]["steps"])
+    backend.fails = {(name, last): "disk full" for name in NODES}
+    assert run(backend)["result"] == "failed"
+    backend.guards.clear()  # they have run out
+    backend.fails, backend.cuts = {}, {1: "vrack"}
+    report = run(backend, jid="r2")
+    assert len(report["steps"]) == 1 and report["back"]["result"] == "reached" and quorate(backend)
 
 
 def test_a_run_leaves_the_cluster_where_it_is_if_it_is_told_so():
@@ -352,6 +364,41 @@ def test_a_run_that_nothing_could_go_back_from_is_not_begun_to_be_confirmed():
     report = apply(backend.request, backend, confirm=120)
     assert (report["result"], report["retcode"]) == ("refused", 1) and step_calls(backend) == []
     assert report["findings"][0]["remedy"].endswith(": salt-run corosync.apply nominal")
+
+
+@pytest.mark.parametrize(
+    ("origin", "target"),
+    [
+        pytest.param("degraded", "degraded", id="another layout"),
+        pytest.param("nominal", None, id="the requested layout"),
+        pytest.param("spare", None, id="a layout that the pillar has lost"),
+    ],
+)
+def test_a_run_that_goes_on_half_way_rolls_back_to_where_the_first_began(origin, target):
+    backend = cluster("nominal", dead=(), links={1: "vrack", 2: "public"})
+    backend.began_with = [origin]
+    report = apply(backend.request, backend, confirm=120)
+    assert report["result"] == ("reached" if target else "refused")
+    assert report.get("confirm", {}).get("layout") == target
+
+
+def test_a_rollback_does_not_lead_to_links_that_only_some_nodes_run():
+    backend = cluster("nominal", dead=(), links={0: "public", 2: "vrack"})
+    backend.began_with = ["degraded"]
+    ahead = cluster(links={0: "public"}).sim.daemons["pve1"].text
+    backend.sim.daemons["pve1"].start(ahead)
+    target = find_rollback_target(
+        backend.request.config, backend.request.view(backend.gather()[0]), backend.began_with
+    )
+    assert (target.layout, target.is_in_pillar) == ("degraded", True)
+
+
+def test_a_run_to_be_confirmed_is_refused_while_no_daemon_runs():
+    backend = failed_over(strategy="restart")
+    for daemon in backend.sim.daemons.values():
+        daemon.runs = False
+    report = apply(backend.request, backend, confirm=120)
+    assert report["result"] == "refused" and "back-not-ready" in [item["code"] for item in report["findings"]]
 
 
 def test_a_run_that_went_back_asks_for_no_confirmation():
