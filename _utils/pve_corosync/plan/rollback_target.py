@@ -145,8 +145,10 @@ def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -
         links[number] = {"network": network, **options}
         if network in down:
             links[number]["optional"] = True
-    # Include ``knet_mtu`` only if the layout sets it, because a node of an earlier release refuses that key.
-    keys = [key for key in TOTEM_KEYS if key != KNET_MTU or key in defined.totem]
+    # Include ``knet_mtu`` only if the pillar sets it, because a node of an earlier release refuses that key.
+    # A derived layout lacks the keys that the pillar has gained since the failover.
+    managed = defined.totem | config.layouts.home.totem
+    keys = [key for key in TOTEM_KEYS if key != KNET_MTU or key in managed]
     totem = {key: cluster.view.totem[key] for key in keys if key in cluster.view.totem}
     pillar.pop(lossy_links.KEY, None)
     if is_leaving_lossy_links(cluster.view, running, defined):

@@ -101,6 +101,17 @@ def test_a_rollback_to_a_derived_layout_restores_a_token_that_the_pillar_did_not
     assert read_configuration(site) == before
 
 
+def test_a_rollback_to_a_derived_layout_restores_a_packet_size_that_the_pillar_did_not_have(site):
+    site.pillar["knet_mtu"] = 1280
+    assert site.world.run("corosync.apply")["result"] == "reached"
+    del site.pillar["knet_mtu"], site.pillar["layouts"]["degraded"]
+    assert site.world.run("corosync.failover", "avoid-private-via-public")["retcode"] == 0
+    site.pillar["knet_mtu"] = 1400
+    assert site.world.run("corosync.apply", "nominal", confirm=120)["result"] == "reached"
+    let_confirmation_expire(site)
+    assert {site.sim.get_packet_size(name) for name in site.nodes} == {1280}
+
+
 def test_the_rollback_of_a_failback_applies_no_edit_of_the_layout_that_was_left(site):
     assert site.world.run("corosync.failover", "degraded")["retcode"] == 0
     before = read_configuration(site)
