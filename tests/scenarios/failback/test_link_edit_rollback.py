@@ -71,6 +71,16 @@ def test_an_edit_that_is_not_confirmed_is_undone(site, edit):
     assert {record["layout"] for record in site.backend.reached.values()} == {"nominal"}
 
 
+def test_an_edit_is_undone_while_the_pillar_has_a_node_that_has_not_joined(site):
+    before = read_configuration(site)
+    addresses = {"private": "10.66.0.4", "public": "198.51.100.4"}
+    site.pillar["nodes"]["pve4"] = {"nodeid": 2, "minion": "pve4.site.example", "addresses": addresses}
+    set_token(site.pillar)
+    assert site.world.run("corosync.apply", confirm=120)["result"] == "reached"
+    let_confirmation_expire(site)
+    assert read_configuration(site) == before
+
+
 def test_a_rollback_restores_the_earlier_token(site):
     site.pillar["token"] = 5000
     assert site.world.run("corosync.apply")["result"] == "reached"
