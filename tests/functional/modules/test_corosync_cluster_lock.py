@@ -1,5 +1,7 @@
 """The lock of the cluster, between nodes that each work on the links by themselves."""
 
+import contextlib
+import errno
 import os
 import time
 
@@ -26,6 +28,37 @@ def test_the_lock_is_one_for_all_and_named(tmp_path):
     assert list((tmp_path / "priv/lock").iterdir()) == [] and not (tmp_path / etc_pve_lock.HOLDER).exists()
     assert etc_pve_lock.drop(tmp_path) == {"dropped": True}
     assert etc_pve_lock.drop(tmp_path, now) == {"dropped": True}, "its holder may find it gone"
+
+
+@pytest.mark.slow
+def test_a_second_process_of_the_holders_node_does_not_get_the_lock(node, monkeypatch):
+    monkeypatch.setattr(files, "root", lambda: str(node.root))
+    with etc_pve_client.Lock({"node": "pve1", "run": "first"}, 0):
+        with pytest.raises(etc_pve_client.Held), etc_pve_client.Lock({"node": "pve1", "run": "second"}, 0):
+            pytest.fail("two runs work at once")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("number", "is_waited_for"),
+    [(errno.EBUSY, True), (errno.EACCES, False)],
+    ids=["pmxcfs joins its group", "no quorum"],
+)
+def test_a_refused_lock_is_waited_for_only_while_pmxcfs_is_busy(node, monkeypatch, number, is_waited_for):
+    """Without quorum, minutes of waiting would hold up the failover that restores it."""
+    refusals = [etc_pve_client.NoAnswer("refused", errno=number)]
+    ask = etc_pve_client.ask
+
+    def refuse_once(request, timeout):
+        if refusals:
+            raise refusals.pop()
+        return ask(request, timeout)
+
+    monkeypatch.setattr(files, "root", lambda: str(node.root))
+    monkeypatch.setattr(etc_pve_client, "ask", refuse_once)
+    outcome = contextlib.nullcontext() if is_waited_for else pytest.raises(etc_pve_client.NoAnswer)
+    with outcome, etc_pve_client.Lock({"node": "pve1"}):
+        assert (node.pve / LOCK).exists()
 
 
 def test_a_lock_that_went_to_somebody_else_is_lost_and_left_alone(pair, monkeypatch):

@@ -211,6 +211,22 @@ def test_a_clean_up_removes_only_what_this_node_has_left(node, monkeypatch, is_o
     assert {*(node.pve / "priv/lock").iterdir()} == {*kept}
 
 
+def test_a_clean_up_removes_a_lock_from_before_the_clock_was_set_back(node, monkeypatch):
+    """pmxcfs refuses to give a lock an older time."""
+    real = os.utime
+
+    def renew(path, times):
+        if times[1] < int(os.stat(path).st_mtime):
+            raise PermissionError(errno.EACCES, "Permission denied")
+        real(path, times)
+
+    the_lock(node).mkdir(parents=True)
+    os.utime(the_lock(node), (time.time() + 3600,) * 2)
+    monkeypatch.setattr(os, "utime", renew)
+    etc_pve.clean_up(str(node.root / "var/lock/pvecm.lock"), str(node.pve))
+    assert not the_lock(node).exists()
+
+
 def test_release_lock_removes_the_lock_only_after_pvecm_has_ended(node):
     node.tool("pvecm", "exit 0")
     left(the_lock(node))

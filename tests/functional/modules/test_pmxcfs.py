@@ -104,6 +104,13 @@ def test_a_file_without_a_version_is_refused(node, text):
     assert untouched(node)
 
 
+@pytest.mark.parametrize("text", ["", "totem {"])
+def test_a_damaged_cluster_file_can_be_replaced(node, text):
+    node.cluster.write_text(text)
+    assert node.salt["pmxcfs.write_conf"](conf(6))["changed"]
+    assert node.cluster.read_text() == conf(6)
+
+
 def test_write_waits_for_quorum_as_long_as_it_may(node):
     node.mount(writable=False)
     start = time.monotonic()
@@ -156,6 +163,14 @@ def test_writable_means_that_a_write_went_through(node, monkeypatch):
     timer.start()
     assert node.salt["pmxcfs.wait_writable"](20) < 20 and not flag.exists()
     assert not list((node.pve / "priv/lock").iterdir()), "nothing of the proof stays"
+
+
+def test_a_small_write_does_not_make_up_for_a_large_one_that_fails(node, monkeypatch):
+    """A network that drops large packets still carries a mkdir."""
+    (node.pve / "priv/lock").mkdir(parents=True)
+    node.before_the_program(monkeypatch, "def no(*_):\n    raise OSError(5, 'unconfirmed')\nos.write = no")
+    with pytest.raises(CommandExecutionError, match="EIO"):
+        node.salt["pmxcfs.wait_writable"](0)
 
 
 def test_wait_writable(node):

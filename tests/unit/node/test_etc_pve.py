@@ -56,6 +56,11 @@ def test_where_there_is_no_link_it_is_not_mounted(base):
     assert "is not mounted" in pve.why_not(etc_pve.state(str(base)))
 
 
+def test_a_file_in_the_bare_mount_point_is_not_taken_for_the_clusters(base):
+    (base / "local").unlink()
+    assert etc_pve.read_files(["corosync.conf"], str(base))["files"] == {"corosync.conf": None}
+
+
 @pytest.mark.parametrize(
     ("text", "said"),
     [
@@ -118,6 +123,19 @@ def test_a_failure_leaves_the_old_file_and_no_lock(base, monkeypatch, step):
     assert names(base) == {"local", "priv", "corosync.conf"} and not os.listdir(base / "priv/lock")
 
 
+def test_a_write_without_quorum_fails_at_once_and_is_not_made_when_quorum_returns(base, monkeypatch):
+    real = os.rename
+
+    def refuse_once(*_):
+        monkeypatch.setattr(os, "rename", real)
+        raise PermissionError(errno.EACCES, "Permission denied")
+
+    monkeypatch.setattr(os, "rename", refuse_once)
+    with pytest.raises(PermissionError):
+        replace(base)
+    assert (base / "corosync.conf").read_bytes() == b"old"
+
+
 def test_a_short_write_is_refused(base, monkeypatch):
     real = os.write
     monkeypatch.setattr(os, "write", lambda handle, data: real(handle, data[:1]))
@@ -162,6 +180,21 @@ def test_a_lock_that_is_given_back_is_taken(base):
         assert replace(base, wait=3)["changed"]
     finally:
         os.utime = undo
+
+
+def test_a_lock_that_is_given_back_just_after_the_first_try_is_taken(base, monkeypatch):
+    held = base / "priv/lock/file-corosync_conf"
+    held.mkdir(parents=True)
+    real = os.mkdir
+
+    def give_back(path):
+        monkeypatch.setattr(os, "mkdir", real)
+        held.rmdir()
+        raise FileExistsError(errno.EEXIST, "File exists", path)
+
+    monkeypatch.setattr(os, "mkdir", give_back)
+    monkeypatch.setattr(etc_pve_lock, "PAUSE_S", 0)
+    assert replace(base, wait=30)["changed"]
 
 
 def replace_rules(base, data, expected, **how):

@@ -94,6 +94,15 @@ def test_a_stop_at_the_start_of_a_test_write(base, monkeypatch):
     assert_refused_without_a_trace(base, lambda: etc_pve.prove(str(base)))
 
 
+def test_a_stop_does_not_make_the_folder_of_an_earlier_test_write_a_proof(base, monkeypatch):
+    with monkeypatch.context() as killed:
+        killed.setattr(os, "rmdir", lambda _path: None)
+        etc_pve.prove(str(base))
+    unmount_after(monkeypatch, base, etc_pve, "mkdir")
+    with pytest.raises(etc_pve.Refused):
+        etc_pve.prove(str(base))
+
+
 def test_a_stop_before_the_lock_of_the_cluster_is_taken(base, monkeypatch):
     unmount_after(monkeypatch, base, etc_pve_lock, "_age")
     assert_refused_without_a_trace(base, lambda: etc_pve_lock.take({}, str(base)))
