@@ -15,7 +15,7 @@ from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from lab.patience import patient
 from tests.support.builders.plan_steps import local
-from tests.support.fakes._corosync_world import PUBLIC, VRACK, conf
+from tests.support.fakes._corosync_world import PUBLIC, VRACK, conf, step
 from tests.support.fakes._two_nodes import PILLAR
 
 pytestmark = pytest.mark.slow
@@ -101,6 +101,12 @@ def test_with_one_link_left_a_guard_ends_and_lifts_its_block(guarded, guard, mon
 def test_a_guard_keeps_its_block_while_a_daemon_with_two_links_does_not_answer(guarded, guard):
     guard.rule.state = "blocking"
     guarded.tool("corosync-cmapctl", "exit 1")
+    assert guard.check() and is_blocking(guarded)
+
+
+def test_a_guard_keeps_its_block_until_the_daemon_has_loaded_the_file_with_one_link(guarded, guard):
+    guard.rule.state = "blocking"
+    guarded.local.write_text(conf(7))
     assert guard.check() and is_blocking(guarded)
 
 
@@ -214,6 +220,15 @@ def test_a_guard_that_has_fired_frees_the_lock_that_an_aborted_write_has_left(gu
     assert not lock.exists() and not writer.is_alive()
 
 
+def test_a_guard_that_has_not_fired_frees_no_lock(guarded, guard):
+    """``pvecm qdevice`` works under this lock without taking the one on its node."""
+    lock = guarded.pve / "priv/lock/file-corosync_conf"
+    lock.mkdir(parents=True)
+    guard.end()
+    guard._keep_writing()
+    assert lock.exists()
+
+
 def test_a_failure_ends_a_step_that_hangs_but_no_run_that_leaves_the_network(guarded):
     def note_failure():
         path = locate(guarded, "guard")
@@ -254,6 +269,20 @@ def test_a_step_that_hangs_ends_early_only_if_its_carrier_has_failed(guarded, gu
     outcome = pytest.raises(carrier_check.CarrierFailed) if does_end else contextlib.nullcontext()
     with outcome, carrier_check.watching_carrier("pve1", carrier):
         assert subprocesses.run(["sleep", "1"], timeout=30).rc == 0
+
+
+@pytest.mark.parametrize(
+    ("check_after_s", "deadline_s", "code"),
+    [(0, 10, "carrier-failed"), (600, 1, "timed-out")],
+    ids=["it hangs", "it has only just begun"],
+)
+def test_a_step_is_given_up_for_a_lossy_carrier_only_once_it_hangs(
+    staged, monkeypatch, check_after_s, deadline_s, code
+):
+    monkeypatch.setattr("pve_corosync.node.burst._measure_path", lambda *_: LOSSY_BURST)
+    monkeypatch.setattr(carrier_check, "CHECK_AFTER_S", check_after_s)
+    entry = step(1, "cluster", conf(6), 6, carrier=VRACK, deadline_s=deadline_s)
+    assert staged.salt["corosync.step"]("run1", entry, "pve2")["code"] == code
 
 
 def test_a_step_that_hangs_ends_early_for_retransmits_that_no_echo_explains(guarded, guard, monkeypatch):

@@ -155,6 +155,18 @@ def test_a_link_that_has_not_connected_in_time_does_not_count_as_tried(staged, r
     assert outcome["code"] == "timed-out" and "trial" not in outcome["seconds"] and not read_rules()
 
 
+def test_a_link_that_lets_no_write_through_is_blocked_without_waiting_for_one(
+    staged, read_rules, monkeypatch
+):
+    """HA's watchdog runs meanwhile."""
+    monkeypatch.setattr("pve_corosync.node.step.run_trial", lambda *_: ("they hang", True))
+    staged.reload(BOTH)
+    staged.local.write_text(BOTH)
+    staged.refuse_writes(monkeypatch)
+    entry = step(1, "cluster", BOTH, 6, [2], trial=TRIAL, deadline_s=75)
+    assert staged.salt["corosync.step"]("run1", entry, "pve2")["seconds"]["blocked"] < 20
+
+
 def test_a_failed_trial_is_not_reported_as_a_mere_timeout(staged, read_rules, monkeypatch):
     """The master rolls back after stalled writes, but waits for a step that is only late."""
     monkeypatch.setattr("pve_corosync.node.step.run_trial", lambda *_: ("they hang", True))

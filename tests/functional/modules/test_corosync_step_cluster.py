@@ -247,6 +247,16 @@ def test_a_file_that_may_still_arrive_is_reported_until_a_later_one_has(staged):
     assert "sent" not in staged.salt["corosync.facts"]()
 
 
+def test_a_step_frees_no_lock_unless_a_write_was_aborted(staged):
+    """``pvecm qdevice`` works under this lock without taking the one on its node."""
+    lock = staged.pve / "priv/lock/file-corosync_conf"
+    lock.mkdir(parents=True)
+    staged.local.write_text(BOTH)
+    staged.reload(BOTH)
+    assert staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")["ok"]
+    assert lock.exists()
+
+
 def test_a_step_ends_although_the_lock_of_an_earlier_write_cannot_be_freed(staged, monkeypatch):
     def refuse(_timeout):
         assert next(attempts) < 10, "the step has outlasted its deadline"

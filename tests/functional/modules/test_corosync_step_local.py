@@ -5,6 +5,7 @@ import threading
 import time
 
 import pytest
+from pve_corosync.node import daemon
 from salt.exceptions import CommandExecutionError
 
 from lab.patience import patient
@@ -123,6 +124,13 @@ def test_a_missed_reload_is_repeated(staged):
     outcome = staged.salt["corosync.step"]("run1", local(deadline_s=6))
     assert outcome["ok"], outcome
     assert len(staged.calls("corosync-cfgtool")) == 2
+
+
+def test_a_daemon_that_shows_the_new_version_a_moment_late_fails_no_step(staged, monkeypatch):
+    versions = iter([5] * 3)
+    monkeypatch.setattr(daemon, "read_running_version", lambda: next(versions, 6))
+    outcome = staged.salt["corosync.step"]("run1", local())
+    assert outcome["ok"], outcome
 
 
 @pytest.mark.parametrize("quiet", [False, True])

@@ -1,6 +1,7 @@
 """``corosync.step``: restarting Corosync with a new file."""
 
 import pytest
+from pve_corosync.node import daemon
 from salt.exceptions import SaltInvocationError
 
 from tests.support.builders.plan_steps import BOTH, digest
@@ -74,6 +75,21 @@ def test_a_daemon_that_exits_after_the_restart_is_found(staged):
     )
     assert outcome["ok"] is False and "corosync is inactive after the restart" in outcome["error"]
     assert outcome["missing"][0] == "runtime not running, version 6 wanted"
+
+
+def test_a_restart_waits_for_a_link_that_connects_late_and_no_longer(staged, monkeypatch):
+    read_unit_state = daemon.read_unit_state
+
+    def connect_and_read():
+        staged.daemon(dead_links=[])
+        return read_unit_state()
+
+    monkeypatch.setattr(daemon, "read_unit_state", connect_and_read)
+    staged.local.write_text(BOTH)
+    staged.daemon(dead_links=[2])
+    entry = step(1, "restart", BOTH, 6, [2], deadline_s=30)
+    outcome = staged.salt["corosync.step"]("run1", entry, "pve1", phase="restart")
+    assert outcome["ok"] and outcome["seconds"]["total"] < 30, outcome
 
 
 def test_a_restart_whose_link_stays_down_ends_at_its_deadline(staged):

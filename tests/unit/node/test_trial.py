@@ -47,6 +47,13 @@ def test_a_refused_write_is_repeated_until_the_time_is_over(monkeypatch, refusal
     assert bool(error) == fails and next(tries) <= trial.TRIAL_S
 
 
+def test_a_trial_passes_although_the_daemon_leaves_out_a_links_down_count(monkeypatch):
+    node = Node("pve1", {"links": {"pve2": {2: UP | {"down_count": None}}}})
+    monkeypatch.setattr(trial.sampler, "take_sample", lambda *_: Sample(0, node))
+    monkeypatch.setattr(etc_pve_client, "write_samples", lambda *_: None)
+    assert trial.run_trial("pve1", TRIAL, {2: ["pve2"]}) == ("", False)
+
+
 def test_writes_that_pass_at_once_need_no_other_proof(monkeypatch):
     """The counters may still show the loss that the failover was made for."""
     monkeypatch.setattr(etc_pve_client, "write_samples", lambda *_: None)
