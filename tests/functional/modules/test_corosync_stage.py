@@ -27,6 +27,10 @@ def test_stage_checks_each_file_once_and_takes_the_lock(node):
     assert node.salt["corosync.finish"]("run1") is False
 
 
+def test_a_change_that_removes_no_link_is_staged(node):
+    assert node.salt["corosync.stage"]("run1", [step(1, "cluster", BOTH, 6)])["ok"]
+
+
 def test_finish_returns_the_facts_from_after_the_run_on_request(staged):
     facts = staged.salt["corosync.finish"]("run1", facts={"quick": True})
     assert facts["held"] is True and facts["facts"]["busy"] is None
@@ -163,6 +167,7 @@ def test_bad_numbers_and_lists_are_named(node, call, words):
         ("r", local(number="one"), "number: 'one'; allowed: a whole number"),
         ("r", local(version=7), "version 7, but totem.config_version of its conf is 6"),
         ("r", local(text="totem {", version=7), "of its conf is None"),
+        ("r", local(text="totem {\n}\n", version=0), "of its conf is None"),
         ("r", local(text="€"), "latin-1"),
     ],
 )

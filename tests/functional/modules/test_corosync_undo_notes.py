@@ -46,6 +46,19 @@ def test_the_note_that_a_new_run_writes_during_the_check_stays(node, monkeypatch
     assert note.exists()
 
 
+def test_a_node_reports_its_facts_although_a_run_removes_the_note_during_the_check(node, monkeypatch):
+    note = leave_note(node, "arm", HOUR_S)
+    write_manager_status(node)
+    may_be_fulfilled = ha_undo.may_be_fulfilled
+
+    def end_run(facts):
+        note.unlink()
+        return may_be_fulfilled(facts)
+
+    monkeypatch.setattr(ha_undo, "may_be_fulfilled", end_run)
+    assert node.salt["corosync.facts"]()["local"]["version"] == 5
+
+
 @pytest.mark.parametrize("doubt", ["the run has yet to disarm", "no quorum", "a damaged status"])
 def test_the_note_stays_while_an_armed_ha_proves_nothing(node, doubt):
     note = leave_note(node, "arm", 60 if doubt == "the run has yet to disarm" else HOUR_S)

@@ -79,6 +79,18 @@ def test_a_newer_note_is_not_overwritten_by_a_run_that_ends_late(pair):
     assert noted(pair.one)["layout"] == "nominal"
 
 
+def test_a_note_is_kept_on_a_node_that_has_lost_its_local_file(pair):
+    pair.call("corosync.finish", "run1", reached=NOTE)
+    pair.one.local.unlink()
+    pair.call("corosync.finish", "run2", reached=NOTE | {"version": 4, "layout": "nominal"})
+    assert noted(pair.one)["layout"] == "nominal"
+
+
+def test_a_note_that_is_passed_on_keeps_the_time_of_its_failover(pair):
+    pair.call("corosync.finish", "run1", reached=NOTE | {"since": 1000.0})
+    assert noted(pair.one)["since"] == 1000.0
+
+
 def test_a_bad_note_is_refused_and_the_lock_is_given_back(pair):
     pair.call("corosync.stage", "run1", [])
     with pytest.raises(SaltInvocationError, match="version"):
