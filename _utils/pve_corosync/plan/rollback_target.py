@@ -31,6 +31,7 @@ from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import PRECISION, has_options
 from pve_corosync.pillar import link_options, lossy_links, reader
 from pve_corosync.pillar.config import ClusterConfig, parse_pillar
+from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.keys import KNET_MTU, TOTEM_KEYS
 from pve_corosync.pillar.layout import Layout
 
@@ -76,7 +77,8 @@ def find_rollback_target(
         # replaces. So write its links into the pillar that the nodes get for the rollback.
         is_derived = name not in config.layouts
         if is_derived and (spelled_out := _restore_running_links(config, cluster, name)):
-            config = replace(config, raw_pillar=spelled_out.raw_pillar)
+            layouts = _add_running_settings(config.layouts, cluster)
+            config = replace(config, raw_pillar=spelled_out.raw_pillar, layouts=layouts)
         return RollbackTarget(config, name)
     if restored := _restore_running_links(config, cluster, position.current):
         return RollbackTarget(restored, position.current, is_in_pillar=False)
@@ -123,6 +125,16 @@ def _has_running_settings(layout: Layout, cluster: Cluster) -> bool:
         return False
     links = layout.links.items()
     return all(has_options(read_link_options(view, n), link, n in yielding) for n, link in links)
+
+
+def _add_running_settings(layouts: Layouts, cluster: Cluster) -> Layouts:
+    """Return the layouts with a base that has the running value of each totem setting of the pillar.
+
+    A derived layout lacks the settings that the pillar has gained since the failover, so a rollback to it
+    would leave their new values in place.
+    """
+    running = {key: cluster.view.totem.get(key) for key in layouts.home.totem}
+    return layouts.with_base(replace(layouts.base, totem=running | layouts.base.totem))
 
 
 def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -> ClusterConfig | None:

@@ -122,6 +122,23 @@ def test_a_rollback_to_a_derived_layout_restores_a_packet_size_that_the_pillar_d
     assert {site.sim.get_packet_size(name) for name in site.nodes} == {1280}
 
 
+@pytest.mark.parametrize(("key", "old", "new"), [("knet_mtu", 1280, 1400), ("token", None, 8000)])
+def test_the_master_too_undoes_a_setting_that_the_pillar_did_not_have_at_the_failover(site, key, old, new):
+    if old:
+        site.pillar[key] = old
+        assert site.world.run("corosync.apply")["result"] == "reached"
+        del site.pillar[key]
+    del site.pillar["layouts"]["degraded"]
+    assert site.world.run("corosync.failover", "avoid-private-via-public")["retcode"] == 0
+    site.pillar[key] = new
+    site.backend.cuts = {len(site.world.run("corosync.plan", "nominal")["steps"]): "private"}
+
+    assert site.world.run("corosync.apply", "nominal")["back"]["result"] == "reached"
+
+    for daemon in site.sim.daemons.values():
+        assert conf.parse(daemon.local).get(f"totem.{key}") == (old and str(old))
+
+
 def test_the_rollback_of_a_failback_applies_no_edit_of_the_layout_that_was_left(site):
     assert site.world.run("corosync.failover", "degraded")["retcode"] == 0
     before = read_configuration(site)
