@@ -15,7 +15,7 @@ from typing import Any
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import pinned_layout
-from pve_corosync.cluster.layouts.layout_record import LayoutRecord
+from pve_corosync.cluster.layouts.layout_record import HIGHSTATE, LayoutRecord
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
@@ -205,7 +205,9 @@ class NodeRun(LayoutRun):
         if self.names is not NameScope.NONE and not self.follows_peer and self._is_failover(record["wanted"]):
             record["console"] = "chosen"
         stored = self.local_node.reached.to_dict() if self.local_node.reached else {}
-        if has_moved_names or any(stored.get(key) != record[key] for key in RECORDED_KEYS):
+        # Highstate leaves a move that SSH has refused to the operator, whose run ends that refusal.
+        ends_refusal = self.by != HIGHSTATE and self.previous_record and self.previous_record.refused
+        if has_moved_names or ends_refusal or any(stored.get(key) != record[key] for key in RECORDED_KEYS):
             self.give_back([self.node_name], reached=record)
 
     def _is_failover(self, wanted: str) -> bool:

@@ -300,6 +300,21 @@ def test_the_first_highstate_of_a_cluster_remembers_a_refused_login_too(edit):
         assert find_names(world) == {"public"}
 
 
+def test_a_move_from_a_console_ends_the_refusal_of_highstate():
+    with open_site("guide/3") as world:
+        run_highstate(world)
+        nominal = world.pillar["layouts"]["nominal"]
+        nominal["primary"], world.sim.no_login = "public", PUBLIC
+        assert list_failures(world, "pve1")
+        world.sim.no_login = frozenset()
+        assert run(world, f"{CONSOLE} nominal names=True")["retcode"] == 0
+
+        for network in ("private", "public"):
+            nominal["primary"] = network
+            run_highstate(world)
+            assert find_names(world) == {network}
+
+
 def test_a_refused_highstate_does_not_make_a_failover_by_hand_look_like_an_edit():
     with repaired() as (world, _):
         world.nodes.reached.clear()
