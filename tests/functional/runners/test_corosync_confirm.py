@@ -64,8 +64,9 @@ def test_a_node_that_the_pillar_skips_is_not_waited_for(confirm):
     assert report["retcode"] == 1 and [item["data"]["node"] for item in report["findings"]] == ["pve3"]
 
 
-def test_a_confirmation_that_comes_too_late_for_one_node_fails(confirm):
-    late = said("ERROR: it is too late: this node is going back now", 1)
+@pytest.mark.parametrize("flags", [{}, {"success": True}, {"retcode": 0}], ids=["both", "retcode", "success"])
+def test_a_confirmation_that_comes_too_late_for_one_node_fails(confirm, flags):
+    late = said("ERROR: it is too late: this node is going back now", 1) | flags
     report = confirm({"pve1": said("degraded"), "pve2": said(None), "pve3": late})
     assert report["retcode"] == 1 and "the whole cluster does" in report["summary"]
     (item,) = report["findings"]

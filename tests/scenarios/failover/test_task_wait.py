@@ -1,6 +1,7 @@
 """A move of the node names beside a migration, or while a node starts its guests, on simulated nodes."""
 
 import math
+from unittest import mock
 
 import pytest
 from pve_corosync.api.settings import SETTINGS
@@ -225,6 +226,28 @@ def test_a_rollback_waits_for_no_task(node):
     world.nodes.sleep(3600)
     world.on_change = relapse
     assert world.run("corosync.failback")["retcode"] == 1
+    assert node.kind and node.has_moved and world.nodes.clock - node.begins < LIMIT_S
+
+
+def test_a_rollback_waits_for_no_task_although_the_network_is_up_again(node):
+    def relapse():
+        if not node.kind and not node.has_moved:
+            cut(world)
+            node.start("migration", math.inf)
+
+    def repair(text):
+        world.sim.dead.clear()
+        world.settle()
+
+    world = node.world
+    cut(world)
+    world.run("corosync.failover")
+    world.sim.dead.clear()
+    world.settle()
+    world.nodes.sleep(3600)
+    world.on_change = relapse
+    with mock.patch.object(ProgressScreen, "show_choice", lambda _screen, text: repair(text)):
+        assert world.run("corosync.failback")["retcode"] == 1
     assert node.kind and node.has_moved and world.nodes.clock - node.begins < LIMIT_S
 
 

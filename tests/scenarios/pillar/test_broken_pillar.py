@@ -238,6 +238,14 @@ def test_apply_refreshes_it_without_a_change_of_links_too(site):
     assert list(site.pillars.copies.values()) == [site.pillar] * 3
 
 
+def test_a_repeated_failover_refreshes_it_although_its_links_are_active(site):
+    site.sim.dead = {"private"}
+    run(site, "failover", "degraded")
+    site.pillar["certificates"] = "keep"
+    assert run(site, "failover", "degraded")["retcode"] == 0
+    assert list(site.pillars.copies.values()) == [site.pillar] * 3
+
+
 def test_no_refresh_comes_before_the_last_step_of_a_failover(site):
     site.pillar["certificates"] = "keep"
     site.sim.dead = {"private"}

@@ -12,6 +12,7 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.request_commands import format_command
+from pve_corosync.run.run import Displaced
 
 from tests.support.builders.clusters import as_cluster
 from tests.support.simulator import simulation
@@ -171,6 +172,36 @@ def test_finish_and_the_journal_survive_an_interruption():
         run(backend)
     assert backend.calls[-1][0] == "corosync.finish" and not backend.locks
     assert (backend.notes[-1]["event"], backend.notes[-1]["result"]) == ("ended", "interrupted")
+
+
+def test_a_run_that_is_displaced_before_its_first_facts_gives_no_verdict():
+    backend = cluster()
+    backend.breaks["gather"] = Displaced()
+    report = run(backend)
+    assert report["result"] == "failed" and "verdict" not in report
+
+
+def test_a_node_without_etc_pve_is_not_asked_to_write_the_cluster_file():
+    """Right after quorum has returned, no node has been seen writable yet."""
+    backend = cluster(nodes=("pve1", "pve2", "pve3"))
+    backend.sim.harm("pve1", "/etc/pve is not mounted")
+    run(backend)
+    calls = [call[2] for call in step_calls(backend)]
+    assert {call["writer"] for call in calls if call["step"]["act"] != "local"} == {"pve2"}
+
+
+def test_no_step_follows_a_failed_one_although_etc_pve_has_come_back():
+    backend = cluster()
+    carry_out = backend.carry_out
+    for name in NODES:
+        backend.sim.harm(name, "/etc/pve hangs")
+
+    def free_and_fail(name, step, *more):
+        backend.sim.daemons[name].hung = False
+        return carry_out(name, step, *more) | {"ok": False, "error": "disk full"}
+
+    backend.carry_out = free_and_fail
+    assert run(backend)["result"] == "failed" and len(step_calls(backend)) == 1
 
 
 def test_a_false_checklist_is_a_failure_though_all_steps_are_done():

@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster import ha
+from pve_corosync.history.leftovers import Leftovers
 from pve_corosync.messages import format_message
 from pve_corosync.run import ha_guard
 from pve_corosync.verification.ha_release import check_ha_released
@@ -219,6 +220,14 @@ def test_a_live_run_asks_nothing_of_ha_and_says_so():
     assert report["ha"]["action"] == "none" and report["ha"]["text"]
 
 
+def test_a_failed_run_that_has_left_ha_alone_does_not_wait_for_the_members():
+    backend = cluster()
+    backend.fails = {(name, 1): "disk full" for name in NODES}
+    report = run(backend)
+    assert report["result"] == "failed" and report["seconds"]["total"] < ha_guard.MEMBERS_S
+    assert "ha-not-in-service" not in [item["code"] for item in report["findings"]]
+
+
 # ---- a run that is killed between
 
 
@@ -278,6 +287,19 @@ def test_a_run_that_cannot_note_what_to_undo_releases_nothing():
     report = run(backend)
     assert report["result"] == "failed" and backend.ha_done == [] and step_calls(backend) == []
     assert "No space left" in report["findings"][0]["text"]
+
+
+def test_a_restart_without_ha_does_not_depend_on_a_note():
+    backend = cluster("degraded", dead=(), strategy="restart")
+    backend.returns["corosync.keep_undo", "pve2"] = "/var/lib/pve-corosync/undo.json: No space left on device"
+    assert run(backend)["result"] == "reached"
+
+
+def test_a_hanging_job_of_an_earlier_run_does_not_keep_ha_disarmed_after_a_restart():
+    backend = armed()
+    backend.read_leftovers = lambda: Leftovers(has_jobs=True)
+    backend.returns["saltutil.running", "pve2"] = [{"fun": "pve_certs.update", "jid": "1"}]
+    assert run(backend)["result"] == "reached" and ("arm", "pve1") in backend.ha_done
 
 
 def test_ha_that_somebody_disarmed_by_hand_is_told_and_left():

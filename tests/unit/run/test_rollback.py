@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from pve_corosync import render
 from pve_corosync.cluster.layouts.position import locate
-from pve_corosync.cluster.step_outcome import WRITES_STALLED
+from pve_corosync.cluster.step_outcome import CARRIER_FAILED, WRITES_STALLED
 from pve_corosync.findings import errors
 from pve_corosync.masterless import local_step, node_request
 from pve_corosync.masterless.node_planning import plan_on_node
@@ -103,6 +103,47 @@ def test_writes_that_have_stalled_are_reason_enough_for_a_rollback_that_is_wante
     report = apply(backend.request, backend, back=back, confirm=120)
     assert report["result"] == "failed" and ("back" in report) == back
     assert (in_force(backend) == ["degraded"]) == back
+
+
+def test_the_rollback_of_stalled_writes_waits_for_no_second_check_of_the_nodes():
+    """HA's watchdog runs while writes stall, and each check waits for daemons that do not answer."""
+    backend = failed_over()
+    stall_first_trial(backend)
+    gather = backend.gather
+    backend.gather = lambda: backend.sleep(10) or gather()
+    backend.takes = dict.fromkeys(("corosync.ping", "pve_probe.links"), 3)
+    run(backend)
+    events = [note["event"] for note in backend.notes]
+    ended, going = backend.notes[events.index("going back") - 1 :][:2]
+    assert going["at"] - ended["at"] < 12
+
+
+def test_a_node_that_dies_while_writes_stall_causes_no_rollback():
+    """One node blames the writes and another the carrier; the third could not rejoin after a rollback."""
+    backend = failed_over(nodes=THREE)
+    carry_out = backend.carry_out
+    codes = {"pve1": WRITES_STALLED, "pve2": CARRIER_FAILED}
+
+    def die(name, step, *more):
+        outcome = carry_out(name, step, *more)
+        if step.get("trial"):
+            backend.sim.harm("pve3", "it is off")
+            return outcome | {"ok": False, "error": "the step hangs", "code": codes[name]}
+        return outcome
+
+    backend.carry_out = die
+    report = run(backend)
+    assert "back" not in report and "node-lost" in [item["code"] for item in report["findings"]]
+
+
+def test_a_refused_run_rolls_nothing_back():
+    backend = failed_over()
+    backend.fails["pve2", 2] = "disk full"
+    run(backend)
+    backend.fails, backend.sim.dead = {}, {"vrack"}
+    files = [daemon.local for daemon in backend.sim.daemons.values()]
+    assert run(backend, jid="r2")["result"] == "refused"
+    assert [daemon.local for daemon in backend.sim.daemons.values()] == files
 
 
 def test_a_run_that_needs_a_rollback_and_has_no_target_ends_with_a_report():
