@@ -190,6 +190,25 @@ def test_a_node_with_an_earlier_release_waits_for_the_deadline_and_the_run_goes_
         assert fault.stalled_s >= world.steps[0]["deadline_s"] and world.called.count(GIVE_UP) == 1
 
 
+def test_after_the_wait_for_an_earlier_release_the_next_layout_is_chosen_from_new_facts():
+    """By the facts from before that wait, the run would choose the spare network, which is down by then."""
+
+    def lose_spare_and_repair_ring(name, **call):
+        if name != "pve2":
+            return give_up(name, **call)
+        (spare,) = {"public", "bulk"} - {find_substitute(world)}
+        world.sim.dead.add(spare)
+        world.sim.repair("private")
+        return f"'{GIVE_UP}' is not available."
+
+    with open_outage() as world:
+        give_up = world.nodes.corosync_give_up_step
+        world.nodes.corosync_give_up_step = lose_spare_and_repair_ring
+        break_substitute(world, "loss")
+        assert run(world, FAILOVER)["retcode"] == 0
+        assert_served(world)
+
+
 def test_a_step_on_a_network_with_known_loss_is_given_up_once_that_is_much_worse():
     with open_outage() as world:
         world.sim.lose("public", 6)

@@ -238,6 +238,20 @@ def test_an_arbiter_that_votes_some_seconds_after_the_last_step_is_not_reported_
     assert "qdevice-mute" not in [item["code"] for item in report["findings"]]
 
 
+def test_a_loss_of_quorum_for_some_seconds_after_the_last_step_does_not_fail_the_run():
+    backend = cluster()
+    gather = backend.gather
+
+    def gather_during_a_flap():
+        is_flapping = bool(step_calls(backend)) and backend.elapsed() < 8
+        backend.sim.dead = {"vrack", "public"} if is_flapping else {"vrack"}
+        return gather()
+
+    backend.gather = gather_during_a_flap
+    report = run(backend)
+    assert report["result"] == "reached" and report["seconds"]["total"] >= 8
+
+
 def test_a_skipped_node_is_not_staged_and_asked_at_the_end_only():
     nodes = ("pve1", "pve2", "pve3")
     backend = cluster(
