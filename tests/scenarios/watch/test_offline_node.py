@@ -104,6 +104,18 @@ def test_a_failover_is_no_longer_active_once_an_edit_by_hand_prefers_the_failed_
         assert "avoid-cable" not in line.world.run("corosync.status")["in_force"]
 
 
+def test_a_change_of_the_links_is_no_longer_active_once_the_old_file_is_restored_by_hand():
+    with open_watched_cluster("minimum/3") as line:
+        daemon = line.sim.daemons["pve1"]
+        old = daemon.local.replace(f"config_version: {daemon.version}", "config_version: 99")
+        line.cut_network("ring0")
+        assert line.world.run("corosync.apply", "avoid-ring0")["steps"]
+        for daemon in line.sim.daemons.values():
+            daemon.local = daemon.cluster = old
+        line.sim.change(line.world.running)
+        assert "avoid-ring0" not in line.world.run("corosync.status")["in_force"]
+
+
 def test_the_links_wait_for_the_last_of_two_nodes():
     with open_watched_cluster("guide/5", protect=True) as line:
         fail_while_off(line, "private", "pve4", "pve5")

@@ -236,6 +236,14 @@ def test_an_arbiter_that_votes_some_seconds_after_the_last_step_is_not_reported_
     report = run(backend)
     assert report["result"] == "reached"
     assert "qdevice-mute" not in [item["code"] for item in report["findings"]]
+    assert report["seconds"]["total"] < 12, "no other finding is waited for"
+
+
+def test_a_run_that_has_no_step_against_an_outage_says_so_within_seconds():
+    backend = cluster("nominal")
+    report = run(backend)
+    assert report["retcode"] and not step_calls(backend)
+    assert report["seconds"]["total"] < SETTINGS["verify_timeout"]
 
 
 def test_a_loss_of_quorum_for_some_seconds_after_the_last_step_does_not_fail_the_run():

@@ -3,6 +3,8 @@
 import pytest
 from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.layouts.position import locate
+from pve_corosync.cluster.networks.reach import view_networks
+from pve_corosync.diagnosis.failback_wait import judge_failback
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import apply
@@ -46,6 +48,20 @@ def test_a_failover_is_noted_on_every_node_and_ends_with_the_return():
     back = again(backend)
     assert run(back)["result"] == "reached" and held(back) == "nominal"
     assert back.reached["pve1"]["version"] > record["version"], "an older note elsewhere does not count"
+
+
+@pytest.mark.parametrize("has_later_phases", [True, False])
+def test_an_automatic_failback_waits_for_a_failover_only_while_its_phases_go_on(has_later_phases):
+    """No node is locked between two phases, so only the record tells a highstate that the run goes on."""
+    config = load_config(pillar() | {"failback": "auto"})
+    backend = cluster()
+    backend.request = build_request(config, "degraded")
+    assert run(backend, has_later_phases=has_later_phases)["result"] == "reached"
+    backend.sim.dead.clear()
+    observed = backend.gather()[0]
+    record = locate(observed, config.layouts).record
+    wait = judge_failback(config, record, view_networks(build_request(config).view(observed)), record.time)
+    assert (wait.reason == "run") == has_later_phases
 
 
 def test_a_pillar_that_names_the_failover_layout_for_a_time_is_noted():

@@ -67,6 +67,17 @@ def test_a_run_that_only_removes_the_backup_link_is_rolled_back_if_that_costs_qu
     assert len(report["steps"]) == 1 and report["back"]["result"] == "reached" and quorate(backend)
 
 
+def test_a_write_guard_would_block_the_port_on_which_corosync_receives_on_the_new_network():
+    backend = failed_over()
+    backend.fails = {(name, 1): "disk full" for name in NODES}
+    run(backend)
+    assert backend.guards.keys() == {*NODES}
+    for name, guard in backend.guards.items():
+        address = backend.request.layout.networks["vrack"][name]
+        listening = [[*socket] for socket in backend.sim.daemons[name].list_sockets() if address in socket]
+        assert listening and all(socket in guard.record["sockets"] for socket in listening)
+
+
 def test_a_run_leaves_the_cluster_where_it_is_if_it_is_told_so():
     lost = [n for n in range(1, 6) if "back" in homeward([n])[1]]
     backend, report = homeward(lost[-1:], back=False)
