@@ -1,5 +1,7 @@
 """run.apply: what a run from the master leaves on the nodes, and where highstate holds the cluster then."""
 
+from dataclasses import replace
+
 import pytest
 from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.layouts.position import locate
@@ -62,6 +64,34 @@ def test_an_automatic_failback_waits_for_a_failover_only_while_its_phases_go_on(
     record = locate(observed, config.layouts).record
     wait = judge_failback(config, record, view_networks(build_request(config).view(observed)), record.time)
     assert (wait.reason == "run") == has_later_phases
+
+
+def test_a_watch_that_has_counted_fewer_relapses_than_the_nodes_does_not_shorten_the_next_wait():
+    backend = cluster()
+    run(backend)
+    for record in backend.reached.values():
+        record |= {"relapses": 3, "halfway": True}
+    after = again(backend, "degraded")
+    after.request = replace(after.request, relapses=1)
+    run(after)
+    record = after.reached["pve1"]
+    assert not record.get("halfway") and record["relapses"] == 3
+
+
+def test_a_fault_that_ends_during_the_failover_is_still_recorded_as_its_cause():
+    """Otherwise the failover would pass for a drill or for maintenance."""
+    backend = cluster("avoid-vrack-via-public")
+    carry_out = backend.carry_out
+
+    def repair_and_fail(name, step, *more):
+        if step["number"] == 1:
+            return carry_out(name, step, *more)
+        backend.sim.dead.clear()
+        return carry_out(name, step, *more) | {"ok": False, "error": "disk full"}
+
+    backend.carry_out = repair_and_fail
+    run(backend)
+    assert backend.reached["pve1"]["causes"] == {"vrack": "down"}
 
 
 def test_a_pillar_that_names_the_failover_layout_for_a_time_is_noted():

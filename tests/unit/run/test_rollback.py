@@ -56,6 +56,11 @@ def test_a_return_whose_network_dies_goes_back_by_itself_and_fails():
     assert went_back, "there is a step in which the quorum is lost"
 
 
+def test_after_a_rollback_the_verdict_names_the_network_that_is_still_down():
+    report = homeward([2])[1]
+    assert "back" in report and report["verdict"]["kind"] == "dead-link"
+
+
 def test_a_run_that_only_removes_the_backup_link_is_rolled_back_if_that_costs_quorum():
     backend = failed_over()
     last = len(homeward()[1]["steps"])
