@@ -138,6 +138,11 @@ def test_the_master_too_undoes_a_setting_that_the_pillar_did_not_have_at_the_fai
     for daemon in site.sim.daemons.values():
         assert conf.parse(daemon.local).get(f"totem.{key}") == (old and str(old))
 
+    # Once the setting is taken out of the pillar again, no edit is pending that would forbid a failback.
+    del site.pillar[key]
+    site.sim.dead = {"public"}
+    assert site.world.run("corosync.status")["verdict"]["command"] == "salt-run corosync.failback"
+
 
 def test_the_rollback_of_a_failback_applies_no_edit_of_the_layout_that_was_left(site):
     assert site.world.run("corosync.failover", "degraded")["retcode"] == 0
