@@ -1,7 +1,7 @@
 """The booted clusters that the lab tests of a process share; each test finds its own in the first state.
 
 LAB_SUITES names the Debian of the nodes, or several (default: that of Proxmox VE 9). On a failure the
-journals of all machines go to artifacts/.
+traceback and the journals of all machines go to artifacts/.
 """
 
 import contextlib
@@ -35,8 +35,13 @@ def pytest_collection_modifyitems(config, items):
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item, call):
-    """Save the journals of a failed test's labs, before a fixture resets them or takes them down."""
+    """Save the journals of a failed test's labs, before a fixture resets them or takes them down.
+
+    Save its traceback and output too: pytest prints them only at its end, which a stopped run never reaches.
+    """
     report = yield
+    if report.failed:
+        _save(item.name, report.when, "\n".join([report.longreprtext, report.capstdout, report.capstderr]))
     if report.failed and call.when != "teardown":
         for lab in {value for value in item.funcargs.values() if isinstance(value, Lab)}:
             _save_journals(lab, item.name)
@@ -78,12 +83,14 @@ def lab(booted_lab):
 
 
 def _save_journals(lab, test):
-    ARTIFACTS.mkdir(exist_ok=True)
     for machine in lab.record.machines():
         try:
             text = lab.exec(machine, ["journalctl", "--no-pager", "-n", "2000", "-o", "short-precise"]).stdout
         except LabError as error:
             text = f"{error}\n"
-        (ARTIFACTS / f"{re.sub('[^A-Za-z0-9_.-]', '_', test)}-{machine}.log").write_text(
-            text, encoding="utf-8"
-        )
+        _save(test, machine, text)
+
+
+def _save(test, part, text):
+    ARTIFACTS.mkdir(exist_ok=True)
+    (ARTIFACTS / f"{re.sub('[^A-Za-z0-9_.-]', '_', test)}-{part}.log").write_text(text, encoding="utf-8")
