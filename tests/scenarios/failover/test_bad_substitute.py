@@ -13,6 +13,8 @@ STEP, GIVE_UP = "corosync.step", "corosync.give_up_step"
 VIA_PUBLIC = "avoid-private-via-public"
 #: seconds from the start of step 1 until writes pass. Its deadline alone is longer.
 LIMIT_S = 19
+#: the same if a third fault hides the second, so that the step runs into its deadline (docs/limits.md).
+DOCUMENTED_LIMIT_S = 55
 
 
 def lose(*filters, node=None):
@@ -116,15 +118,18 @@ def test_a_named_layout_stays_and_the_run_soon_names_the_failover(kind):
         assert_served(world)
 
 
-def test_a_failed_substitute_is_not_tried_again_when_the_old_network_returns_lossy():
+@pytest.mark.parametrize(
+    ("kind", "limit_s"), [("loss of UDP", LIMIT_S), ("loss behind a firewall", DOCUMENTED_LIMIT_S)]
+)
+def test_a_failed_substitute_is_not_tried_again_when_the_old_network_returns_lossy(kind, limit_s):
     def strike(world):
-        FAULTS["loss of UDP"](world, find_substitute(world))
+        FAULTS[kind](world, find_substitute(world))
         world.sim.repair("private")
         world.sim.lose("private", 30)
 
     with open_outage() as world:
         fault = Fault(world, STEP, strike)
-        assert run(world, FAILOVER)["retcode"] == 0 and fault.stalled_s <= LIMIT_S
+        assert run(world, FAILOVER)["retcode"] == 0 and fault.stalled_s <= limit_s
         assert_served(world)
 
 

@@ -74,6 +74,9 @@ class HangingSteps:
             if self.clock < hanging.ends:
                 return {"under_way": True}
             del self.hanging[name]
+            # A node reports how long it has worked. The master takes the rest for a slow answer, and then
+            # waits twice as long for a late success.
+            self.kept[name, number, phase]["seconds"]["total"] = hanging.ends - hanging.began
         return super().corosync_outcome(name, txn, number, phase, wait)
 
     def corosync_give_up_step(self, name, txn, number, wait=0):
