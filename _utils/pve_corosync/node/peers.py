@@ -48,6 +48,7 @@ Answer = TypeVar("Answer")
 class _Refusal(NamedTuple):
     result: subprocesses.Result
     retry_at: float
+    member: dict | None  #: the node's row in ``/etc/pve/.members`` before the login
 
 
 def _failed(text: str) -> dict:
@@ -102,14 +103,18 @@ class Peers:
         self.why: dict[str, str] = {}
         #: ``{(node, address): the refusals since its last successful login}``
         self._refusals: dict[tuple[str, str], list[_Refusal]] = {}
+        #: ``{node: its row in /etc/pve/.members}``, as of the last call of :meth:`facts`
+        self._members: dict[str, dict] = {}
 
     def facts(self, own: dict, names: Iterable[str] | None = None) -> dict[str, dict]:
         """Return ``{node: facts}`` of those that answer; ``why`` then says of each other one why not.
 
         :param own: this node's facts. :param names: nodes to ask; default all.
         """
-        if self._known_hosts is None and Node("", own).mounted:
+        node = Node("", own)
+        if self._known_hosts is None and node.mounted:
             del self._known_hosts
+        self._members = (node.pmxcfs.get("members") or {}).get("nodelist") or {}
         asked = self._each(self.minions if names is None else names, lambda name: self._facts(name, own))
         return {name: facts for name, facts in asked.items() if facts}
 
@@ -185,23 +190,28 @@ class Peers:
     ) -> subprocesses.Result:
         """Call :meth:`_ask`, but limit the logins that an address refuses, because ban tools count them.
 
-        After a refusal, the address is skipped for ``LOGIN_PAUSE_S``, and that refusal is returned. Only the
-        address that answered last is waited for, because its node is probably restarting pve-cluster: root's
-        ``authorized_keys`` is a link into ``/etc/pve``. After ``MAX_REFUSALS``, the address is given up.
+        After a refusal, the address is skipped for ``LOGIN_PAUSE_S``, and that refusal is returned. After
+        ``MAX_REFUSALS``, the address is given up.
+
+        A node also refuses logins while it restarts pve-cluster, because root's ``authorized_keys`` is a link
+        into ``/etc/pve``. So the address that answered last is waited for. Any other is tried again at once
+        if the node's row in ``.members`` has changed since the refusal, as it does in such a restart.
         """
         refusals = self._refusals.setdefault((name, address), [])
+        member = self._members.get(name)
         while len(refusals) < MAX_REFUSALS:
             if refusals and (pause := refusals[-1].retry_at - time.monotonic()) > 0:
-                if address != self.addresses.get(name):
+                if address == self.addresses.get(name):
+                    time.sleep(pause)
+                elif member == refusals[-1].member:
                     return refusals[-1].result
-                time.sleep(pause)
             result = self._ask(name, address, command, timeout, data)
             if result.rc != ssh.FAILED:
                 refusals.clear()
                 return result
             if not self._is_refusal(result.err):
                 return result
-            refusals.append(_Refusal(result, time.monotonic() + LOGIN_PAUSE_S))
+            refusals.append(_Refusal(result, time.monotonic() + LOGIN_PAUSE_S, member))
         last = refusals[-1].result
         return replace(last, err=format_message("login-given-up", why=last.complaint, count=MAX_REFUSALS))
 

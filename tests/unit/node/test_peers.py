@@ -109,6 +109,31 @@ def test_a_login_that_works_restarts_the_count(build_poller):
     assert len(poller.logins[FIRST]) == 4
 
 
+def build_own_facts(**rows):
+    """Return this node's facts with rows of ``/etc/pve/.members``, each given as ``(online, address)``."""
+    nodelist = {name: {"online": online, "ip": address} for name, (online, address) in rows.items()}
+    return {"pmxcfs": {"members": {"nodelist": nodelist}}}
+
+
+@pytest.mark.parametrize("before", [(True, FIRST), (False, FIRST)], ids=["about to stop", "stopped"])
+def test_a_peer_that_has_restarted_pve_cluster_since_its_refusal_is_asked_at_once(build_poller, before):
+    poller = build_poller({FIRST: DENIED, SECOND: DENIED})
+    assert not poller.facts(build_own_facts(pve2=before))
+    poller.results = {FIRST: ANSWER, SECOND: ANSWER}
+    assert poller.facts(build_own_facts(pve2=(True, SECOND)))
+    assert poller.slept == 0
+
+
+def test_a_restart_allows_one_early_login_and_that_of_another_node_none(build_poller):
+    poller = build_poller({FIRST: DENIED})
+    poller.facts(build_own_facts(pve2=(False, FIRST), pve3=(False, None)))
+    poller.facts(build_own_facts(pve2=(False, FIRST), pve3=(True, None)))
+    assert len(poller.logins[FIRST]) == 1
+    for _ in range(3):
+        poller.facts(build_own_facts(pve2=(True, FIRST), pve3=(True, None)))
+    assert len(poller.logins[FIRST]) == 2
+
+
 def test_a_ban_between_two_refusals_does_not_restart_the_count(build_poller):
     poller = build_poller({FIRST: DENIED})
     poller.poll(10)
