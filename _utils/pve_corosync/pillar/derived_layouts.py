@@ -60,9 +60,13 @@ class Layouts(dict[str, Layout]):
         """Whether the pillar's layout was edited since the cluster has applied it.
 
         The layout that the cluster ran before any failover (:attr:`base`) then has the same name, but
-        differs in its links, its primary network or its totem settings.
+        differs in its links, its primary network or its totem settings. A setting that has left the pillar
+        does not count, because a run to the pillar's layout leaves that setting unchanged.
         """
-        return self.base.name == self.wanted and self.base is not self.home
+        if self.base.name != self.wanted:
+            return False
+        named = {key: value for key, value in self.base.totem.items() if key in self.home.totem}
+        return replace(self.base, totem=named) != self.home
 
     def applies_edit(self, layout: Layout) -> bool:
         """Return whether a run to a layout would apply a pending edit of the pillar's layout.

@@ -39,14 +39,12 @@ def resolve_base(stored: StoredBase, layouts: Layouts) -> Layout:
     for row in stored["links"]:
         network = _add_network(networks, row, defined)
         links[row["number"]] = Link(network, networks[network], row["options"], row["optional"])
-    # No run changes a setting that the pillar does not name, so taking one out of the pillar is no edit.
-    totem = {key: value for key, value in stored["totem"].items() if key in defined.totem}
     base = replace(
         defined,
         links=links,
         primary=_add_network(networks, stored["primary"], defined),
         networks=networks,
-        totem=totem,
+        totem=stored["totem"],
         abandoned_addresses=stored["abandoned"],
         leaves_lossy_links=bool(stored.get("leaves_lossy_links")),
     )
