@@ -48,7 +48,7 @@ Answer = TypeVar("Answer")
 class _Refusal(NamedTuple):
     result: subprocesses.Result
     retry_at: float
-    member: dict | None  #: the node's row in ``/etc/pve/.members`` before the login
+    member: dict  #: the node's row in ``/etc/pve/.members`` before the login
 
 
 def _failed(text: str) -> dict:
@@ -195,15 +195,16 @@ class Peers:
 
         A node also refuses logins while it restarts pve-cluster, because root's ``authorized_keys`` is a link
         into ``/etc/pve``. So the address that answered last is waited for. Any other is tried again at once
-        if the node's row in ``.members`` has changed since the refusal, as it does in such a restart.
+        if ``.members`` shows that the node has come online since the refusal, or is online at a new address.
         """
         refusals = self._refusals.setdefault((name, address), [])
-        member = self._members.get(name)
+        member = self._members.get(name, {})
         while len(refusals) < MAX_REFUSALS:
             if refusals and (pause := refusals[-1].retry_at - time.monotonic()) > 0:
+                is_back = member.get("online") and member != refusals[-1].member
                 if address == self.addresses.get(name):
                     time.sleep(pause)
-                elif member == refusals[-1].member:
+                elif not is_back:
                     return refusals[-1].result
             result = self._ask(name, address, command, timeout, data)
             if result.rc != ssh.FAILED:

@@ -134,6 +134,14 @@ def test_a_restart_allows_one_early_login_and_that_of_another_node_none(build_po
     assert len(poller.logins[FIRST]) == 2
 
 
+@pytest.mark.parametrize("later", [build_own_facts(pve2=(False, FIRST)), {}], ids=["offline", "unknown"])
+def test_a_peer_that_is_not_known_to_be_back_gets_no_early_login(build_poller, later):
+    poller = build_poller({FIRST: DENIED})
+    poller.facts(build_own_facts(pve2=(True, FIRST)))
+    poller.facts(later)
+    assert len(poller.logins[FIRST]) == 1
+
+
 def test_a_ban_between_two_refusals_does_not_restart_the_count(build_poller):
     poller = build_poller({FIRST: DENIED})
     poller.poll(10)
