@@ -7,6 +7,7 @@ import yaml
 
 from lab.cluster import Lab, wait_for
 from lab.stability import StabilityMonitor
+from tests.lab.support.firewall import turn_firewall_on
 from tests.lab.support.highstates import all_unmet, changes, highstate
 from tests.lab.support.links import addresses, cut_off
 from tests.lab.support.phases import PUBLIC, codes, members, run, typed
@@ -21,8 +22,7 @@ CLUSTER_FW = "/etc/pve/firewall/cluster.fw"
 def lab(lab_prefix):
     """Two nodes behind Proxmox VE's firewall. The test edits the pillar's files, so the lab is its own."""
     with Lab(f"{lab_prefix}-stay") as lab:
-        lab.wait_minions()
-        lab.write("pve1", CLUSTER_FW, "[OPTIONS]\nenable: 1\n")
+        turn_firewall_on(lab)
         lab.write("pve1", DATACENTER, "migration: insecure\nreplication: secure,network=10.66.0.0/24\n")
         yield lab
 
