@@ -186,4 +186,16 @@ KNOWN_FAILURES = {
         "mail: there has been no quorum for 300 s, and root has only []",
         "No beacon reports here, so the watch sees the outage only at its next check, and counts from there.",
     ),
+    "a daemon pauses in a failback to a network that limits echoes and closes the test ports": KnownFailure(
+        """minimum, migration network/2/bare: leave_lossy_links is on; lan passes 100 echoes a second;
+        lan closes the test ports; lan fails; operator; lan returns;
+        Corosync keeps pausing on pve1 after change 4; failback""",
+        "truth: lan is shown as UNSTABLE on pve1, and has no fault",
+        "With the test ports closed, no UDP test can show that the lost echoes are only a filter's limit.",
+        faults=(
+            "lan passes 100 echoes a second",
+            "lan closes the test ports",
+            "Corosync keeps pausing on pve1 after change 4",
+        ),
+    ),
 }
