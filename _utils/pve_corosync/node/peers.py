@@ -212,7 +212,9 @@ class Peers:
                 return result
             if not self._is_refusal(result.err):
                 return result
-            refusals.append(_Refusal(result, time.monotonic() + LOGIN_PAUSE_S, member))
+            # An early login leaves the later ones where they were, so the address is given up no sooner.
+            due = max([time.monotonic(), *(row.retry_at for row in refusals)])
+            refusals.append(_Refusal(result, due + LOGIN_PAUSE_S, member))
         last = refusals[-1].result
         return replace(last, err=format_message("login-given-up", why=last.complaint, count=MAX_REFUSALS))
 

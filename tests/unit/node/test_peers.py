@@ -142,6 +142,15 @@ def test_a_peer_that_is_not_known_to_be_back_gets_no_early_login(build_poller, l
     assert len(poller.logins[FIRST]) == 1
 
 
+def test_an_early_login_that_is_refused_gives_the_address_up_no_sooner(build_poller):
+    poller = build_poller({FIRST: DENIED})
+    poller.facts(build_own_facts(pve2=(False, FIRST)))
+    for _ in range(30):
+        poller.now += 1
+        poller.facts(build_own_facts(pve2=(True, FIRST)))
+    assert poller.logins[FIRST] == [0, 1, 10, 15]
+
+
 def test_a_ban_between_two_refusals_does_not_restart_the_count(build_poller):
     poller = build_poller({FIRST: DENIED})
     poller.poll(10)
