@@ -195,7 +195,8 @@ class Peers:
 
         A node also refuses logins while it restarts pve-cluster, because root's ``authorized_keys`` is a link
         into ``/etc/pve``. So the address that answered last is waited for. Any other is tried again at once
-        if ``.members`` shows that the node has come online since the refusal, or is online at a new address.
+        if ``.members`` shows the node online, and its row differs from the one at the refusal. The last login
+        is never early.
         """
         refusals = self._refusals.setdefault((name, address), [])
         member = self._members.get(name, {})
@@ -204,7 +205,7 @@ class Peers:
                 is_back = member.get("online") and member != refusals[-1].member
                 if address == self.addresses.get(name):
                     time.sleep(pause)
-                elif not is_back:
+                elif not is_back or len(refusals) == MAX_REFUSALS - 1:
                     return refusals[-1].result
             result = self._ask(name, address, command, timeout, data)
             if result.rc != ssh.FAILED:

@@ -151,6 +151,14 @@ def test_an_early_login_that_is_refused_gives_the_address_up_no_sooner(build_pol
     assert poller.logins[FIRST] == [0, 1, 10, 15]
 
 
+def test_the_last_login_is_never_early(build_poller):
+    poller = build_poller({FIRST: DENIED})
+    for second in range(30):
+        poller.now = second
+        poller.facts(build_own_facts(pve2=(second > 10, FIRST)))
+    assert poller.logins[FIRST] == [0, 5, 10, 15]
+
+
 def test_a_ban_between_two_refusals_does_not_restart_the_count(build_poller):
     poller = build_poller({FIRST: DENIED})
     poller.poll(10)
