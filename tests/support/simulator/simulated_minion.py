@@ -178,4 +178,8 @@ class PeerSsh:
         if not name:
             raise self.FactsError("no output")
         unread = dict.fromkeys(("bursts", "flaps", "has_work", "transfers"))
-        return self.machine.backend.report_facts(name) | {"minion": minion} | unread
+        facts = self.machine.backend.report_facts(name)
+        for links in facts["links"].values():
+            for row in links.values():
+                row.pop("counting", None)  # a console samples only its own pings
+        return facts | {"minion": minion} | unread
