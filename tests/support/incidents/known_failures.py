@@ -198,4 +198,53 @@ KNOWN_FAILURES = {
             "Corosync keeps pausing on pve1 after change 4",
         ),
     ),
+    "only one end of a repaired link counts its pongs, behind both filters": KnownFailure(
+        """minimum/3/generated: the pillar is protected; operator; ring0 passes 100 echoes a second;
+        ring0 closes the test ports; ring0 fails on pve3; lan fails""",
+        "truth: ring0 is shown as UNSTABLE on pve3, and has no fault",
+        "The simulator keeps both ends down, and the end that does not count then seems to lose its pings. "
+        "knet connects each end by its own count (threads_rx.c).",
+        faults=(
+            "ring0 passes 100 echoes a second",
+            "ring0 closes the test ports",
+            "ring0 fails on pve3",
+            "lan fails",
+        ),
+    ),
+    "writes stall on two networks in use, and both filters hide the lossy one": KnownFailure(
+        """minimum/3/generated: ring0 passes 10 echoes a second; ring0 closes the test ports;
+        ring0 fails on pve3; ring0 loses 10 %""",
+        "truth: lan is shown as UNSTABLE on pve3, and has no fault",
+        "No test shows the loss, so every path that Corosync sends on is blamed. The advice is right.",
+        faults=(
+            "ring0 passes 10 echoes a second",
+            "ring0 closes the test ports",
+            "ring0 fails on pve3",
+            "ring0 loses 10 %",
+        ),
+    ),
+    "a failover reconnects a node over a network whose loss both filters hide": KnownFailure(
+        """minimum/3/generated: the pillar is protected; operator; ring0 passes 100 echoes a second;
+        ring0 closes the test ports; lan fails; ring0 loses 5 % on pve3""",
+        "no harm: writes now stall on pve1, pve2",
+        "No test shows the loss, so nothing refuses the failover. network-faults.md names this limit.",
+        faults=(
+            "ring0 passes 100 echoes a second",
+            "ring0 closes the test ports",
+            "lan fails",
+            "ring0 loses 5 % on pve3",
+        ),
+    ),
+    "a console rejoins its node over a lossy network with closed test ports": KnownFailure(
+        """minimum/3/generated: the pillar is protected; operator; ring0 closes the test ports;
+        ring0 loses 30 % on pve3; the master is cut off; lan fails""",
+        "no harm: writes now stall on pve1, pve2",
+        "A console has only its own lost echoes, and these alone hold no start back. Status shows the loss.",
+        faults=(
+            "ring0 closes the test ports",
+            "ring0 loses 30 % on pve3",
+            "the master is cut off",
+            "lan fails",
+        ),
+    ),
 }
