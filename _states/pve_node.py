@@ -50,12 +50,10 @@ def primary(
         The name of a layout. Default: the same as for ``corosync.ring_layout``.
 
     wait
-        Seconds to wait for other nodes, because only one restarts pve-cluster at a time. It waits as long
-        for this node's tasks and for dpkg.
+        Seconds to wait for other nodes, because only one restarts pve-cluster at a time.
 
     force
-        With ``primary-dead``, move them even from a network that works to one that is down. With
-        ``tasks-running``, wait for neither.
+        With ``primary-dead``, move them even from a network that works to one that is down.
 
     .. code-block:: yaml
 

@@ -132,9 +132,9 @@ MENDED = {
         the watch checks; expect restored""",
     "a routed network for migration fails": """minimum, migration network/3/generated/routed=bulk:
         bulk fails; hasty operator; failback; expect refused""",
-    "the watch would fail back during a backup": """guide/3/generated:
+    "the watch fails back during a backup": """guide/3/generated:
         private fails; the watch checks; private returns; a backup begins on pve2; the watch checks;
-        the backups end; the watch checks; expect restored""",
+        the watch checks; expect restored""",
     "a failback before the repair": """home lab/3/generated:
         cable fails; operator; failback; expect refused""",
     "the failed network is renamed": """rented/2/generated:
@@ -431,12 +431,6 @@ def test_a_third_of_the_new_seeds_draw_proxmoxs_firewall_and_no_earlier_one_does
     assert {count_firewalls(first) for first in earlier} == {0}
     assert [count_firewalls(first) for first in (NODE_SEEDS.stop, 202_701_020_000)] == [10, 10]
     assert count_firewalls(FIREWALL_SEEDS.start) == 30
-
-
-@pytest.mark.slow
-def test_a_restart_under_a_backup_is_judged_as_harm():
-    events = "private fails; operator; private returns; a backup begins on pve2; failback force=tasks-running"
-    assert "backup on pve2" in str(play(Sequence.parse(f"guide/2/generated: {events}")))
 
 
 @pytest.mark.slow

@@ -34,7 +34,7 @@ OPTIONAL_ARGUMENTS = {
     "corosync.outcome": {"wait": "code"},
     "corosync.finish": {"reached": "reached", "facts": COMBINES_CALLS},
     "pve_node.names": {"force": "guards_moves"},
-    "pve_node.restart_pve_cluster": {"force": "guards_moves", "spare": "spares_tasks"},
+    "pve_node.restart_pve_cluster": {"force": "guards_moves"},
     "pve_node.data_network": dict.fromkeys(("networks", "primary", "force"), "guards_moves")
     | {"regained": "replaced_for"},
 }

@@ -271,11 +271,6 @@ STALL = {
     "pid! seconds!": COUNT,
     "can_stop": flag,
 }
-#: as ``pve_node.awaited_tasks`` lists it.
-AWAITED_TASK = {
-    "kind!": one_of("migration", "startall", "task", "packages"),
-    "guest! task!": text,
-}
 #: as ``pvesr.end_stalled`` returns it.
 ENDED_STALLS = {"ended! left!": [STALL], "retried!": TEXTS}
 #: a ``stability.StablePeriod``.
@@ -396,7 +391,6 @@ FACT_FORMS = {
     "transfers": [TRANSFER],
     "stalls": [STALL],
     "interrupted_jobs partial_volumes missing_addresses": TEXTS,
-    "has_work is_starting_guests spares_tasks": flag,
     "hosts_changed": number,
     "problems portless dummies in_vrf no_carrier noout stopped_services": TEXTS,
     "code": {"core modules": text},

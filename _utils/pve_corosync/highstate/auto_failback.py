@@ -11,7 +11,6 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.networks.reach import NetworkView, view_networks
-from pve_corosync.cluster.task_wait import describe_tasks
 from pve_corosync.diagnosis.failback_wait import FailbackWait, judge_failback
 from pve_corosync.masterless.backend import LocalBackend
 from pve_corosync.masterless.minion import LocalMinion
@@ -20,7 +19,6 @@ from pve_corosync.node import files, runs
 from pve_corosync.pillar import reader
 from pve_corosync.rules.networks import describe_instability
 from pve_corosync.run.survey import complete_facts
-from pve_corosync.run.task_wait import find_work
 
 log = logging.getLogger(__name__)
 
@@ -29,7 +27,7 @@ class FailbackDecision(TypedDict):
     """Whether highstate fails back now."""
 
     due: bool
-    waits_for: str  #: the code of the obstacle: a ``FailbackWait.reason``, or ``tasks`` for running tasks
+    waits_for: str  #: the code of the obstacle: a ``FailbackWait.reason``
     text: str  #: why the failback waits, as a message
 
 
@@ -80,9 +78,6 @@ def decide_failback(
         except OSError as exc:
             # Only log a failure to store since when the networks are stable: the other nodes store it too.
             log.warning("%s", files.why(exc))
-    if not wait.reason and (work := find_work(request, backend, observed)):
-        text = format_message("auto-failback/tasks", what=describe_tasks(work))
-        return {"due": False, "waits_for": "tasks", "text": text}
     return {"due": not wait.reason, "waits_for": wait.reason, "text": _explain_wait(wait, view)}
 
 

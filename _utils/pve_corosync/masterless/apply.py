@@ -28,7 +28,6 @@ from pve_corosync.rules.nodes import describe_skipped
 from pve_corosync.run.apply import LAST
 from pve_corosync.run.layout_run import NOT_GATHERED
 from pve_corosync.run.survey import complete_facts
-from pve_corosync.run.task_wait import await_start
 from pve_corosync.run.write_guards import check_guards, find_guard, release_guards
 
 
@@ -44,10 +43,7 @@ def apply_on_node(run: NodeRun) -> Report:
         if needs_etc_pve(run) and not run.test:
             findings, mount_failure = mount_etc_pve(run)
         findings = run.refresh_and_select_layout(findings)
-        obstacles: list[Finding] = []
-        if _begins_name_move(run):
-            findings, obstacles = await_start(run, findings, run.refresh_and_select_layout)
-            obstacles = obstacles or run.check_logins()
+        obstacles = run.check_logins() if _begins_name_move(run) else []
         run.backend.write_journal(journal.SELECTED, layout=run.request.layout.name)
         if run.stays_out():
             result = _stay_out(run)

@@ -252,8 +252,6 @@ class LocalBackend(base.BaseBackend):
             return self._time_writes(nodes)
         if function == "corosync.ping":
             return self._ping(nodes, kwarg)
-        if function == "pve_node.awaited_tasks":
-            return self._list_tasks(nodes, kwarg)
         if own in nodes:
             answers[own] = self._here(function, kwarg)
         if others := [name for name in nodes if name != own]:
@@ -284,15 +282,6 @@ class LocalBackend(base.BaseBackend):
         asked = others if self.sight.has_quorum and len(others) > 1 else []
         answers = self.sight.peers.salt_all(asked, "corosync.answer_ping", kwarg, PROBE_S)
         return answers | {own: self._here("corosync.ping", kwarg)}
-
-    def _list_tasks(self, nodes: Collection[str], kwarg: dict) -> dict[str, dict]:
-        """A peer of an earlier release lacks the function, and gets no row."""
-        own = self.request.node_name
-        events = self.sight.peers.salt_all({*nodes} - {own}, "pve_node.answer_tasks", {}, PROBE_S)
-        answers = {name: _good(row["return"].get("tasks")) for name, row in events.items() if row["success"]}
-        if own in nodes:
-            answers[own] = self._here("pve_node.awaited_tasks", kwarg)
-        return answers
 
     def _time_writes(self, nodes: Collection[str]) -> dict[str, dict]:
         """Time a write here. Only if it hangs are the peers asked, who have to start their Salt first."""

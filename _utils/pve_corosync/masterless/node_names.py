@@ -10,7 +10,7 @@ Replication is left to the scheduler of Proxmox VE.
 
 from __future__ import annotations
 
-from pve_corosync.findings import Finding, errors, found, select_tasks_at_risk
+from pve_corosync.findings import Finding, errors, found
 from pve_corosync.masterless.node_checklist import report_checklist
 from pve_corosync.masterless.node_run import LockHeld, NodeRun
 from pve_corosync.messages import format_message
@@ -110,7 +110,6 @@ def _run_own_phase(run: NodeRun, phase: str) -> tuple[bool, list[Finding]]:
     run.report["done"] += [row | {"number": run.acts + place} for place, row in enumerate(rows, 1)]
     run.acts += len(rows)
     if report["retcode"]:
-        run.add_findings(*select_tasks_at_risk(report["findings"]))
         return False, errors(report["findings"], request.force) or [_describe_failure(run, report)]
     run.add_findings(*report["findings"])
     if has_changed := report["result"] != "already":
@@ -176,7 +175,6 @@ class _Peers:
         reports, unreached = self.run.ask(nodes, "corosync.follow_layout", call, PEER_TIMEOUT_S)
         (self.pending if request.console.over_ssh else self.problems).update(unreached)
         for name, report in reports.items():
-            self.run.add_findings(*select_tasks_at_risk(report["findings"]))
             if report["retcode"]:
                 text = next((item["text"] for item in errors(report["findings"])), report["summary"])
                 self.problems.setdefault(name, text)

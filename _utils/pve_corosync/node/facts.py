@@ -42,7 +42,6 @@ from pve_corosync.node import (
     stored_records,
     subprocesses,
     systemd_timer,
-    tasks,
     transfers,
     undo_notes,
     watch_timer,
@@ -147,12 +146,6 @@ def gather_facts(
     if sent := sent_files.read():
         report["sent"] = sent
     table = processes.ProcessTable()
-    report["spares_tasks"] = True
-    if tasks.has_work(table):
-        report["has_work"] = True
-    # Masters of release 0.11.0 read ``is_starting_guests`` to learn that a ``startall`` task is running.
-    if tasks.list_guest_starts(table):
-        report["is_starting_guests"] = True
     if running := transfers.find_transfers(table):
         report["transfers"] = [*running.values()]
     if partial := partial_volumes.list_volumes():

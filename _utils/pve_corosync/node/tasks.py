@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from pve_corosync.node import files, packages
+from pve_corosync.node import files
 from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import system, tasks
 from pve_corosync.tools.tasks import Task
@@ -27,16 +27,6 @@ def list_work(table: ProcessTable) -> list[Task]:
 def list_work_ids() -> list[str]:
     """Return the UPIDs of all running tasks but the consoles. It starts no program, and waits for nothing."""
     return [task.upid for task in list_work(ProcessTable())]
-
-
-def has_work(table: ProcessTable) -> bool:
-    """Return whether apt, dpkg or any task but a console runs, even one that hangs. It starts no program."""
-    return bool(list_work(table) or packages.list_lock_holders())
-
-
-def list_guest_starts(table: ProcessTable) -> list[Task]:
-    """Return the running ``startall`` tasks, which start this node's guests one after the other."""
-    return [task for task in list_running(table) if task.type == tasks.START_ALL]
 
 
 def list_ended() -> list[Task]:

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 
 from pve_corosync import commands
-from pve_corosync.findings import SEVERITIES, TASK_AT_RISK, VERDICTS, Finding, errors, refusal
+from pve_corosync.findings import SEVERITIES, VERDICTS, Finding, errors, refusal
 from pve_corosync.render.merged_findings import merge_findings
 from pve_corosync.render.progress import format_overrides
 from pve_corosync.render.status_tables import format_matrix_table, format_state_table
@@ -126,8 +126,7 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
     """Render the findings, each with its remedy below it.
 
     Similar findings are merged, and warnings that the verdict (the cluster's diagnosis) or another finding
-    covers are left out. After a rollback with a verdict, the only remedy shown is that of ``task-at-risk``,
-    the warning on a task, such as a backup, that a restart of pve-cluster may have harmed.
+    covers are left out. After a rollback with a verdict, no remedy is shown.
     """
     covered = _find_covered_codes(report)
     verdict = report.get("verdict")
@@ -135,10 +134,7 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
     lines = []
     for item in merge_findings(report.get("findings", []), [row["node"] for row in report.get("state", ())]):
         is_error = item["severity"] == "error"
-        # Whatever ``severities`` is, show the warning on a task, such as a backup, that a restart of
-        # pve-cluster may have harmed. A repeated run will no longer know of that task.
-        is_task = item["code"] == TASK_AT_RISK
-        if not (is_task or item["severity"] in severities) or (item["code"] in covered and not is_error):
+        if item["severity"] not in severities or (item["code"] in covered and not is_error):
             continue
         if item["code"] == "run-busy" and is_waiting:
             continue
@@ -146,7 +142,7 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
         kind = item["severity"].upper() + (" (forced)" if forced else "")
         if not _is_only_in_head(report):
             lines += wrap_text(f"{kind} {item['code']}: {item['text']}", "    ")
-        if has_only_verdict(report) and not is_task:
+        if has_only_verdict(report):
             continue
         remedy = format_remedy(item, report)
         if item.get("command") and remedy == item["remedy"]:

@@ -38,7 +38,6 @@ from pve_corosync.run.split_brain import Merge
 from pve_corosync.run.steady_links import await_steady_links
 from pve_corosync.run.step_monitor import StepMonitor
 from pve_corosync.run.survey import complete_facts
-from pve_corosync.run.task_wait import await_start
 from pve_corosync.verification import step_effects
 
 #: what the names of a run's second attempt, of its rollback and of its changes to further layouts end in.
@@ -76,11 +75,9 @@ def apply(
     rollback = Rollback(run, back, confirm)
     with run.recorded(**about):
         findings = run.refresh_facts(seen)
-        overdue: list[Finding] = []
         if run.has_later_phases and run.jid == backend.jid:  # neither a rollback nor a further layout
-            findings, overdue = await_start(run, findings, run.refresh_facts)
             run.tests_logins = not ends_fault
-        result = attempt(run, rollback, [*findings, *overdue])
+        result = attempt(run, rollback, findings)
         if (
             result == "failed" and run.rounds and not rollback.has_stalled
         ):  # the decisions below need the loss

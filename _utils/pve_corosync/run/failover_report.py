@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import chain
 from typing import cast
 
 from pve_corosync import results
@@ -14,7 +13,7 @@ from pve_corosync.cluster.layouts.corrected_layouts import correct_layout
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
-from pve_corosync.findings import ordered, select_tasks_at_risk
+from pve_corosync.findings import ordered
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
@@ -54,10 +53,7 @@ def build_report(outcomes: Sequence[PhaseOutcome], command: str) -> Report:
         # phases that have made changes.
         report["summary"] = format_message("refused-later", phases=changed)
     result = results.combine_phases([(row["phase"], row["result"]) for row in rows])
-    # Collect the warnings on tasks at risk from all outcomes. If a phase has run twice, its newer report
-    # lacks the tasks that were running during its first restarts of pve-cluster.
-    findings = select_tasks_at_risk(chain.from_iterable(outcome.report["findings"] for outcome in outcomes))
-    findings += chain.from_iterable(report["findings"] for report in reports.values())
+    findings = [item for report in reports.values() for item in report["findings"]]
     return report | {
         "phases": rows,
         # The result "not true" (the exit checklist has failed) is reserved for corosync.verify, so a failover
@@ -139,7 +135,6 @@ def add_rollback(
     :param cause: Why the run was rolled back, as text for the operator.
     """
     findings = [item for item in failed["findings"] if item["code"] not in ("went-back", "back-failed")]
-    findings += select_tasks_at_risk(chain.from_iterable(report["findings"] for report in undone))
     failed = failed | {"result": "failed", "summary": cause, "findings": findings}
     failed.pop("verdict", None)
     decisive = undone[-1] if undone[-1]["retcode"] else undone[0]

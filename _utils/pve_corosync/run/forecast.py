@@ -6,7 +6,6 @@ from pve_corosync.api import exit_codes
 from pve_corosync.cluster import certificates
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.shared_link import is_replication_held
-from pve_corosync.cluster.task_wait import describe_tasks
 from pve_corosync.findings import Finding, errors, found, ordered, refusal
 from pve_corosync.history.journal import SSH_REFUSED
 from pve_corosync.messages import format_message
@@ -27,7 +26,6 @@ from pve_corosync.run.name_phase import (
 from pve_corosync.run.replication_phase import list_jobs
 from pve_corosync.run.run import Run
 from pve_corosync.run.survey import complete_facts
-from pve_corosync.run.task_wait import find_work
 
 
 def preview_failover(request: Request, backend: MasterBackend) -> Report:
@@ -97,8 +95,6 @@ def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str,
     primary_text, findings = _forecast_primary(run, observed, restarted)
     if restarted and not errors(findings):
         findings += check_logins(run, complete_facts(request, backend, observed))
-    if work := find_work(run.request, backend, observed):
-        primary_text = f"{format_message('await-tasks', what=describe_tasks(work))}; {primary_text}"
     texts = {
         "move_primary": primary_text,
         "update_certs": renewal_text,

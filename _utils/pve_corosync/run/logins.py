@@ -6,8 +6,8 @@ so it cannot see that sshd refuses root on the new network.
 
 from __future__ import annotations
 
-from pve_corosync.cluster import task_wait
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks.name_move import leaves_failed_network, list_failed_targets
 from pve_corosync.cluster.networks.reach import view_networks
 from pve_corosync.findings import Finding
 from pve_corosync.history.journal import SSH_REFUSED
@@ -70,7 +70,7 @@ def _is_planned_move(cluster: Cluster) -> bool:
     have_all_quorum = all(node.quorate for node in cluster.members.values())
     if not _list_movers(cluster) or not have_all_quorum or view_networks(cluster).is_outage:
         return False
-    return not (task_wait.leaves_failed_network(cluster) or task_wait.list_failed_targets(cluster))
+    return not (leaves_failed_network(cluster) or list_failed_targets(cluster))
 
 
 def _log_in(run: Run, addresses: dict[str, str]) -> dict[tuple[str, str], str]:

@@ -24,7 +24,6 @@ from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Outage
 from pve_corosync.run.service_phase import refresh_services
 from pve_corosync.run.survey import complete_facts
-from pve_corosync.run.task_wait import TaskWait
 from pve_corosync.tools import datacenter
 from pve_corosync.verification.acceptance import check_layout
 
@@ -93,9 +92,6 @@ def move_primary(run: Phase, test: bool = False, services: bool = True, tests_lo
             return run.ends("refused", format_message("node-refused"))
         words = {"network": network, "nodes": hosts or nobody, "restarted": restarted, "data": data}
         return run.ends("test", format_message("names-to/test", **words))
-    tasks = TaskWait(run, observed, lambda: _check_cluster(run, *run.gather()))
-    if movers and not tasks.await_reported(sorted({*hosts, *movers})):
-        return run.ends("failed", format_message("names-to/busy"))
     data = changes["datacenter"] = ""
     if movers and node_rules.needs_encryption(run.request.view(observed)):
         data, is_encrypted = _data_network(run, observed, changes)
@@ -110,7 +106,7 @@ def move_primary(run: Phase, test: bool = False, services: bool = True, tests_lo
             return run.ends("failed", format_message("names-to/failed"))
     if movers:
         run.report["ha"] = {"action": "none", "text": format_message("ha-stays")}
-    if stopped := _restart_in_turn(run, observed, {name: wanted[name] for name in movers}, tasks):
+    if stopped := _restart_in_turn(run, observed, {name: wanted[name] for name in movers}):
         return run.ends("failed", format_message("names-to/stopped", node=stopped))
     followed = True
     has_data_settings = phases.may_have_data_settings(run.request.view(observed))
@@ -249,7 +245,7 @@ def _datacenter(run: Phase) -> list[Finding]:
     return findings
 
 
-def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str], tasks: TaskWait) -> str:
+def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str]) -> str:
     """Restart pve-cluster node by node; return the node whose restart failed or was not confirmed, or "".
 
     A node restarts only when it can write, and sees the new addresses of the nodes before it. It tests a
@@ -267,21 +263,9 @@ def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str], t
     moved: dict[str, str] = {}
 
     def restart(node: str, call: dict[str, Any]) -> tuple[dict, dict]:
-        """Restart a node's pve-cluster, after waiting for any new task that the restart would break.
-
-        If the wait for the tasks fails, the node is not restarted, and gets an error in the result.
-
-        :returns: ``({node: result}, {node: error})``.
-        """
-        text = format_message("restart-pve-cluster")
-        while True:
-            spare = {"spare": tasks.kinds} if tasks.kinds else {}
-            good, bad = run.do(text, [node], "pve_node.restart_pve_cluster", call | spare, wait)
-            if bad or not good[node].get("busy"):
-                return good, bad
-            run.mark_unchanged()
-            if not tasks.await_tasks([node], {node: good[node]["busy"]}):
-                return {}, {node: format_message("names-to/busy")}
+        return run.do(
+            format_message("restart-pve-cluster"), [node], "pve_node.restart_pve_cluster", call, wait
+        )
 
     for node, address in addresses.items():
         call = {"address": address, "timeout": limit} | _describe_override(run.request)
@@ -295,7 +279,6 @@ def _restart_in_turn(run: Phase, observed: Cluster, addresses: dict[str, str], t
             good, bad = restart(node, call | {"after": {}})
         if bad:
             return node
-        tasks.report_restart(good[node])
         if has_own_gates and _report_closed_gates(run, node, {node: good[node]["gate"]}):
             return node
         moved[node] = address

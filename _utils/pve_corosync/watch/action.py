@@ -15,7 +15,6 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.ha import SAFE_LOSS
 from pve_corosync.cluster.layouts import effective_layout
-from pve_corosync.cluster.task_wait import TASKS_RUNNING
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import summarize_findings
 from pve_corosync.diagnosis.failover_search import search_failover
@@ -155,7 +154,7 @@ class WatchAction:
             times["links"] = ended
         times = _round_times(times)
         codes = {item["code"] for item in errors(moved.get("findings", []))}
-        state = followup.after(state, decision, ok, links_ok, ended, has_waited=codes == {TASKS_RUNNING})
+        state = followup.after(state, decision, ok, links_ok, ended)
         if SSH_REFUSED in codes:
             state = followup.give_up(state)
         state = dataclasses.replace(state, times=times)

@@ -19,7 +19,7 @@ from pve_corosync.adapters.managed_cluster import ManagedCluster
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.network_failure import find_faulty_networks
-from pve_corosync.findings import TASK_AT_RISK, Finding, found, select_tasks_at_risk
+from pve_corosync.findings import Finding, found
 from pve_corosync.history.journal import SSH_REFUSED
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
@@ -42,7 +42,7 @@ SEND_S = 25
 #: it.
 SAME_NEWS_S = 120
 #: codes of the findings on a run's side effects. They are collected over all tries of a move, for its mail.
-SIDE_EFFECTS = ("watch-certificates", "import-ended", TASK_AT_RISK)
+SIDE_EFFECTS = ("watch-certificates", "import-ended")
 #: codes of a run's warnings that its mail and its event repeat. They describe the cluster as the run has left
 #: it, so only those of the last try count, and they cause no mail by themselves.
 MAILED_WARNINGS = ("guest-locked", "guest-lock-stale", "guests-not-started", SSH_REFUSED, web_port.CODE)
@@ -86,10 +86,10 @@ def note_move(state: State, goal: Goal, findings: list[Finding]) -> State:
     side_effects = [_format(item) for item in findings if item["code"] in SIDE_EFFECTS]
     notes = [*dict.fromkeys([format_message("mail/report"), *earlier, *side_effects])]
     state = replace(state, move_notes=notes if state.goal else [])
-    outcome = _classify_try(goal, state, has_tasks=bool(select_tasks_at_risk(findings)))
+    outcome = _classify_try(goal, state)
     # A try that began with the links already changed (``goal.links``), and has no earlier notes, has only
     # finished the failover on a skipped node that is back. That failover has had its mail, so only new side
-    # effects (replaced certificates, endangered tasks) are worth another.
+    # effects (replaced certificates, ended imports) are worth another.
     is_told = outcome == "failover" and goal.links and not earlier and not side_effects
     if not outcome or is_told or not state.senders:
         return state
@@ -99,22 +99,18 @@ def note_move(state: State, goal: Goal, findings: list[Finding]) -> State:
     return replace(state, mail=replace(state.mail, move=key, notes=notes))
 
 
-def _classify_try(goal: Goal, state: State, has_tasks: bool) -> str | None:
+def _classify_try(goal: Goal, state: State) -> str | None:
     """Return the kind of mail that one try of a failover or failback calls for; None for no mail.
 
     The kinds are ``failover`` and ``home`` (a failback) for a success, ``given-up`` if the watch tries no
     more, and ``failing`` if it has failed ``REST_TRIES`` times and goes on trying. A successful repeat of the
-    run to the active layout usually gets no mail, because it only completes a move that has had one.
+    run to the active layout gets no mail, because it only completes a move that has had one.
 
     :param goal: The pending move, as it was during the try.
     :param state: The state after the try.
-    :param has_tasks: Whether the try has restarted pve-cluster while a task was running. That is worth a mail
-        even after a repeat.
     """
     if state.last and state.last["ok"]:
-        if goal.kind == "repeat":
-            return "failover" if has_tasks else None
-        return goal.kind
+        return None if goal.kind == "repeat" else goal.kind
     if not state.goal:
         return "given-up"
     if goal.tries < state.goal.tries == REST_TRIES:

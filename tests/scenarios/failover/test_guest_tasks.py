@@ -1,4 +1,4 @@
-"""A failover freezes a VM in the last second of its migration: status and the watch's mail say so."""
+"""An outage freezes a VM in the last second of its migration: status and the watch's mail say so."""
 
 import pytest
 from pve_corosync import render
@@ -14,7 +14,7 @@ FROZEN = {"node": "pve1", "guest": "100", "may_be_frozen": True}
 
 
 def start_last_second(world):
-    task = world.nodes.start_task("pve1", "qmigrate")
+    task = world.nodes.start_task("pve1", "qmigrate", seconds=0)
     task.freezes = True
     return task
 
@@ -30,7 +30,7 @@ def list_locks(report):
 
 @pytest.fixture
 def world():
-    """Two nodes after a failover that has frozen VM 100 on pve1. The network is still down."""
+    """Two nodes after a failover from an outage that has frozen VM 100 on pve1. The network is still down."""
     with open_plain_world() as world:
         start_last_second(world)
         set_down(world, "vrack")

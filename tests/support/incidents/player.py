@@ -111,7 +111,6 @@ class Player(
     def _judge_effect(self):
         self.is_untouched = False
         self.check_mistakes()
-        self.check_backups()
         self.calm.observe()
         # a step cannot know that a network has failed since the one before
         self.judge.check_harm(spares_quorum=not self.is_disturbed)
@@ -373,8 +372,6 @@ class Player(
                 break
             before = self._describe_cluster()
             self._type(*advice)
-            if not self.is_disturbed and self.outlast_backups():
-                self._type(*advice)
             # only the master knows that its run has died
             if advice[1] and "run-busy" in self._list_refusals():
                 self.world.nodes.sleep(LOCK_TTL_S + 1)

@@ -107,11 +107,9 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
     def pve_node_migration_network(self, name):
         return self.datacenter.get(name, {"set": {}, "networks": {}, "problems": []})
 
-    def pve_node_restart_pve_cluster(self, name, address, timeout=60, force=(), after=None, spare=()):
+    def pve_node_restart_pve_cluster(self, name, address, timeout=60, force=(), after=None):
         if after and not (gate := self.corosync_primary_gate(name, after, timeout))["ok"]:
             return {"changed": False, "waits_for": gate}
-        if busy := self.pve_node_awaited_tasks(name, spare):
-            return {"changed": False, "busy": busy}
         assert self.sim.daemons[name].hosts[name] == address, "it publishes what the name leads to"
         if refusal := self.run_on_node(name, lambda: primary_network.build_guard((), force).check_restart()):
             return refusal

@@ -23,7 +23,6 @@ import time
 from concurrent.futures import Future, ThreadPoolExecutor
 
 from pve_corosync.node import (
-    awaited_tasks,
     etc_pve_client,
     files,
     mail,
@@ -70,15 +69,6 @@ def on_node(backend, name):
         (subprocesses, "run", machine.run),
         *replace_everywhere(time=Clock(backend), socket=Sockets(machine), ThreadPoolExecutor=InlineExecutor),
     ]
-    list_real_tasks = awaited_tasks.list_awaited_tasks
-
-    def list_tasks(kinds):
-        """The machine has no processes. A simulated task may begin at any moment."""
-        return (
-            backend.pve_node_awaited_tasks(name, kinds) if backend.started_tasks else list_real_tasks(kinds)
-        )
-
-    changes.append((awaited_tasks, "list_awaited_tasks", list_tasks))
     changes.append((tasks, "list_work_ids", lambda: backend.list_task_ids(name)))
     with replaced(changes):
         yield machine

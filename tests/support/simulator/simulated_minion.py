@@ -177,7 +177,7 @@ class PeerSsh:
     def parse(self, name, minion):
         if not name:
             raise self.FactsError("no output")
-        unread = dict.fromkeys(("bursts", "flaps", "has_work", "transfers"))
+        unread = dict.fromkeys(("bursts", "flaps", "transfers"))
         facts = self.machine.backend.report_facts(name)
         for links in facts["links"].values():
             for row in links.values():

@@ -4,8 +4,7 @@ import dataclasses
 import functools
 import math
 
-KINDS = {"qmigrate": "migration", "startall": "startall"}
-#: the types that move data. A replication is no task of Proxmox VE, so nothing waits for it.
+#: the types that move data. A replication is no task of Proxmox VE.
 REPLICATION = "replication"
 TRANSFERS = {"qmigrate": "migration", "vzdump": "backup", REPLICATION: "send"}
 
@@ -19,7 +18,7 @@ class Task:
     #: the address that its node had before a restart of pve-cluster that has broken it.
     broken_at: str = ""
     hangs: bool = False
-    #: a live migration that is in its last second when pve-cluster restarts. Its VM stays paused and locked.
+    #: a live migration whose last second has fallen into an outage. Its VM stays paused and locked.
     freezes: bool = False
 
     @property
@@ -47,13 +46,9 @@ class TaskFunctions:
         return [task for task in tasks if task.boot == self.sim.daemons[name].boot]
 
     def report_work(self, name):
-        """Return the facts on a node's tasks and transfers."""
-        tasks = self.list_running_tasks(name)
-        facts = {
-            "has_work": any(task.type != REPLICATION for task in tasks),
-            "transfers": [task.describe_transfer() for task in tasks if task.type in TRANSFERS],
-        }
-        return {key: value for key, value in facts.items() if value}
+        """Return the facts on a node's transfers."""
+        rows = [task.describe_transfer() for task in self.list_running_tasks(name) if task.type in TRANSFERS]
+        return {"transfers": rows} if rows else {}
 
     def pvesr_stalled(self, name):
         stall = {"peer": "", "address": "192.0.2.1", "seconds": 30, "cause": "unanswered"}
@@ -69,7 +64,7 @@ class TaskFunctions:
 
     def pve_guests_interrupted(self, name):
         tasks = [task for task in self.started_tasks if task.node == name]
-        frozen = ["100"] if any(task.freezes and task.broken_at for task in tasks) else []
+        frozen = ["100"] if any(task.freezes for task in tasks) else []
         return {"locked": dict.fromkeys(frozen, "qm"), "stale_locks": {}, "unstarted": [], "running": frozen}
 
     def list_task_ids(self, name):
@@ -79,10 +74,3 @@ class TaskFunctions:
         """Call this right before a node's pve-cluster restarts."""
         for task in self.list_running_tasks(name):
             task.broken_at, task.ends = self.sim.daemons[name].published, self.clock
-
-    def pve_node_awaited_tasks(self, name, kinds):
-        rows = []
-        for task in self.list_running_tasks(name):
-            if task.type != REPLICATION:
-                rows.append({"kind": KINDS.get(task.type, "task"), "guest": "100", "task": task.upid})
-        return [row for row in rows if row["kind"] in kinds]

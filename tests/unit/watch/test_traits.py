@@ -8,13 +8,12 @@ from pve_corosync.watch import (
     cycle,
     decisions,
     other_master,
-    postponement,
     rejoin,
     timers,
     traits,
 )
 
-DECIDING = (boot_grace, cycle, decisions, other_master, postponement, rejoin, timers)
+DECIDING = (boot_grace, cycle, decisions, other_master, rejoin, timers)
 
 
 def test_the_table_has_exactly_the_answers_that_a_check_can_give():
