@@ -208,7 +208,7 @@ def test_the_host_name_is_set(open_cluster):
 def test_a_node_that_reports_nothing_of_its_next_boot_is_synced(open_cluster):
     premises = open_cluster()
     daemons = premises.sim.daemons
-    daemons["pve1"].next_boot = {"units": None, "name": None, "interfaces": None}
+    daemons["pve1"].next_boot = {"units": None, "name": None, "addresses": None}
     premises.world.nodes.saltutil_sync_all = lambda name, *_arguments: daemons[name].next_boot.clear()
     follow_remedy(premises, REBOOT, "reboot-unread/start")
 

@@ -111,9 +111,8 @@ def facts(name, nodes=2, text=None):
             "eno2": [VRACK[name] + "/24"],
         },
         "names": {n: [VRACK[n]] for n in rows},
-        "next_boot": next_boot(
-            name, dict.fromkeys(("eno1", "eno2", "eno3"), ["dynamic", VRACK[name], PUBLIC[name]])
-        ),
+        "next_boot": next_boot(name, [VRACK[name], PUBLIC[name]]),
+        "secures_migration": True,
         "authkey": {"sha256": "ab" * 32, "mode": "0400", "owner": "root:root"},
         "ha": {"armed": False, "configured": False},
         "busy": None,

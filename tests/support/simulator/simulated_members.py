@@ -22,7 +22,17 @@ class MemberFunctions:
     def ha_manager_at_reboot(self, name):
         services = {"vm:100": "started"} if name in self.stay else {}
         own = {"policy": "conditional", "maintenance": name in self.kept_free, "services": services}
-        return own | {"unsettled": self.unsettled.get(name, {}), "stuck": [], "disarmed": ""}
+        return own | {
+            "state": "maintenance" if name in self.kept_free else "online",
+            "states": {"vm:100": "started"} if self.stay else {},
+            "unsettled": self.unsettled.get(name, {}),
+            "stuck": [],
+            "disarmed": "",
+            "kept_free": sorted(self.kept_free - {name}),
+            "attempts": {},
+            "staying": {},
+            "failed": [],
+        }
 
     def ha_manager_maintenance(self, name, node, enable, timeout):
         assert name != node and timeout == 0
@@ -37,12 +47,15 @@ class MemberFunctions:
         daemon = self.sim.daemons[name]
         if brief:
             refused = self.returns.get(("systemctl reboot", name), "")
-            return {"boot": daemon.boot, "since": daemon.booted, "refused": refused}
+            return {"boot": daemon.boot, "since": daemon.booted, "refused": refused, "noout": []}
         quiet = {
+            "ceph": {"configured": False},
             "guests": self.pve_guests_list(name),
             "jobs": {},
             "ha": self.ha_manager_at_reboot(name),
             "packages": [],
+            "unfinished_packages": [],
+            "incoming": False,
             "problems": {},
         }
         return quiet | {"boot": daemon.boot, "tasks": self.tasks.get(name, [])}

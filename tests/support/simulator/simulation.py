@@ -651,7 +651,7 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
             },
             "portless": sorted(map(self.interface, self.portless)),
             "names": {n: [ip] for n, ip in (self.names() if me.hosts is None else me.hosts).items()},
-            "next_boot": next_boot(name, {"vmbr0": [self.address(net, name) for net in NETS]}) | me.next_boot,
+            "next_boot": next_boot(name, [self.address(net, name) for net in NETS]) | me.next_boot,
             "authkey": {"sha256": me.key, "mode": "0400", "owner": "root:root"} if me.key else None,
             "ha": {"armed": False, "configured": False} | me.ha,
             "busy": None,
@@ -662,10 +662,12 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
         }
 
 
-def next_boot(name, interfaces):
-    """What a healthy node reports of the files and units that its next boot goes by."""
+def next_boot(name, addresses, lost=()):
+    """What a node reports of its next boot, if that brings back all of its ``addresses`` but the ``lost``."""
     units = dict.fromkeys(("corosync", "pve-cluster", "networking"), "enabled")
-    return {"units": units, "name": name, "file": "/etc/network/interfaces", "interfaces": interfaces}
+    fates = {address: {"fate": "back", "cause": "", "names": []} for address in addresses}
+    fates |= {address: {"fate": "lost", "cause": "absent", "names": []} for address in lost}
+    return {"units": units, "name": name, "file": "/etc/network/interfaces", "addresses": fates, "unread": ""}
 
 
 def fresh(name, number):

@@ -111,7 +111,8 @@ def test_a_cable_that_is_only_for_migrations_is_diagnosed():
     cards = {f"pve{n}": {"vmbr0": f"10.66.0.{n}/24", "enp2s0": f"192.0.2.{n}/24"} for n in (1, 2)}
     seen = reported.cut(reported.world(simulation.conf({0: "vrack", 1: "third"}, list(cards), 5), cards), 1)
     for facts in seen["nodes"].values():
-        facts["next_boot"]["interfaces"] = {"vmbr0": ["dynamic"], "enp2s0": ["dynamic"]}
+        for fate in facts["next_boot"]["addresses"].values():
+            fate["fate"] = "elsewhere"
     given, head = adopted(seen)
     assert format_message("note-down", link=1, network="enp2s0") in head
     assert format_message("first-plan/empty") in head

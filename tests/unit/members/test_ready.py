@@ -4,6 +4,7 @@ import dataclasses
 
 import pytest
 from pve_corosync import commands, render
+from pve_corosync.cluster.boot_addresses import BACK, ELSEWHERE, LOST, make_fate
 from pve_corosync.cluster.networks import external_servers
 from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.diagnosis import status
@@ -25,6 +26,7 @@ JOB = {"target": "pve3", "failed": False, "age_s": 240.0, "due": 0}
 #: three healthy nodes; of two, the one that stays has one vote of two.
 QUIET = {
     "boot": "boot-1",
+    "ceph": {"configured": False},
     "guests": {},
     "jobs": {},
     "ha": {"policy": "conditional", "maintenance": False, "services": {}},
@@ -319,8 +321,8 @@ NOT_BACK = {
     "its name leads to the loopback": ("names.pve2", ["127.0.1.1"], "/etc/hosts"),
     "another host name": ("next_boot.name", "debian", "hostnamectl set-hostname pve2"),
     "an address that is gone": (
-        "next_boot.interfaces",
-        {"eno1": [PUBLIC["pve2"]]},
+        "next_boot.addresses",
+        {PUBLIC["pve2"]: make_fate(BACK), VRACK["pve2"]: make_fate(LOST, "absent")},
         "/etc/network/interfaces",
     ),
 }
@@ -330,7 +332,7 @@ NOT_BACK = {
 def test_a_fault_that_keeps_a_node_from_coming_back_is_named(path, value, remedy):
     world = changed(observed(3), f"nodes.pve2.{path}", value)
     item = against(world)["reboot-start"]
-    assert remedy in item["remedy"] and item["forceable"] == (path == "next_boot.interfaces")
+    assert remedy in item["remedy"] and item["forceable"] == (path == "next_boot.addresses")
     status_ = status.build_status("prod", parse_pillar(pillar(3)), as_cluster(world), [])
     assert status_["retcode"] == 1, "status says so by day"
     (row,) = checklist.checklist(as_cluster(world, layout(nodes=3)), ["next start"])
@@ -338,9 +340,8 @@ def test_a_fault_that_keeps_a_node_from_coming_back_is_named(path, value, remedy
 
 
 def test_an_address_from_a_dhcp_server_comes_back():
-    world = changed(
-        observed(3), "nodes.pve2.next_boot.interfaces", {"eno1": ["dynamic"], "eno2": ["dynamic"]}
-    )
+    leased = dict.fromkeys((PUBLIC["pve2"], VRACK["pve2"]), make_fate(ELSEWHERE))
+    world = changed(observed(3), "nodes.pve2.next_boot.addresses", leased)
     assert against(world) == {}
 
 

@@ -26,6 +26,7 @@ FIRST = int(os.environ.get("READY_FIRST", 0))
 CASES = int(os.environ.get("READY_CASES", 400))
 PARTS = 2  # pytest items, for two processors
 QUIET = {"boot": "a", "guests": {}, "jobs": {}, "ha": None, "tasks": [], "packages": [], "problems": {}}
+QUIET["ceph"] = {"configured": False}
 QUIET["ha"] = {"policy": "conditional", "maintenance": False, "services": {}}
 #: what can be wrong with the next boot: name -> (what a node reports, what the boot then lacks).
 NEXT_BOOTS = {
@@ -65,14 +66,13 @@ class Site:
     def _next_boot(self):
         fault, name = self.rng.choice(sorted(NEXT_BOOTS)), self.rng.choice(self.nodes)
         reported, self.lacks[name] = NEXT_BOOTS[fault]
-        boot = simulation.next_boot(name, {"vmbr0": list(self._addresses(name, reported.get("lacks")))})
+        own = {net: simulation.address(net, self.sim.daemons[name].number) for net in simulation.NETS}
+        boot = simulation.next_boot(
+            name, own.values(), [own[reported["lacks"]]] if "lacks" in reported else []
+        )
         boot["units"] |= reported.get("units", {})
         self.sim.daemons[name].next_boot = boot | {key: reported[key] for key in ("name",) if key in reported}
         self.faults.append(f"{name}: {fault}")
-
-    def _addresses(self, name, without):
-        number = self.sim.daemons[name].number
-        return (simulation.address(net, number) for net in simulation.NETS if net != without)
 
     def _edit(self):
         """Somebody has left another file on one node, which its daemon does not run."""

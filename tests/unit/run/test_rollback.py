@@ -299,6 +299,7 @@ def test_a_step_whose_time_was_over_for_a_node_counts_if_it_is_true_at_the_end()
             outcome |= {
                 "ok": False,
                 "missing": missing,
+                "code": "timed-out",
                 "error": f"not seen within 20 s: {'; '.join(missing)}",
             }
         return outcome
