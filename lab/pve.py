@@ -19,6 +19,8 @@ PROGRAMS = {
     "pct": "usr/sbin/pct",
     "pvesh": "usr/bin/pvesh",
 }
+#: The Perl module by which a program talks to pmxcfs.
+IPCC = "usr/share/perl5/PVE/IPCC.pm"
 UNITS = ("pve-cluster", "pve-firewall", "pvestatd", "pvedaemon", "pveproxy", "pve-ha-lrm", "pve-ha-crm")
 #: Started where the folder has it; the stand-ins of HA hold a watchdog of their own.
 MORE_UNITS = ("watchdog-mux",)
@@ -115,6 +117,8 @@ def seed(disk, root):
             disk.copy(source, f"/{PROGRAMS[program]}", 0o755)
     for source in sorted(STANDINS.glob("*_lib/**/*.py")):
         disk.copy(source, f"/usr/lib/pve-standins/{source.relative_to(STANDINS)}", 0o644)
+    if not (root and find(root, IPCC)):
+        disk.copy(STANDINS / "PVE/IPCC.pm", f"/{IPCC}", 0o644)
     disk.copy(STANDINS / "ifquery", "/usr/sbin/ifquery", 0o755)
     if not needs_storage(root):
         disk.copy(STANDINS / "zfs", "/usr/sbin/zfs", 0o755)

@@ -121,6 +121,15 @@ def getent(node: Node, words: list[str]) -> int:
     return 0 if found else 2
 
 
+def perl(node: Node, words: list[str]) -> int:
+    """``perl -MPVE::IPCC -e PROGRAM ADDRESS``: give pmxcfs a new address."""
+    with node.world.change() as state:
+        own = state["nodes"][node.name]
+        if own["units"].get("pve-cluster"):
+            own["published"] = words[-1]
+    return 0 if own["units"].get("pve-cluster") else fail("Connection refused", 111)
+
+
 def ssh(node: Node, words: list[str]) -> int:
     """Run a command as a process of the node that has the address, if packets arrive there."""
     import json
@@ -162,6 +171,7 @@ PROGRAMS = {
     "ha-manager": proxmox.ha_manager,
     "ip": ip,
     "journalctl": journalctl,
+    "perl": perl,
     "pmxcfs": none,
     "pvecm": proxmox.pvecm,
     "pvesm": proxmox.pvesm,

@@ -324,6 +324,8 @@ class Node:
             if program(name) != Path(PVE or "/none", "usr/bin", name):
                 self.ok("rm", "-f", f"/usr/sbin/{name}")  # of the machine: it would be found first
                 self.ok("ln", "-sf", program(name), f"/usr/bin/{name}")
+        if program("pmxcfs") == STANDINS / "pmxcfs":
+            self.ok("install", "-D", "-m", "644", STANDINS / "PVE/IPCC.pm", "/usr/share/perl5/PVE/IPCC.pm")
         # Proxmox VE's Perl looks for programs in /sbin:/bin:/usr/sbin:/usr/bin, and nowhere else.
         self.ok("rm", "-f", "/usr/bin/systemctl", "/usr/local/bin/systemctl")
         self.write("/usr/bin/systemctl", SYSTEMCTL, 0o755)

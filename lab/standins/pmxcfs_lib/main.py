@@ -14,7 +14,7 @@ import time
 import pyfuse3
 import trio
 
-from . import localfile, log
+from . import ipc, localfile, log
 from .database import Database
 from .filesystem import FileSystem
 from .loop import Loop
@@ -183,6 +183,7 @@ def _serve(options, nodename, address, gid, report):
     if clustered:
         localfile.sync(tree, True)
     _mount(FileSystem(database, status, gid))
+    ipc.start(status)
     loop = Loop(status, database) if clustered else None
     if loop:
         loop.start()

@@ -1,5 +1,6 @@
 """What a node knows of its cluster (group `pve_kvstore_v1`), and the virtual files made of it (status.c)."""
 
+import contextlib
 import json
 import os
 import time
@@ -21,7 +22,7 @@ OBSERVED = """
 
 
 class Status:
-    """Quorum, the nodes and their addresses; `nodename` and `address` are this node's, fixed at its start."""
+    """Quorum, the nodes and their addresses; `nodename` and `address` are this node's."""
 
     def __init__(self, nodename, address):
         self.nodename, self.address = nodename, address
@@ -56,6 +57,14 @@ class Status:
         if quorate != self.quorate and not quiet:
             log.notice(DOMAIN, "node has quorum" if quorate else "node lost quorum")
         self.quorate = quorate
+
+    def set_address(self, address, broadcasts):
+        """Take a new address. Peers that miss the broadcast learn it at the next change of members."""
+        self.address = self.addresses[self.nodename] = address
+        self.version += 1
+        if self.member and broadcasts:
+            with contextlib.suppress(CorosyncError):
+                self.synced(self.member)
 
     def file_changed(self, path):
         """Count a change of an observed file."""
@@ -115,7 +124,7 @@ class Status:
         return list(states)
 
     def synced(self, member):
-        """Tell everybody the address that the own name had when this process started."""
+        """Tell everybody this node's address."""
         member.send({"key": "nodeip"}, self.address.encode())
 
     def deliver(self, _member, sender, header, payload):
@@ -139,7 +148,7 @@ class Status:
         nodes = []
         for nodeid, node in cluster["nodes"].items():
             address = self.addresses.get(node["name"])
-            tail = f', "ip": "{address}"' if address else ""
+            tail = "" if address is None else f', "ip": "{address}"'
             nodes.append(f'  "{node["name"]}": {{ "id": {nodeid}, "online": {node["online"]}{tail}}}')
         lines += [
             f'"version": {self.version},',
