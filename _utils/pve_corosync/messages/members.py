@@ -35,8 +35,16 @@ rebuild-guests | gone from /etc/pve/nodes while {node} joined: {paths}
 rebuild-replication | the replicas on {node} are gone with its old disk; the next run of {jobs} sends them again: {seen}
     -> wait for their schedule; or run all jobs now: {replicate}
 rebuild-old-key/unknown | cannot tell whether old keys of {node} are still valid: {error}
-rebuild-old-key/authorized_keys | an old ssh key of {node} still grants root login on every node: {type} {fingerprint} ({name}) in /etc/pve/priv/{file}
+rebuild-old-key/authorized_keys | an old ssh key of {node} still grants root login on every node: {type} {fingerprint} ({name}) in /etc/pve/priv/{file}. It was not revoked: {why}
     -> unless another machine uses it: salt {minion} pvecm.drop_key {fingerprint}
+rebuild-old-key/shared | an old ssh key of {node} still grants root login on every node, because {owners:and} {owners:uses|use} it too: {type} {fingerprint} ({name})
+    -> on {owners:and}, replace /root/.ssh/id_rsa with a new key, and run pvecm updatecerts; then: salt {minion} pvecm.drop_key {fingerprint}
+rebuild-old-key/later | the old ssh keys of {node} cannot be revoked without quorum, and still grant root login on every node
+    -> once there is quorum, and before you delete the node from the pillar: {salt-run:corosync.remove {node}}
+old-key-revoked | root's old ssh key of {node} was revoked ({fingerprint}; {member} has a backup in /var/lib/pve-corosync/backups). The old disk still holds the cluster's other secrets: Corosync's authkey, and the keys, tokens and passwords of /etc/pve/priv
+    -> wipe that disk before anybody else gets it
+old-key/revoke | revoke root's old ssh key of {node}
+old-key/silent | {nodes:and} did not report whether {nodes:it uses|they use} that key
 rebuild-old-key/known_hosts | an old host key of {node} is still trusted: {type} {fingerprint} ({name}) in /etc/pve/priv/{file}
     -> unless another machine uses it: salt {minion} pvecm.drop_key {fingerprint}
 node-not-in-pillar/join | {node} is a member of the cluster, but not in the pillar

@@ -113,6 +113,9 @@ price/runtime-unreadable | Corosync hangs
 price/cut-off | cut off
 price/other | see below
 blocked | Repair this first: {why}.
+unencrypted | Repair the network. A failover is refused: {why}.
+unencrypted/force | To fail over anyway, unencrypted:
+unencrypted/force-every | To fail over anyway, unencrypted, type on every node:
 blocked/or | Or repair this, so that a failover to {layout} can work: {why}.
 blocked/differ | First make corosync.conf equal on {nodes:and}:
 blocked/moved | First give the other nodes the new addresses of {nodes:and}:
