@@ -21,7 +21,7 @@ from pve_corosync.members.join import (
     plan_join,
 )
 from pve_corosync.members.nodelist_entry import check_quorum_without, find_device_users
-from pve_corosync.members.old_keys import find_old_keys
+from pve_corosync.members.old_keys import revoke_old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
@@ -121,7 +121,6 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
             _join(run, join, format_message("join", **params))
     result = _put_in_service(run, node, "rebuilt", new_keys=True)
 
-    run.add_findings(*find_old_keys(run, node, join.member, joined=True))
     run.report["guests"] = len(guests)
     if vanished := check_vanished_guests(guests, run.query_node(join.member, "pvecm.guests"), node):
         return run.ends("failed", format_message("join/guests-gone", node=node), *vanished)
@@ -317,6 +316,7 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
         kwargs = {"always": name == node and new_keys}
         text = format_message("reload-services/node", node=name)
         run.run_on_node(name, text, "corosync.refresh_services", kwargs, settings["services_timeout"])
+    run.add_findings(*revoke_old_keys(run, node, run.choose_other_node(node), joined=True))
     _use_quorum_device(run, node)
     _check_disks(run, node)
     return _verify(run, node, result)

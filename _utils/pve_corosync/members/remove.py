@@ -35,7 +35,7 @@ from pve_corosync.members.nodelist_entry import (
     is_listed,
     plan_removal,
 )
-from pve_corosync.members.old_keys import find_old_keys
+from pve_corosync.members.old_keys import revoke_old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
 from pve_corosync.members.stranded_guests import advise_on_guest
 from pve_corosync.members.unlisted_node import locate_node
@@ -151,6 +151,7 @@ def _name_missing_votes(run: Procedure, node: str, others: list[str], absent: li
     run.report_state(run.observe_cluster())
     words = {"absent": absent}
     run.add_findings(found("remove-no-quorum", "still", severity="warning", nodes=others, words=words))
+    run.add_findings(found("rebuild-old-key", "later", node=node))
     if node in run.request.layout.nodes:
         run.add_findings(found("remove-in-pillar", node=node))
     return run.ends("removed", format_message("take-out/local", node=node))
@@ -159,7 +160,7 @@ def _name_missing_votes(run: Procedure, node: str, others: list[str], absent: li
 def _name_what_is_left(
     run: Procedure, node: str, others: list[str], member: str, cluster: Cluster, result: Result
 ) -> Result:
-    """End with the keys of the node that still count, and its entry in the pillar.
+    """Revoke the node's old keys, and end with what is left of it, such as its entry in the pillar.
 
     :raises Stopped: a node does not have the cluster without it yet.
     """
@@ -171,7 +172,7 @@ def _name_what_is_left(
             run.add_findings(found("remove-qdevice", "kept", severity="warning", nodes=users))
         else:
             qdevice.remove_leftovers(run, others, cluster)
-    run.add_findings(*find_old_keys(run, node, member, joined=False))
+    run.add_findings(*revoke_old_keys(run, node, member, joined=False))
     if node in run.request.layout.nodes and not _is_reinstalled(node, cluster):
         run.add_findings(found("remove-in-pillar", node=node))
     key = "take-out/no-member" if result == "already" else "take-out/done"

@@ -40,8 +40,7 @@ def test_a_reinstalled_node_joins_again_and_guests_stay(lab):
     old = lab.exec("pve1", ["sh", "-c", "grep root@pve2 /etc/pve/priv/authorized_keys"], check=True).stdout
     code, said = typed(lab, "One node unreachable", 3)
     assert code == 0, said
-    (key,) = set(re.findall(rf"salt {lab.minion('pve1')} pvecm.drop_key (SHA256:[A-Za-z0-9+/]+)", said))
-    lab.salt("pve1", "pvecm.drop_key", key, check=True)
+    assert "old-key-revoked" in said
     left = lab.read("pve1", "/etc/pve/priv/authorized_keys")
     assert old not in left and "root@pve2" in left, "the old key is out, the new one is in"
     assert all(map(lab.healthy, lab.nodes)) and len(files(lab)) == 1

@@ -111,7 +111,7 @@ def rebuild(lab, node):
     assert "corosync.facts" not in lab.call(node, "sys.list_functions")[node]
     *_preview, highstate = commands("Rebuild a node", "uses.md")  # without it, the highstate brings the code
     (rows,) = type_restarting_highstate(lab, highstate).values()
-    assert "rebuild" in layout_state(rows)["changes"] and "pvecm.drop_key" in layout_state(rows)["comment"]
+    assert "rebuild" in layout_state(rows)["changes"] and "was revoked" in layout_state(rows)["comment"]
     assert lab.read(node, "/etc/motd") == "Managed by Salt\n"
     return layout_state(rows)["comment"]
 

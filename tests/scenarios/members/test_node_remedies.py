@@ -143,15 +143,8 @@ def test_the_qdevice_is_removed_before_a_node_is_added(open_cluster):
     follow_remedy(premises, "salt-run corosync.rebuild pve6", "add-qdevice")
 
 
-def test_an_old_key_is_dropped(fresh):
-    nodes = fresh.world.nodes
-
-    def drop_key(name, fingerprint):
-        assert fingerprint == "SHA256:old"
-        nodes.pvecm_old_keys = lambda name, **_keys: {"authorized_keys": [], "known_hosts": []}
-        return {"changed": True}
-
-    nodes.pvecm_drop_key = drop_key
+def test_an_old_key_that_a_member_may_use_is_dropped_by_hand(fresh):
+    fresh.world.nodes.pvecm_own_keys = lambda name: []
     follow_remedy(fresh, REMOVE, "rebuild-old-key/authorized_keys")
 
 

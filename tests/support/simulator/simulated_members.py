@@ -10,6 +10,7 @@ class MemberFunctions:
     """A part of ``SimulatedCluster``, which has the attributes."""
 
     machine_ids = ("bc:24:11:00:00:01",)  #: of the master
+    revoked = ()  #: the fingerprints of the keys that were dropped
 
     # ---- HA
 
@@ -103,7 +104,14 @@ class MemberFunctions:
 
     def pvecm_old_keys(self, name, names, keys, host_keys):
         row = {"type": "ssh-rsa", "fingerprint": "SHA256:old", "name": f"root@{names[0]}"}
-        return {"authorized_keys": [row], "known_hosts": []}
+        return {"authorized_keys": [] if row["fingerprint"] in self.revoked else [row], "known_hosts": []}
+
+    def pvecm_own_keys(self, name):
+        return [f"SHA256:{name}"]
+
+    def pvecm_drop_key(self, name, fingerprint):
+        self.revoked = (*self.revoked, fingerprint)
+        return {"dropped": ["/etc/pve/priv/authorized_keys"]}
 
     def pvecm_delnode(self, member, /, name):
         if not any(member in group and self.sim.quorate(group) for group in self.sim.partitions()):

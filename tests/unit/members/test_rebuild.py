@@ -163,8 +163,19 @@ def test_a_failed_rebuild_reports_that_a_killed_run_left_ha_released():
     assert "ha-left-released" in [item["code"] for item in report["findings"]]
 
 
-def test_a_key_of_the_old_disk_is_named_with_the_command_that_takes_it_out():
+def test_a_key_of_the_old_disk_is_revoked_even_if_the_rebuild_is_resumed():
     backend = Joining("quorum")
+    backend.returns["pve_certs.update", "pve2"] = "ERROR: /etc/pve did not answer"
+    assert rebuild(backend)["result"] == "failed" and not backend.revoked
+    backend.returns.clear()
+    report = rebuild(backend)
+    assert (report["result"], backend.revoked) == ("already", ("SHA256:old",))
+    assert "old-key-revoked" in [item["code"] for item in report["findings"]]
+
+
+def test_a_key_that_cannot_be_revoked_is_named_with_the_command_that_takes_it_out():
+    backend = Joining("quorum")
+    backend.returns["pvecm.drop_key", "pve1"] = "ERROR: /etc/pve did not answer"
     report = rebuild(backend)
     (item,) = [item for item in report["findings"] if item["code"] == "rebuild-old-key"]
     assert (report["retcode"], item["severity"]) == (0, "warning")

@@ -33,7 +33,7 @@ def test_an_offline_node_is_removed_and_its_leftovers_are_named():
     report = remove(backend)
     assert (report["result"], report["retcode"]) == ("removed", 0), report
     assert removals(backend) == [["pve1"]]
-    assert codes(report, "warning") == ["rebuild-old-key"] and codes(report, "info") == ["remove-in-pillar"]
+    assert codes(report, "warning") == ["old-key-revoked"] and codes(report, "info") == ["remove-in-pillar"]
     backend.away["pve3"] = backend.clock  # it starts, and its own file still has all three
     assert remove(backend, test=True)["summary"] == format_message("take-out/already", node="pve3")
     report = remove(backend)
@@ -95,7 +95,7 @@ def test_all_obstacles_are_named_at_once_and_nothing_is_done():
 def test_a_node_that_answers_but_does_not_run_is_taken_out_with_a_warning():
     report = remove(leaving("corosync is stopped"))
     assert report["result"] == "removed", report
-    assert sorted(codes(report, "warning")) == ["rebuild-old-key", "remove-answers"]
+    assert sorted(codes(report, "warning")) == ["old-key-revoked", "remove-answers"]
     (item,) = [item for item in report["findings"] if item["code"] == "remove-answers"]
     assert item["remedy"].endswith("salt pve3.site.example system.poweroff")
 
