@@ -6,7 +6,7 @@ It shows which nodes keep quorum if a network fails, and whether the failover na
 from __future__ import annotations
 
 import functools
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from pve_corosync import commands
@@ -23,6 +23,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.rules.networks import describe_instability
+from pve_corosync.rules.totem import CRYPTO_OFF
 from pve_corosync.texts import lasting
 
 
@@ -268,6 +269,10 @@ def diagnose_blocked_failover(diagnosis: Diagnosis) -> Conclusion | None:
         return None
     fields = {"place": diagnosis.describe_active_layout(), "why": describe_outage(diagnosis, outage)}
     if outage.obstacles or not outage.failover:
-        return diagnosis.conclude("no-failover", "no-failover", pick_command([*outage.obstacles]), **fields)
+        blocked = diagnosis.conclude(
+            "no-failover", "no-failover", pick_command([*outage.obstacles]), **fields
+        )
+        # Missing encryption fails status: the refusal costs quorum on purpose, so nobody may miss it.
+        return replace(blocked, has_fault=any(item["code"] == CRYPTO_OFF for item in outage.obstacles))
     command = Command(commands.command("probe", outage.failover.layout))
     return diagnosis.conclude("no-failover", "no-failover/test", command, **fields)

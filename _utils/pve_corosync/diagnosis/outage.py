@@ -25,6 +25,7 @@ from pve_corosync.findings import Finding
 from pve_corosync.messages import MESSAGES, format_message
 from pve_corosync.rules import votes
 from pve_corosync.rules.networks import describe_repair
+from pve_corosync.rules.totem import CRYPTO_OFF
 
 #: codes of the obstacles to a failover that only a repair of the network or of an unreachable node removes.
 CONNECTIVITY_REASONS = (
@@ -259,6 +260,8 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
     if not diagnosis.quorate and _can_start_stopped(diagnosis):
         return _advise_start(diagnosis)
     if blocking:
+        if unencrypted := _offer_unencrypted(diagnosis, blocking):
+            return unencrypted
         first = blocking.pop(next(iter(blocking)))
         command = pick_command(first)
         notes = [*command.notes, *describe_other_repairs(blocking)]
@@ -281,6 +284,26 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
             notes.append(f"  {other.line}")
         notes += other.notes
     return text, replace(command, notes=notes)
+
+
+def _offer_unencrypted(
+    diagnosis: Diagnosis, blocking: dict[str, list[Finding]]
+) -> tuple[str, Command] | None:
+    """Return the advice if only the lack of encryption blocks a failover, or else None.
+
+    The forced failover is a note and not the verdict's command, because it discloses the cluster's keys.
+    """
+    refusals = [items[0] for items in blocking.values() if items[0]["code"] == CRYPTO_OFF]
+    forced = choose_failover(diagnosis, diagnosis.wanted, [CRYPTO_OFF]) if refusals else Failover()
+    if not forced.layout:
+        return None
+    if diagnosis.on_node:
+        command = diagnosis.masterless_command(forced.layout, forced.skip)
+    else:
+        command = diagnosis.layout_command(forced.layout, forced.skip, start=forced.strategy != "live")
+    key = "unencrypted/force-every" if diagnosis.on_node else "unencrypted/force"
+    notes = Command(f"{command.line} force={CRYPTO_OFF}").format_note(key)
+    return format_message("unencrypted", why=refusals[0]["text"]), Command(notes=notes)
 
 
 def _list_vote_sources(diagnosis: Diagnosis) -> Iterator[tuple[str, Command]]:

@@ -49,17 +49,15 @@ def plan_protection(config: ClusterConfig, cluster: Cluster) -> ProtectionPlan:
     layout = cluster.layout
     links = {number: layout.links[number] for number in _rank_links(layout.links)}
     first = next(iter(links.values())).network
-    independent = [name for name in list_second_links(cluster) if not _is_exposed(cluster, name)]
-    candidates = list_second_links(cluster, may_share_cards=True)
-    sharing = [name for name in candidates if not _is_exposed(cluster, name)]
-    if spares := independent or sharing:
+    independent = list_second_links(cluster)
+    if spares := independent or list_second_links(cluster, may_share_cards=True):
         number = find_free_number(cluster)
         links[number] = Link(spares[0], layout.networks[spares[0]])
         plan.keys["layouts"] = {layout.name: {"links": {number: {"network": spares[0]}}}}
         plan.findings += _explain_choice(cluster, first, spares, bool(independent))
     others = [link.network for link in links.values()][1:]
     if not others:
-        case = "unencrypted" if candidates else ""
+        case = "unencrypted" if _list_suitable_networks(cluster, may_share_cards=True) else ""
         plan.findings.append(found("protect-no-network", case, network=first))
     elif all(substitutes.find_shared_cards(cluster, other, first) for other in others):
         plan.findings.append(found("protect-no-network", "cards", network=first))
@@ -146,6 +144,12 @@ def list_second_links(cluster: Cluster, may_share_cards: bool = False) -> list[s
     :param may_share_cards: Whether to include networks on the same network cards as that link. They survive a
         failure of its VLAN, but not of the cards.
     """
+    networks = _list_suitable_networks(cluster, may_share_cards)
+    return [name for name in networks if not totem.would_expose(cluster, cluster.layout.networks[name])]
+
+
+def _list_suitable_networks(cluster: Cluster, may_share_cards: bool) -> list[str]:
+    """Return what :func:`list_second_links` would return if Corosync encrypted its traffic."""
     accepted = ["same-card"] if may_share_cards else []
     layout = cluster.layout
     if len(cluster.links) != 1:
@@ -173,11 +177,6 @@ def _list_link_faults(cluster: Cluster, accepted: Collection[str]) -> set[str]:
 
 def _is_public(cluster: Cluster, network: str) -> bool:
     return not all(map(ip.private, cluster.layout.networks[network].values()))
-
-
-def _is_exposed(cluster: Cluster, network: str) -> bool:
-    """Return whether a link would send unencrypted traffic over a public network."""
-    return _is_public(cluster, network) and any(totem.encrypted(cluster))
 
 
 def _explain_choice(

@@ -72,6 +72,8 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
         raise RunError(found("failover-none", "unstable", networks=list(unstable)), exit_codes.FAILED)
     if not is_working and not layout and not failover_choice.ends_outage(diagnosis, usual, request.force):
         layout = advise_failover(diagnosis).failover.layout
+        if not layout and not has_quorum and request.force:  # the advice overrides no error
+            layout = failover_choice.choose_failover(diagnosis, diagnosis.wanted, request.force).layout
     if not layout:
         if has_quorum and not is_working:
             _refuse_if_nothing_helps(diagnosis, down)
