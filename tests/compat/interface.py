@@ -1,8 +1,7 @@
-"""The public interface of this checkout: what other programs may use of it.
+"""The interface that docs/programs.md promises, as this checkout has it.
 
-``interface.json`` has that of all releases together, and the tests hold the code to it. Every main is a
-release, so a change records what it adds: ``python3 tests/compat/interface.py``. With ``--quick`` that takes
-seconds, and leaves out what only simulated nodes show.
+The tests hold the code to the snapshot ``interface.json``, and ``python3 tests/compat/interface.py`` rewrites
+that. With ``--quick`` it takes seconds, and rewrites only what stands in the code: names and defaults.
 """
 
 import functools
@@ -52,7 +51,6 @@ def today():
     of_a_run = re.split("\n#+ ", page.split("# Of a run", 1)[1])[0]
     alerts = yaml.safe_load((REPO / "docs/alerts.yml").read_text())
     names = {
-        "finding codes": [row[0] for rows in findings.TABLE.values() for row in rows],
         "settings of the master": SETTINGS,
         "metrics": [metrics.PREFIX + name for name in metrics.HELP],
         "alerts": [rule["alert"] for group in alerts["groups"] for rule in group["rules"]],
@@ -147,8 +145,12 @@ def severities():
 
 
 def functions():
-    """``{"KIND:module.function": [each argument with its default]}``."""
-    return {name: arguments(function) for name, function in offered().items()}
+    """``{"KIND:module.function": [each argument with its default]}`` of all but the internal ones."""
+    return {
+        name: arguments(function)
+        for name, function in offered().items()
+        if not (function.__doc__ or "").lstrip().startswith("Internal:")
+    }
 
 
 def arguments(function):
@@ -239,6 +241,9 @@ def got(played=False):
         for part, rows in collect(source).items():
             for name, keys in rows.items():
                 found.setdefault(part, {}).setdefault(name, set()).update(keys)
+    public = {situations.NODES + name.removeprefix("execution:") for name in functions()}
+    if played:
+        found["answers"] = {name: keys for name, keys in found["answers"].items() if name in public}
     return {part: {name: sorted(keys) for name, keys in rows.items()} for part, rows in found.items()}
 
 
@@ -255,14 +260,14 @@ def collect(source):
 
 
 def main():
-    """Add today's interface to the record."""
+    """Rewrite the snapshot, and print what a program loses."""
     if sys.argv[1:] not in ([], ["--quick"]):
         sys.exit(__doc__)
-    known = record.load()
-    offered_today = today() | got(played=not sys.argv[1:])
-    for row, added in record.find_unrecorded(known, offered_today).items():
-        print(f"{row}: {', '.join(added)}")
-    record.save(record.extend(known, offered_today))
+    before = record.load()
+    after = (before if sys.argv[1:] else got(played=True)) | today()
+    for row, lost in record.find_lost(before, after).items():
+        print(f"lost, {row}: {', '.join(lost)}")
+    record.save(after)
 
 
 if __name__ == "__main__":

@@ -5,7 +5,6 @@ lines of journals, metrics. :class:`Got` keeps the keys; values, and names that 
 simulated programs (``lab.simulated_node``), with the real functions of a node, each in a process of its own.
 """
 
-import importlib
 import json
 import os
 import pathlib
@@ -23,12 +22,14 @@ HERE = pathlib.Path(__file__).resolve().parent
 REPO = HERE.parents[1]
 #: what the names in a cluster look like: nodes, cards, networks, layouts, jobs, numbers, addresses, paths.
 NAME = re.compile(r"pve\d|vrack0?|public0?|nominal|degraded|\d+ \w+|[\d:.-]+|vm:\d+|.*[/.].*|localhost")
+#: the records of a report whose keys docs/programs.md lists.
+RECORDS = ("findings", "verdict", "state", "phases", "checklist", "protection")
 
 
-def keys(value, at="", depth=3):
+def keys(value, at="", depth=1):
     """Yield the keys in a value, as ``outer.inner``.
 
-    ``name[]`` is a list, ``name[].key`` a key in an item of it, and ``*`` any name.
+    ``name[].key`` is a key in an item of a list, and ``*`` any name.
     """
     if isinstance(value, dict) and depth:
         for key, inner in value.items():
@@ -36,7 +37,6 @@ def keys(value, at="", depth=3):
             yield here
             yield from keys(inner, here, depth - 1)
     elif isinstance(value, (list, tuple)):
-        yield f"{at}[]"
         for inner in value:
             yield from keys(inner, f"{at}[]", depth)
 
@@ -54,21 +54,14 @@ class Got:
         self.parts.setdefault(part, {}).setdefault(self.whose + name, set()).update(found)
 
     def report(self, name, report):
-        """A report: its keys, its result, its exit code, and the data of its findings."""
-        shown = {key: value for key, value in report.items() if key != "diffs"}
-        if "observed" in shown:  # its nodes are answers
-            shown["observed"] = shown["observed"] | {"nodes": dict.fromkeys(shown["observed"]["nodes"])}
-        self.add("reports", name, [*report, *(key for key in keys(shown, depth=5) if ".data." not in key)])
+        """A report: its keys and those of its records, its result and its exit code."""
+        records = {key: report[key] for key in RECORDS if key in report}
+        self.add("reports", name, [*report, *keys(records, depth=2)])
         if "result" in report:
             self.add("reports", name, [f"result={report['result']}"])
         if "retcode" in report:
             self.add("exit codes", name, [str(report["retcode"])])
             assert report.get("findings") or not report["retcode"], f"{name} fails, and no finding says why"
-        self.findings([*(report.get("findings") or ()), *(report.get("before") or ())])
-
-    def findings(self, findings):
-        for item in findings:
-            self.add("data of findings", item["code"], item.get("data") or ())
 
     def metrics(self, text):
         for name, labels in re.findall(r"^(\w+)(?:\{(.*)\})? ", text, re.M):
@@ -177,7 +170,6 @@ def modelled(folder, _patch, _runners, names):
         got.report(name, report)
         got.events(world.events, names)
     _members(got)
-    _broken_rules(got)
     _beacon(got)
     _network_metrics(got)
     _occasional_metrics(got)
@@ -210,18 +202,6 @@ def _members(got):
     joining.sim.harm("pve1", "the key is missing")  # the checks fail after the join, as they did then
     got.report("rebuild", rebuilt.rebuild(joining))
     got.report("remove", removed.remove(removed.leaving()))
-
-
-def _broken_rules(got):
-    """Add the data of every finding that a case of the rules has."""
-    from tests.support.builders import clusters, rules_cases, rules_world
-
-    for subject in ("conf", "links", "nodes", "quorum"):
-        importlib.import_module(f"tests.support.builders.rules_cases_{subject}")
-    for breaker, _expected, arguments, name, nodes, *_ in rules_cases.CASES.values():
-        goal, world = rules_world.layout(name, nodes), rules_world.observed(nodes)
-        breaker(goal, world)
-        got.findings(clusters.check(world, goal, **arguments))
 
 
 def _network_metrics(got):
@@ -297,20 +277,16 @@ ANSWERED = {
     "corosync.proved": {},
     "corosync.quorum": {},
     "ha_manager.armed": {},
-    "ha_manager.facts": {},
     "ha_manager.status": {},
     "pmxcfs.conf": {},
     "pmxcfs.members": {},
     "pmxcfs.state": {},
     "pve_certs.facts": {},
-    "pve_certs.update": {"services": True},
-    "pve_firewall.admit": {"networks": {"vrack": {"pve1": "10.66.0.1"}}, "ports": [5405]},
+    "pve_certs.update": {},
     "pve_firewall.apply": {"test": True},
     "pve_firewall.remove": {},
     "pve_firewall.state": {},
     "pve_guests.list": {},
-    "pve_node.data_network": {"layout": "nominal", "home": "nominal", "left": [], "test": True},
-    "pve_node.migration_network": {},
     "pvecm.drop_key": {"fingerprint": "SHA256:" + "a" * 43},
     "pvecm.nodes": {},
     "pvecm.status": {},

@@ -90,7 +90,7 @@ def await_failover(lab):
 
 @pytest.mark.nightly
 def test_a_watch_that_was_armed_before_the_upgrade_fails_over_after_it(tmp_path, forking):
-    with watched(tmp_path, forking, releases.unpack("4a41133", tmp_path / "old")) as lab:
+    with watched(tmp_path, forking, releases.unpack(releases.LAST_UNPACKED, tmp_path / "old")) as lab:
         serve(lab, REPO)
         await_preloading(lab)
         await_failover(lab)
@@ -100,6 +100,6 @@ def test_a_watch_that_was_armed_before_the_upgrade_fails_over_after_it(tmp_path,
 def test_minions_that_hold_this_release_in_memory_fail_over_after_a_downgrade(tmp_path, forking):
     with watched(tmp_path, forking, REPO) as lab:
         await_preloading(lab)
-        serve(lab, releases.unpack("9ce340a1", tmp_path / "old"))
-        assert [row["version"] for row in call(lab, "corosync.project_version")] == ["0.9.0"] * 2
+        serve(lab, releases.unpack(releases.PREVIOUS, tmp_path / "old"))
+        assert [row["version"] for row in call(lab, "corosync.project_version")] == ["0.16.0"] * 2
         await_failover(lab)

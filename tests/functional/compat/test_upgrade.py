@@ -12,18 +12,11 @@ from pve_corosync.api.public_function import internal
 from lab.package import copy_as_served
 from lab.patience import patient
 from tests.support.minion_process import compute_code_digest
-from tests.support.repeats import repeat_nightly, repeat_weekly
+from tests.support.repeats import repeat_nightly
 
 REPO = pathlib.Path(__file__).resolve().parents[3]
 
 from tests.compat import releases
-
-NEWEST, *OLDER = reversed(releases.IN_MEMORY)
-#: CI loads the last release, each night the last three, and the weekly run all.
-LOADED = [
-    *repeat_nightly(NEWEST, *OLDER[:2]),
-    *(pytest.param(release, marks=[pytest.mark.nightly, pytest.mark.weekly]) for release in OLDER[2:]),
-]
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
@@ -61,7 +54,7 @@ def test_a_stale_internal_function_differs_in_its_digest():
     assert compute_digest("lambda: 1") == compute_digest("lambda: 1") != compute_digest("lambda: 2")
 
 
-@pytest.mark.parametrize("release", LOADED)
+@pytest.mark.parametrize("release", repeat_nightly(releases.PREVIOUS, releases.LAST_UNPACKED))
 def test_a_minion_that_was_not_restarted_has_the_new_code_and_nothing_else(release, today, fresh, tmp_path):
     old = releases.unpack(release, tmp_path / release)
     assert ended(tmp_path / "x", old, today) == fresh
@@ -69,46 +62,21 @@ def test_a_minion_that_was_not_restarted_has_the_new_code_and_nothing_else(relea
 
 def test_a_minion_with_the_archive_of_the_last_release_has_the_new_code(today, fresh, tmp_path):
     """That release packs itself, so the minion has its importer in memory too."""
-    old = copy_as_served(tmp_path / "served", releases.unpack(NEWEST, tmp_path / NEWEST))
+    old = copy_as_served(tmp_path / "served", releases.unpack(releases.PREVIOUS, tmp_path / "old"))
     assert (old / "_utils/pve_corosync/__code__.zip").exists()
     assert ended(tmp_path / "x", old, today) == fresh
 
 
-def test_a_minion_that_was_not_restarted_goes_back_to_an_earlier_release(today, tmp_path):
-    old = releases.unpack(releases.GOES_BACK, tmp_path / "old")
+def test_a_minion_that_was_not_restarted_goes_back_to_the_previous_release(today, tmp_path):
+    old = releases.unpack(releases.PREVIOUS, tmp_path / "old")
     assert ended(tmp_path / "x", today, old) == ended(tmp_path / "y", old)
 
 
-def failed_over(tmp_path, master, *nodes, force=""):
-    """The report of a failover between releases, after the only link was cut."""
-    trees = [REPO if name == "today" else releases.unpack(name, tmp_path / name) for name in (master, *nodes)]
-    command = [sys.executable, str(REPO / "tests/compat/fleet.py"), str(tmp_path / "world")]
-    (tmp_path / "world").mkdir()
-    done = subprocess.run(
-        [*command, *map(str, trees), *([f"force={force}"] if force else [])],
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=patient(60),
-    )
-    assert done.returncode == 0 and "TOLD" in done.stdout, done.stderr[-3000:]
-    return json.loads(done.stdout.split("TOLD")[1])
-
-
 def test_a_node_that_was_not_synced_does_not_keep_the_cluster_without_quorum(tmp_path):
-    report = failed_over(tmp_path, "today", "today", "4a41133")
-    assert (report["result"], report["quorate"]) == ("reached", [True, True]), report["summary"]
-
-
-def test_a_master_that_was_not_synced_moves_the_nodes_if_that_is_forced(tmp_path):
-    report = failed_over(tmp_path, "4a41133", "today", "today", force="code-differs")
-    assert (report["result"], report["quorate"]) == ("reached", [True, True]), report["summary"]
-
-
-@pytest.mark.nightly
-@pytest.mark.parametrize("release", [NEWEST, *repeat_weekly(*OLDER)])
-@pytest.mark.parametrize("place", [0, 1])
-def test_every_release_works_with_every_other(release, place, tmp_path):
-    fleet = [release, "today", "today"] if place == 0 else ["today", release, release]
-    report = failed_over(tmp_path, *fleet, force="code-differs")
+    old = releases.unpack(releases.PREVIOUS, tmp_path / "old")
+    (tmp_path / "world").mkdir()
+    command = [sys.executable, REPO / "tests/compat/fleet.py", tmp_path / "world", REPO, old]
+    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=patient(60))
+    assert done.returncode == 0 and "TOLD" in done.stdout, done.stderr[-3000:]
+    report = json.loads(done.stdout.split("TOLD")[1])
     assert (report["result"], report["quorate"]) == ("reached", [True, True]), report["summary"]

@@ -27,7 +27,6 @@ from tests.lab.support.watching import (
 
 pytestmark = [pytest.mark.nightly, pytest.mark.weekly]
 
-OLD = "196f9fa"
 ROOTS = "/etc/salt/master.d/roots.conf"
 
 
@@ -110,13 +109,12 @@ def asked(lab):
     return states
 
 
-@pytest.mark.parametrize("earlier", [OLD], indirect=True)
+@pytest.mark.parametrize("earlier", [releases.PREVIOUS], indirect=True)
 def test_upgrade_downgrade_and_upgrade_again(packed, earlier):
     lab, old = earlier
     synced(lab, SOURCE)
     assert set(asked(lab).values()) == {"quorate"}, "no minion was restarted"
     synced(lab, old)
-    restart_minions(lab)  # as docs/upgrade.md says
     assert set(asked(lab).values()) == {"quorate"}
     synced(lab, packed)
     forgotten(lab)
@@ -138,7 +136,7 @@ def daemons(lab):
 
 @pytest.mark.parametrize(
     ("earlier", "form"),
-    [(releases.LAST, "checkout"), ("16b393c2", "packed"), (releases.IN_MEMORY[-1], "packed")],
+    [(releases.PREVIOUS, "checkout"), *((release, "packed") for release in releases.IN_MEMORY)],
     indirect=["earlier"],
 )
 def test_an_upgrade_in_an_outage_needs_no_restart_and_the_failback_follows(packed, earlier, form):

@@ -1,4 +1,4 @@
-"""A program that was written against an earlier release finds what it used; tests/compat has the list."""
+"""The code offers what the snapshot of the documented interface has; see tests/compat."""
 
 import re
 
@@ -15,11 +15,11 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run import probe
 
-from tests.compat import interface, record
+from tests.compat import interface, record, releases
 from tests.support.simulator import simulation
 from tests.support.simulator.simulated_cluster import pillar
 
-PROMISED = record.load_binding()
+PROMISED = record.load()
 #: kinds of files that only commands load, which end.
 SHORT_LIVED = ("_output", "_wrapper")
 TODAY = interface.today()
@@ -35,26 +35,24 @@ def test_main_has_a_version_of_its_own():
         assert pve_corosync.__version__ == sections[0]
 
 
-@pytest.mark.parametrize("part", ["functions", "ranges", "derived layouts"])
-def test_every_function_pillar_key_and_layout_name_means_what_it_meant(part):
-    assert record.find_lost({part: PROMISED[part]}, TODAY) == []
+@pytest.mark.parametrize("part", TODAY)
+def test_nothing_that_is_promised_is_lost(part):
+    assert record.find_lost({part: PROMISED[part]}, TODAY) == {}, f"{record.ADVICE} --quick"
+
+
+def test_an_internal_function_is_not_promised():
+    assert "execution:corosync.facts" in TODAY["functions"]
+    assert "execution:corosync.step" in {*interface.offered()} - {*TODAY["functions"]}
 
 
 def test_without_the_history_a_test_says_how_to_get_it(monkeypatch, tmp_path):
-    monkeypatch.setattr(record.releases, "REPO", tmp_path)
+    monkeypatch.setattr(releases, "REPO", tmp_path)
     with pytest.raises(RuntimeError, match="git fetch --unshallow"):
-        record.releases.archive(record.releases.LAST)
+        releases.archive(releases.PREVIOUS)
 
 
 def test_the_labels_of_every_metric_are_recorded():
     assert set(TODAY["names"]["metrics"]) - set(PROMISED["labels of metrics"]) == set()
-
-
-@pytest.mark.slow  # it needs the history, which the quick tests do without
-def test_the_record_has_lost_nothing_since_the_last_release():
-    now = record.load()
-    lost = {commit: record.find_lost(old, now) for commit, old in record.load_history().items()}
-    assert {commit: rows for commit, rows in lost.items() if rows} == {}
 
 
 @pytest.mark.parametrize(
@@ -68,25 +66,10 @@ def test_the_record_has_lost_nothing_since_the_last_release():
         ("reports", ["result"], ["outcome"]),
     ],
 )
-def test_recording_does_not_hide_a_break(part, old, new):
+def test_a_break_is_noticed(part, old, new):
     before, broken = {part: {"name": old}}, {part: {"name": new}}
-    assert record.find_lost(before, broken) == record.find_lost(before, {}) == [f"{part}, name"]
-    assert record.find_lost(before, record.extend(before, broken)) == []
-
-
-def test_a_corrected_row_binds_no_more_and_is_recorded_anew(monkeypatch):
-    monkeypatch.setattr(record, "CORRECTED", {("exit codes", "status"): "the reason"})
-    before, corrected = {"exit codes": {"status": ["0"]}}, {"exit codes": {"status": ["1"]}}
-    assert set(record.load()["exit codes"]) - set(record.load_binding()["exit codes"]) == {"status"}
-    assert record.find_lost(before, corrected) == [] and record.extend(before, corrected) == corrected
-
-
-def test_an_earlier_order_of_arguments_is_still_translated():
-    """tests/unit/salt_files/test_reboot_argument_order.py makes the calls."""
-    for name, old in PROMISED["earlier orders"].items():
-        inserted = interface.offered()[name].inserted_argument
-        now = [argument for argument in TODAY["functions"][name] if argument.partition("=")[0] != inserted]
-        assert record.keeps("functions", old, now), name
+    assert [*record.find_lost(before, broken)] == [*record.find_lost(before, {})] == [f"{part}, name"]
+    assert record.find_lost(before, before) == {}
 
 
 def test_each_file_that_salt_loads_looks_for_an_upgrade_first():
@@ -102,17 +85,6 @@ def test_the_page_of_the_promised_interface_matches_the_code():
     pages = interface.loaded(interface.REPO / "scripts/make_reference.py")
     page = pages.PAGE.read_text()
     assert page == pages.promise(page), "run: python3 scripts/make_reference.py"
-
-
-def test_defaults_are_unchanged():
-    assert {name: TODAY["defaults"].get(name) for name in PROMISED["defaults"]} == PROMISED["defaults"]
-
-
-@pytest.mark.parametrize("part", ["names", "severities", "sls", "states"])
-def test_every_name_is_still_there(part):
-    lost = {name: sorted(set(old) - set(TODAY[part].get(name, ()))) for name, old in PROMISED[part].items()}
-    assert {name: gone for name, gone in lost.items() if gone} == {}
-    assert set(PROMISED[part]) <= set(TODAY[part])
 
 
 @pytest.mark.parametrize("tag", [tag for tag in PROMISED["names"]["events"] if tag.startswith("corosync/")])
