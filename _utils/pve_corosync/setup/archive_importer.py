@@ -135,6 +135,12 @@ class _Loader(SourceFileLoader):
             self.has_damaged_bytecode = True
             return super().get_code(fullname)
 
+    def get_resource_reader(self, name: str | None = None) -> None:  # type: ignore[override]
+        """Return no reader, because the module's folder does not exist.
+
+        Python 3.15 lists a package through its reader when it formats the error for a missing module.
+        """
+
     def path_stats(self, path: str) -> dict[str, int]:
         """Return the source's CRC in place of its modification time, so that bytecode is tied to the content.
 
