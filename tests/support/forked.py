@@ -13,12 +13,13 @@ import importlib.metadata
 import json
 import os
 import runpy
-import select
 import signal
 import socket
 import stat
 import subprocess
 import sys
+import threading
+import traceback
 
 #: what `salt` and `salt-run` import one by one on their way.
 MODULES = [
@@ -41,7 +42,8 @@ with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as link:
     link.connect({path!r})
     request = {{"argv": sys.argv[1:], "cwd": os.getcwd(), "env": dict(os.environ)}}
     socket.send_fds(link, [json.dumps(request).encode()], [0, 1, 2])
-    sys.exit(int(link.recv(16) or b"70"))
+    answer = link.recv(1 << 16).decode() or "forked.py: the process that kept this command has died"
+    sys.exit(int(answer) if answer.isdigit() else answer)
 """
 
 
@@ -75,23 +77,36 @@ def serve(path):
             link, _ = listener.accept()
             if os.fork() == 0:
                 listener.close()
-                keep(link)
+                answer(link)
             link.close()
 
 
+def answer(link):
+    """Tell the launcher the exit code of its command, or why there is none."""
+    try:
+        text = str(keep(link))
+    except Exception:
+        text = f"forked.py could not run the command:\n{traceback.format_exc()}"
+    with contextlib.suppress(OSError):
+        link.send(text.encode())
+    os._exit(0)
+
+
 def keep(link):
-    """Run one command in a child, and tell its exit code; it is killed when its launcher has gone."""
+    """Run one command in a child, and return its exit code; it is killed when its launcher has gone."""
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     request, streams, _, _ = socket.recv_fds(link, 1 << 18, 3)
     pid = os.fork()
     if pid == 0:
         become(streams, **json.loads(request))
-    if link in select.select([link, os.pidfd_open(pid)], [], [])[0]:
-        os.killpg(pid, signal.SIGKILL)
+    threading.Thread(target=kill_when_closed, args=(link, pid), daemon=True).start()
     code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
-    with contextlib.suppress(OSError):
-        link.send(str(code if code >= 0 else 128 - code).encode())
-    os._exit(0)
+    return code if code >= 0 else 128 - code
+
+
+def kill_when_closed(link, pid):
+    link.recv(1)
+    os.killpg(pid, signal.SIGKILL)
 
 
 def become(streams, argv, cwd, env):
