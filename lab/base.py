@@ -22,7 +22,7 @@ def folder(suite: str) -> Path:
     """Return the cache folder of a suite; its name holds a hash of everything that goes into the root."""
     if suite not in SUITES:
         raise LabError(f"there is no suite {suite!r}: choose one of {', '.join(SUITES)}")
-    parts = [suite, root.MIRROR, *root.packages(suite), requirements.build_cache_key(suite)]
+    parts = [suite, root.MIRROR, *root.packages(), requirements.build_cache_key(suite)]
     recipe = Path(root.__file__).read_bytes() + "\n".join(parts).encode()
     return host.CACHE / f"{suite}-{hashlib.sha256(recipe).hexdigest()[:12]}"
 

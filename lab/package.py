@@ -9,7 +9,7 @@ from pathlib import Path
 from subprocess import CompletedProcess
 from typing import Any, Protocol
 
-from lab import host, requirements, runbook
+from lab import host, runbook
 from lab.patience import patient
 from lab.shell import run
 from lab.state import MASTER
@@ -67,10 +67,7 @@ def build_wheel(folder: Path, checkout: Path = host.REPO) -> Path:
 
 def build_pip_variables() -> dict[str, str]:
     """Return the environment for pip on a machine that reaches no index."""
-    variables = {"PIP_NO_INDEX": "1", "PIP_QUIET": "1"}
-    if not requirements.is_pinned():
-        variables["PIP_NO_DEPS"] = "1"  # the newest Salt may have older packages than it asks for
-    return variables
+    return {"PIP_NO_INDEX": "1", "PIP_QUIET": "1"}
 
 
 def install(lab: Machines) -> None:

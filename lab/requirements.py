@@ -11,8 +11,9 @@ from pathlib import Path
 
 NEWEST = "LAB_NEWEST"
 CONSTRAINTS = Path(__file__).with_name("constraints.txt")
+INSTALLER = Path(__file__).with_name("install_salt.py")
 #: the Salt of each Debian release, the main one first. A constraints file can hold only one of them.
-SALT = {"trixie": "3008.4", "bookworm": "3006.29"}
+SALT = {"trixie": "3008.7", "bookworm": "3006.30"}
 
 
 def is_pinned() -> bool:
@@ -30,28 +31,17 @@ def format_requirement(suite: str) -> str:
     return f"salt=={SALT[suite]}" if is_pinned() else f"salt=={get_series(suite)}.*"
 
 
-def list_installs(suite: str, *packages: str) -> list[list[str]]:
-    """Return the arguments of each ``pip install`` for Salt and these packages."""
-    salt = format_requirement(suite)
-    if is_pinned():
-        return [[salt, *packages]]
-    # pip silently takes an older Salt if it cannot meet a requirement of the newest
-    return [[salt, *packages], ["--upgrade", "--no-deps", salt]]
-
-
 def build_pip_variables(constraints: Path = CONSTRAINTS) -> dict[str, str]:
-    """Return pip's environment variables; unlike an option, they also hold while it builds a package."""
-    # optimizing Salt's timelib takes most of a minute, and nothing here uses it
-    variables = {"CFLAGS": "-O0 -g0"}
-    if is_pinned():
-        variables["PIP_CONSTRAINT"] = constraints.as_uri()
-    return variables
+    """Return pip's environment variables, which pin what it installs and what it builds with."""
+    if not is_pinned():
+        return {}
+    return dict.fromkeys(("PIP_CONSTRAINT", "PIP_BUILD_CONSTRAINT"), constraints.as_uri())
 
 
 def build_cache_key(suite: str) -> str:
     """Return a text that changes when an installation is outdated: with the pins, or else each week."""
     versions = CONSTRAINTS.read_text(encoding="utf-8") if is_pinned() else time.strftime("%G-%V")
-    return f"{format_requirement(suite)}\n{versions}"
+    return f"{format_requirement(suite)}\n{versions}\n{INSTALLER.read_text(encoding='utf-8')}"
 
 
 def read_salt_version(environment: Path) -> str:

@@ -15,11 +15,7 @@ from pathlib import Path
 from lab import cgroups, host, requirements
 from lab.shell import run
 
-# Salt 3008 wants timelib, which is built from source.
-COMPILER = {"bookworm": (), "trixie": ("gcc", "libc6-dev", "python3-dev")}
 SALT_COMMANDS = ("salt", "salt-call", "salt-key", "salt-master", "salt-minion", "salt-run")
-#: where a root keeps Salt's wheel. PyPI has only the source, and the tests' own environment takes this, too.
-WHEELS = "opt/wheels-of-salt"
 NEVER_IMPORTED = "/site-packages/(libcloud|cherrypy|cheroot|virtualenv|pip|salt/templates)/"
 MIRROR = os.environ.get("LAB_MIRROR", "http://deb.debian.org/debian")
 # Nothing here serves the lab, and all of it costs boot time.
@@ -46,11 +42,11 @@ MASKED = (
 )
 
 
-def packages(suite: str) -> list[str]:
-    """Return the Debian packages for a suite: lab/packages.txt, $LAB_PACKAGES, what Salt is built with."""
+def packages() -> list[str]:
+    """Return the Debian packages of a node: those of lab/packages.txt and $LAB_PACKAGES."""
     text = (host.REPO / "lab" / "packages.txt").read_text(encoding="utf-8")
     named = {line.strip() for line in text.splitlines() if line.strip() and not line.startswith("#")}
-    return sorted(named.union(COMPILER[suite], os.environ.get("LAB_PACKAGES", "").split()))
+    return sorted(named.union(os.environ.get("LAB_PACKAGES", "").split()))
 
 
 def build(suite: str, root: Path, cgroup: Path) -> None:
@@ -75,7 +71,7 @@ def _bootstrap(suite: str, root: Path, cgroup: Path) -> None:
         "--mode=root",
         "--components=main",
         f"--keyring={host.KEYRING}",
-        f"--include={','.join(packages(suite))}",
+        f"--include={','.join(packages())}",
         *options,
         "--dpkgopt=force-unsafe-io",
         "--dpkgopt=path-exclude=/usr/share/man/*",
@@ -85,7 +81,7 @@ def _bootstrap(suite: str, root: Path, cgroup: Path) -> None:
         str(root),
         MIRROR,
     ]
-    cgroups.run_long("stage 1 of 3: installing Debian", argv, root.parent / "mmdebstrap.log", cgroup)
+    cgroups.run_long("stage 1 of 2: installing Debian", argv, root.parent / "mmdebstrap.log", cgroup)
 
 
 def _apt_settings() -> list[str]:
@@ -99,7 +95,8 @@ def _add_salt(suite: str, root: Path, cgroup: Path) -> None:
     log = root.parent / "salt.log"
     binds, settings = _pip_settings()
     constraints = Path("/opt", requirements.CONSTRAINTS.name)
-    shutil.copy(requirements.CONSTRAINTS, root / "opt")
+    for path in (requirements.CONSTRAINTS, requirements.INSTALLER):
+        shutil.copy(path, root / "opt")
     settings += [f"--setenv={k}={v}" for k, v in requirements.build_pip_variables(constraints).items()]
     inside = [
         "systemd-nspawn",
@@ -111,16 +108,16 @@ def _add_salt(suite: str, root: Path, cgroup: Path) -> None:
         "--timezone=off",
         *binds,
         *settings,
+        "--setenv=PIP_NO_CACHE_DIR=1",
     ]
-    pip = "/opt/salt/bin/python -m pip --no-cache-dir".split()
-    wheel = [*pip, "wheel", "--no-deps", f"--wheel-dir=/{WHEELS}", requirements.format_requirement(suite)]
-    build = [["python3", "-m", "venv", "/opt/salt"], wheel]
-    cgroups.run_long("stage 2 of 3: building Salt", [*inside, *_chain(build)], log, cgroup)
-    install = [*pip, "install", "--progress-bar=off", "--no-compile", f"--find-links=/{WHEELS}"]
-    commands = [[*install, *arguments] for arguments in requirements.list_installs(suite)]
-    # pip compiles on one processor, and also the large packages that no node imports
-    commands.append(["/opt/salt/bin/python", "-m", "compileall", "-qj0", "-x", NEVER_IMPORTED, "/opt/salt"])
-    cgroups.run_long("stage 3 of 3: installing Salt", [*inside, *_chain(commands)], log, cgroup)
+    python = "/opt/salt/bin/python"
+    commands = [
+        ["python3", "-m", "venv", "/opt/salt"],
+        [python, f"/opt/{requirements.INSTALLER.name}", requirements.format_requirement(suite)],
+        # pip would compile on one processor, and also the large packages that no node imports
+        [python, "-m", "compileall", "-qj0", "-x", NEVER_IMPORTED, "/opt/salt"],
+    ]
+    cgroups.run_long("stage 2 of 2: installing Salt", [*inside, *_chain(commands)], log, cgroup)
     for bind in binds:  # systemd-nspawn leaves an empty file or folder where each of them was
         _remove_empty(root, Path(bind.partition("=")[2]))
     for name in SALT_COMMANDS:

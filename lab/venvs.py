@@ -14,9 +14,6 @@ from pathlib import Path
 from lab import requirements
 from lab.shell import LabError, run
 
-#: Salt needs it for times such as "tomorrow" only, and it would have to be built with a compiler.
-LEFT_OUT = "timelib"
-
 
 def build(folder: Path, suite: str, *packages: str) -> None:
     """Make an environment of this Python anew, with these packages and the Salt of a Debian release."""
@@ -27,11 +24,8 @@ def build(folder: Path, suite: str, *packages: str) -> None:
         run([sys.executable, "-m", "venv", "--clear", "--without-pip", folder], timeout=60)
         _install_pip(python)
     variables = [f"{name}={value}" for name, value in requirements.build_pip_variables().items()]
-    pip = ["env", *variables, python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-    run([*pip, "--no-deps", requirements.format_requirement(suite)], timeout=300)
-    result = run([python, "-c", "import importlib.metadata as m; print(*m.requires('salt'), sep='\\n')"])
-    needs = [line for line in result.stdout.splitlines() if LEFT_OUT not in line]
-    run([*pip, *needs, *packages], timeout=600)
+    salt = requirements.format_requirement(suite)
+    run(["env", *variables, python, requirements.INSTALLER, salt, *packages], timeout=900)
 
 
 def _install_pip(python: Path) -> None:

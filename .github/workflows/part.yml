@@ -12,9 +12,9 @@ on:
         type: number
         required: true
       image:
-        description: The container, which must be a Debian 12
+        description: The container, which must be a Debian 12 with the Python of these tests
         type: string
-        default: debian:12
+        default: python:3.15-slim-bookworm
 
 permissions:
   contents: read
@@ -29,7 +29,7 @@ jobs:
       # Its overlay mounts cannot lie on the container's own overlay, hence the volumes.
       options: --privileged --init --cgroupns=host --volume /var/cache --volume /var/lib/pve-corosync-lab
     steps:
-      - name: Install Git and Python
+      - name: Install Git and Debian's Python
         run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git python3
       - uses: actions/checkout@v4
         with:

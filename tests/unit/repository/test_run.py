@@ -55,6 +55,18 @@ def test_only_a_service_that_was_there_before_stays_enabled(script, tmp_path):
     assert [link.name for link in wants.iterdir()] == ["ssh.service"] and not script.POLICY.exists()
 
 
+def test_without_the_main_python_it_says_how_to_get_it(script, tmp_path):
+    (tmp_path / "env").symlink_to("/usr/bin/env")
+    write_program(tmp_path / script.PYTHON, "exit 127")  # as pyenv's does for a version that is not chosen
+    with pytest.raises(SystemExit, match="uv python install 3.15"):
+        script.possible(script.choose(["unit"]))
+
+
+def test_only_the_suites_that_stand_for_a_users_machine_take_an_older_python(script):
+    pairs = {(suite.environment.release, suite.environment.python) for suite in script.NIGHTLY}
+    assert pairs == {("trixie", "python3.15"), ("trixie", "python3.14"), ("bookworm", "/usr/bin/python3.11")}
+
+
 def test_counting_the_cpu_seconds_keeps_the_exit_code(script):
     child = subprocess.Popen([sys.executable, "-c", "raise SystemExit(3)"])
     assert script.measure_cpu_seconds(child) > 0
@@ -95,7 +107,7 @@ def play(script, tmp_path, monkeypatch, capsys):
     script.possible = lambda suites: (suites, [])
     script.provide_packages = lambda _packages: []
     script.build_root = script.build_environment = lambda *_: True
-    script.Suite.read_salt_version = lambda _suite: "3008"
+    script.Suite.read_versions = lambda _suite: "Salt 3008"
     script.Environment.folder = sys.prefix
     monkeypatch.setattr(script.signal, "signal", lambda *_: None)
     monkeypatch.setattr(script.patience, "factor", lambda: 3)
