@@ -13,7 +13,7 @@ from pve_corosync.adapters.master import Master
 from pve_corosync.adapters.master_backend import MasterRunBackend
 from pve_corosync.adapters.pillar_compiler import PillarCompiler
 from pve_corosync.api.errors import RunError
-from pve_corosync.api.settings import build_facts_call, parse_settings
+from pve_corosync.api.settings import build_facts_call, check_setting_names, parse_settings
 from pve_corosync.cluster import compat, sync_state
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import rebase_config
@@ -52,7 +52,8 @@ class ManagedCluster(MasterRunBackend):
         self.settings = parse_settings(master.opts.get("pve_corosync"))
         self.skip = list(skip or ())
         known = lookup.cluster(master, self.settings["minions"], cluster, for_state)
-        name, self.pillar, self.findings = known
+        name, self.pillar, findings = known
+        self.findings = findings + check_setting_names(master.opts.get("pve_corosync"))
         #: the errors of the current pillar, if it is invalid and :attr:`pillar` is the last good copy;
         #: otherwise empty
         self.pillar_errors = last_good.list_validation_errors(self.findings)

@@ -7,7 +7,7 @@ from typing import Any
 
 from pve_corosync import timespec
 from pve_corosync.api.errors import RunError
-from pve_corosync.findings import found
+from pve_corosync.findings import Finding, found
 
 #: The keys of ``pve_corosync`` in the master's configuration, with their defaults. Times are in seconds; the
 #: operator may also write them as durations with a unit.
@@ -24,7 +24,6 @@ SETTINGS = {
     # how long the nodes may take to gather the facts for the full exit checklist, including SSH tests
     "exit_timeout": 45,
     "phase_timeout": 20,  # how long the nodes may take for one call in the phases after the links
-    "task_timeout": 300,  # how long the move of the node names waits for running tasks and for dpkg
     "certs_timeout": 100,  # how long the nodes may take to make certificates
     "services_timeout": 120,  # how long the nodes may take to reload their services
     # how long a run waits for one replication job; after that, the job continues in the background
@@ -56,24 +55,37 @@ def build_facts_call(settings: dict[str, Any], quick: bool = True) -> dict[str, 
 def parse_settings(raw: Any) -> dict:
     """Return the settings of the master, defaults filled in.
 
+    Unknown keys are left out, so that a leftover of another release cannot stop a failover.
+    :func:`check_setting_names` warns of them.
+
     :param raw: the value of the master config key ``pve_corosync``, or None.
-    :raises RunError: unknown keys or bad values, all at once.
+    :raises RunError: bad values, all at once.
     """
     raw = {} if raw is None else raw
     problems = []
-    known = {"known": list(SETTINGS)}
     if not isinstance(raw, Mapping):
-        raise RunError(found("setting-bad", "no-mapping", words=known | {"given": repr(raw)}))
-    settings = SETTINGS | dict(raw)
+        raise RunError(
+            found("setting-bad", "no-mapping", words={"known": list(SETTINGS), "given": repr(raw)})
+        )
+    settings = dict(SETTINGS)
     for key, given in raw.items():
-        details = known | {"key": key, "given": repr(given), "or_duration": timespec.OR_DURATION}
-        value = settings[key] = given if key == "minions" else timespec.convert_duration(given)
         if key not in SETTINGS:
-            problems.append(found("setting-bad", "no-key", words=details))
-        elif key == "minions" and not (isinstance(value, str) and value):
+            continue
+        details = {"key": key, "given": repr(given), "or_duration": timespec.OR_DURATION}
+        value = settings[key] = given if key == "minions" else timespec.convert_duration(given)
+        if key == "minions" and not (isinstance(value, str) and value):
             problems.append(found("setting-bad", "minions", words=details))
         elif key != "minions" and not (type(value) in (int, float) and 0 < value <= 600):
             problems.append(found("setting-bad", words=details))
     if problems:
         raise RunError(problems)
     return settings
+
+
+def check_setting_names(raw: Mapping[str, Any] | None) -> list[Finding]:
+    """Return a warning for each unknown key in the master's settings."""
+    return [
+        found("setting-bad", "no-key", severity="warning", words={"key": key, "known": list(SETTINGS)})
+        for key in raw or ()
+        if key not in SETTINGS
+    ]

@@ -19,7 +19,7 @@ skip-unknown/argument | skip={given}: no such node; nodes: {allowed}
 setting-bad | pve_corosync:{key}: {given}; allowed: seconds, above 0 to 600, {or_duration}
     -> correct it in the master's configuration
 setting-bad/minions | pve_corosync:minions: {given}; allowed: a glob such as 'pve*'
-setting-bad/no-key | pve_corosync:{key}: unknown key; allowed: {known}
+setting-bad/no-key | pve_corosync:{key}: unknown key, which is ignored; allowed: {known}
 setting-bad/no-mapping | pve_corosync: {given} is not a mapping; allowed: {known}
 
 # which cluster

@@ -36,9 +36,10 @@ def check(cluster: Cluster, force: str | Collection[str] = ()) -> list[Finding]:
     """Return every finding about taking a cluster to the layout from which it is seen, errors first.
 
     :param force: codes to go on in spite of; a forced error comes back as a warning with ``data["forced"]``.
+        An unknown code is only a warning, so that a script for another release can still end an outage.
     """
     force = [force] if isinstance(force, str) else list(force)
-    findings = [*check_force(force), *found_by(RULES, cluster)]
+    findings = [*check_force(force, if_unknown="warning"), *found_by(RULES, cluster)]
     joining = {item["data"]["node"] for item in findings if item["code"] == "alone-not-member"}
     findings = [
         item for item in findings if item["code"] not in JOINED or item["data"]["node"] not in joining

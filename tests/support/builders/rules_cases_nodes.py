@@ -362,7 +362,7 @@ def pve_that_gives_no_answer(goal, world):
     world["nodes"]["pve2"]["pmxcfs"]["said"] = "Transport endpoint is not connected"
 
 
-@breaks("error force-unknown", force=["node-silence"], data={"value": "node-silence"})
+@breaks("warning force-unknown", force=["node-silence"], data={"value": "node-silence"})
 def force_of_no_code(goal, world):
     pass
 

@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync.api.errors import RunError
-from pve_corosync.api.settings import parse_settings
+from pve_corosync.api.settings import check_setting_names, parse_settings
 from pve_corosync.pillar import reader
 
 
@@ -18,7 +18,6 @@ def test_settings_report_every_bad_value():
     with pytest.raises(RunError) as caught:
         parse_settings(
             {
-                "gather_timout": 3,
                 "stage_timeout": 0,
                 "step_margin": "3",
                 "minions": "",
@@ -26,7 +25,14 @@ def test_settings_report_every_bad_value():
                 "outcome_patience": 601,
             }
         )
-    assert len(caught.value.findings) == 6
+    assert len(caught.value.findings) == 5
+
+
+def test_an_unknown_setting_is_ignored_with_a_warning():
+    raw = {"task_timeout": "never", "gather_timeout": 9}
+    assert parse_settings(raw) == parse_settings({"gather_timeout": 9})
+    (item,) = check_setting_names(raw)
+    assert (item["code"], item["severity"]) == ("setting-bad", "warning") and "task_timeout" in item["text"]
 
 
 def test_settings_must_be_a_mapping():
