@@ -272,7 +272,11 @@ STALL = {
     "can_stop": flag,
 }
 #: as ``pvesr.end_stalled`` returns it.
-ENDED_STALLS = {"ended! left!": [STALL], "retried!": TEXTS}
+ENDED_STALLS = {
+    "ended! left!": [STALL],
+    "retried!": TEXTS,
+    "migrations": [{"guest! task!": text, "addresses!": TEXTS}],
+}
 #: a ``stability.StablePeriod``.
 PERIOD = {
     "since!": number,

@@ -8,7 +8,7 @@ disk, both ends still have the connection, and neither end retransmits a packet.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Literal
+from typing import Literal, TypedDict
 
 from pve_corosync.tools.connections import Connection
 from pve_corosync.tools.process_list import ListedProcess
@@ -42,6 +42,14 @@ class Stall(_Stall, total=False):
     """A transfer that hangs."""
 
     can_stop: bool  #: for a migration: the source node still has the guest, so stopping the task is safe
+
+
+class Migration(TypedDict):
+    """A running migration, as its source node reports it."""
+
+    guest: str
+    task: str  #: the UPID
+    addresses: list[str]  #: the other ends of its connections; empty between two connections
 
 
 def is_orphaned_import(stall: Stall) -> bool:

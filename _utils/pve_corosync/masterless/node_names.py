@@ -20,6 +20,7 @@ from pve_corosync.results import Result
 from pve_corosync.run import certificate_phase, name_phase, service_phase
 from pve_corosync.run.request_commands import format_call
 from pve_corosync.verification.acceptance import check_layout
+from pve_corosync.verification.stalls import OLD_NETWORK
 
 #: seconds that a peer may take for a phase, including its wait while other nodes hold the cluster's lock.
 PEER_TIMEOUT_S = 600.0
@@ -175,6 +176,7 @@ class _Peers:
         reports, unreached = self.run.ask(nodes, "corosync.follow_layout", call, PEER_TIMEOUT_S)
         (self.pending if request.console.over_ssh else self.problems).update(unreached)
         for name, report in reports.items():
+            self.run.add_findings(*(item for item in report["findings"] if item["code"] == OLD_NETWORK))
             if report["retcode"]:
                 text = next((item["text"] for item in errors(report["findings"])), report["summary"])
                 self.problems.setdefault(name, text)

@@ -17,7 +17,6 @@ auto-failback/down | {networks:and} {networks:is|are} still down.
 auto-failback/unstable | {faults:;}.
 auto-failback/unknown | {networks:and} could not be tested between all nodes.
 auto-failback/run | Another run is under way.
-auto-failback/tasks | The failback is left to a later highstate, because a restart of pve-cluster could break {what:and}.
 auto-failback/advice | To keep it from returning to a network that fails again, set failback_after: 600 in the pillar.
 auto-failback/done | Failed back to {layout}, because the pillar has failback: auto and the networks are stable.
 auto-failback/test | Would fail back to {layout}, because the pillar has failback: auto and the networks are stable.

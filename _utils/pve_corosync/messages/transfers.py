@@ -1,4 +1,4 @@
-"""Messages about disk imports, migrations, and the tasks that must end before the node names are moved."""
+"""Messages about disk imports, migrations, and the guests that an interrupted task has left behind."""
 
 TEXT = """
 import-orphaned | {node} still waits for the rest of {volume}, from a migration of guest {guest} that has ended. When that connection ends, Proxmox VE can destroy the volume of that name, even a newer one
@@ -42,26 +42,10 @@ packages-unfinished | dpkg has left {count} {packages:package|packages} half ins
 guests-not-started | {guests:guest|guests} {guests:and} on {node} {guests:is|are} still off: /etc/pve went away while the node was starting its guests
     -> pvesh create /nodes/{node}/startall --vms {ids}
 
-# the wait before the names move
-await-tasks | wait for {what:and}
-awaited-tasks | waited for {what:and}
-awaited/migration | the migration of guest {guest} from {node}
-awaited/startall | the start of the guests on {node}
-awaited/task | the task {type} on {node}
-awaited/packages | {task} on {node}
-names-to/busy | stopped during the wait for running tasks
-names-to/outdated | the names stay, because the cluster has changed to layout {layout} during the wait; apply the state again
-tasks-running | after {seconds} s, the move still waits for {what:and}, which a restart of pve-cluster could break: {tasks}
-    -> when that has ended, repeat the command. To move the names anyway, add {add:force=tasks-running}
-tasks-running/state | apply the state again when that has ended, or give it force: tasks-running
-tasks-running/ignored | the names move without further waiting for {what:and}, which has taken over {seconds} s
-    -> {salt-run:corosync.status} names the guests that stay off
-task-at-risk | {what} on {node} was running when pve-cluster restarted, and may have failed
-    -> when it has ended, read its log on {node}: pvenode task log '{task}'. After an error or a warning, look for guests that are still locked, paused or off; {salt-run:corosync.status} names the locks
-task-at-risk/disk-move |
-    -> read its log on {node}: pvenode task log '{task}'. If it has failed, VM {guest} may be writing to a deleted disk. Then save its data from inside the VM before you stop or migrate it
-task-name | the task {type}
-task-name/guest | the task {type} of guest {guest}
+# a migration after a planned failover
+migration-on-old-network | the migration of guest {guest} from {node} still uses {networks:and}
+    -> keep {networks:and} up until it has ended; on {node}: pvenode task status '{task}'
+migration-on-old-network/unknown | the migration of guest {guest} from {node} is running, and may still use {networks:and}
 tasks-at-restart | these tasks were running, and may have failed: {tasks}
 
 # a job between two tries

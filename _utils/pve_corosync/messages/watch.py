@@ -36,7 +36,6 @@ watch-fresh/unknown | {cause}; the uptime of Corosync on {node} is unknown
 watch-booting | {cause}; {nodes:and} {nodes:has|have} just booted, so the watch waits {time} more for the rest to come up, unless you fail over
     -> {salt-run:corosync.status}
 watch-second-look | {cause}; checking again before any change
-watch-postponed | the move to {layout} waits for {what:and}, which a restart of pve-cluster could break
 watch-back-off | {cause}; next try in {seconds:.0f} s
 
 # it moves the cluster

@@ -18,7 +18,15 @@ from contextvars import copy_context
 from dataclasses import dataclass, replace
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster.stalls import STALL_S, Cause, Stall, has_sender, is_orphaned_import, is_unanswered
+from pve_corosync.cluster.stalls import (
+    STALL_S,
+    Cause,
+    Migration,
+    Stall,
+    has_sender,
+    is_orphaned_import,
+    is_unanswered,
+)
 from pve_corosync.node import files, incoming_vms, replication_state, subprocesses, tasks, transfers
 from pve_corosync.node.processes import Process, ProcessTable
 from pve_corosync.node.transfer_peers import TransferPeer, find_address, find_member, find_owner, read_etc_pve
@@ -73,6 +81,17 @@ def list_stalls() -> list[Stall]:
     migration.
     """
     return [*filter(_is_listed, find_stalls(transfers.find_transfers).values())]
+
+
+def list_migrations() -> list[Migration]:
+    """Return the running migrations from this node, each with the addresses that it is connected to."""
+    samples = _take_samples(transfers.find_transfers).values()
+    peers = {row.transfer["task"]: sorted({end.peer for end in row.connections}) for row in samples}
+    return [
+        Migration(guest=row["guest"], task=row["task"], addresses=peers.get(row["task"], []))
+        for row in transfers.list_transfers()
+        if row["kind"] == "migration"
+    ]
 
 
 def find_stalls(find: Finder) -> dict[Process, Stall]:

@@ -17,7 +17,6 @@ from pve_corosync.tools.transfers import (
     Transfer,
     find_migration_listeners,
     identify_transfer,
-    is_migration_import,
     is_tunnel,
 )
 
@@ -97,15 +96,6 @@ def find_tunnels(table: ProcessTable) -> dict[Process, Transfer]:
         process: Transfer(kind="migration", pid=process.pid, guest="", job="", volume="", task="")
         for process, argv in table.read_commands("qm", "perl").items()
         if is_tunnel(argv)
-    }
-
-
-def find_migration_ends(table: ProcessTable) -> dict[Process, Transfer]:
-    """Return the tasks of the migrations from this node, and the incoming disk imports and tunnels."""
-    return find_tunnels(table) | {
-        process: transfer
-        for process, transfer in find_transfers(table).items()
-        if transfer["kind"] == "migration" or (is_migration_import(transfer) and transfer["volume"])
     }
 
 

@@ -12,7 +12,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.run import Run
-from pve_corosync.verification.stalls import name_import, report_ended, report_tasks
+from pve_corosync.verification.stalls import name_import, report_ended, report_migrations, report_tasks
 
 #: seconds to wait for a node to end its hanging replications. It first observes its transfers, and asks the
 #: nodes at their other ends, to tell which ones hang. It then stops those, and waits for ZFS to end them.
@@ -41,7 +41,8 @@ def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) 
     """Have the nodes end their hanging replications; return a text for the run's summary, or "" if none.
 
     Only nodes that have reported a transfer or an interrupted job are called. If a call fails, that is only a
-    warning, because the replication phase and the exit checklist show what still hangs.
+    warning, because the replication phase and the exit checklist show what still hangs. The
+    migrations that still use a network which the layout has left get a warning too.
 
     :param on_any_network: Whether to also end replications that hang on the network that replication uses
         now. By default those are left to continue after the repair, unless their other end is offline.
@@ -68,6 +69,7 @@ def free_replication(run: Run, observed: Cluster, on_any_network: bool = False) 
         volumes.update(name_import(stall) for stall in outcome["ended"] if not stall["job"])
         jobs["retried"].update(outcome["retried"])
         run.add_findings(*(report_ended(node, stall) for stall in outcome["ended"]))
+        run.add_findings(*report_migrations(node, outcome.get("migrations") or (), run.request.layout))
         if run.request.console:
             # A masterless run reports the migrations and backups that still hang here. In a run on the
             # master, the exit checklist reports them.

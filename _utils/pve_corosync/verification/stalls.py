@@ -8,11 +8,14 @@ from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.shared_link import is_replication_held
 from pve_corosync.cluster.node import Node
-from pve_corosync.cluster.stalls import Stall
+from pve_corosync.cluster.stalls import Migration, Stall
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.verification.guest_tasks import check_guest_tasks
 from pve_corosync.verification.receives import format_end_receives
+
+OLD_NETWORK = "migration-on-old-network"
 
 
 def check_stalls(cluster: Cluster) -> list[Finding]:
@@ -65,6 +68,26 @@ def report_ended(node: str, stall: Stall) -> Finding:
 def report_tasks(node: str, stalls: Iterable[Stall]) -> list[Finding]:
     """Return a warning for each hanging migration or backup of a node. No run ends such a task."""
     return [_report_task(node, stall) for stall in stalls if stall["task"]]
+
+
+def report_migrations(node: str, migrations: Iterable[Migration], layout: Layout) -> list[Finding]:
+    """Return a warning for each migration from a node that still uses a network which the layout has left.
+
+    A migration keeps the address that it began with. Between two of its connections that address is not
+    known, so it may be on any of those networks.
+    """
+    findings = []
+    for row in migrations:
+        left = {*layout.abandoned_addresses}.intersection(row["addresses"] or layout.abandoned_addresses)
+        networks = [
+            name for name, addresses in layout.networks.items() if left.intersection(addresses.values())
+        ]
+        if networks:
+            case = "" if row["addresses"] else "unknown"
+            findings.append(
+                found(OLD_NETWORK, case, node=node, guest=row["guest"], task=row["task"], networks=networks)
+            )
+    return findings
 
 
 def _report_task(node: str, stall: Stall) -> Finding:

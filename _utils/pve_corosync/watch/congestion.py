@@ -20,18 +20,14 @@ CHECK_S = 10
 def report_load(decision: Decision, seen: WatchedCluster) -> Decision:
     """Return the decision, adapted if a network is busy: the watch reports the load, and checks again soon.
 
-    A failback is postponed while transfers load a network, because it would break them. Any other decision
-    that changes the cluster is returned as it is.
+    A decision that changes the cluster is returned as it is.
     """
     loaded = load.list_loaded(seen.view)
     is_busy = bool(loaded) or load.is_congested(seen.view)
-    postpones_failback = bool(loaded) and decision.do == "home"
-    if not is_busy or (decision.acts and not postpones_failback):
+    if not is_busy or decision.acts:
         return decision
     cause = seen.describe({name: seen.view.unstable[name] for name in loaded or seen.view.disturbing})
     why = found("watch-backup-dead", "loaded" if loaded else "congested", words={"cause": cause})
-    if postpones_failback:
-        return Decision("wait", why, again_in=CHECK_S)
     if decision.has(traits.CALM) and decision.why["code"] != "watch-home-ready":
         decision = replace(decision, why=why)
     return replace(decision, do="wait", again_in=min(decision.again_in or CHECK_S, CHECK_S))

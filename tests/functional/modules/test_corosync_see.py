@@ -31,7 +31,6 @@ def test_another_nodes_facts_have_the_shape_of_its_own(pair):
         "code",
         "guards_moves",
         "combines_calls",
-        "spares_tasks",
         "secures_migration",
         "bursts",
         "flaps",
@@ -88,7 +87,6 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
     del (
         here["guards_moves"],
         here["combines_calls"],
-        here["spares_tasks"],
         here["secures_migration"],
     )  # they describe a node's code, and none of that runs over ssh
     assert here.pop("bursts") == here.pop("flaps") == {}, "a console measures its own paths"

@@ -295,11 +295,6 @@ def test_the_search_for_the_facts_reads_nothing_that_can_block(node):
     assert not node.calls() and not node.was_asked()
 
 
-def test_the_move_of_the_names_does_not_examine_the_qemu(node):
-    node.start_qemu()
-    assert node.list_awaited("migration") == [] and not node.calls()
-
-
 def test_the_beacon_notices_a_silent_qemu_that_was_slow_to_listen_and_asks_nobody(node):
     node.start_qemu(row="")
     scan = ImportScan()

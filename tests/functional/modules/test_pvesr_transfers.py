@@ -388,7 +388,6 @@ def test_an_idle_migration_is_judged_by_its_other_end(node):
     ]:
         node.file("of-peer", of_peer)
         assert node.list_causes() == causes, of_peer
-        assert node.list_awaited("migration", "task") == [("migration", "100")] * (not causes)
 
 
 @pytest.mark.parametrize(
@@ -410,37 +409,18 @@ def test_a_hanging_migration_can_be_stopped_while_its_source_has_the_guest(node,
     assert stall["can_stop"] is can_stop
 
 
-@pytest.mark.parametrize("receiver", ["import", "tunnel"])
-def test_a_migration_to_this_node_is_awaited_only_while_its_task_lives_and_is_not_cut(node, receiver):
-    if receiver == "import":
-        node.start_import(MIGRATION)
-    else:
-        node.tool("qm", "sleep 90 & echo $!; wait")
-        node.file("own", format_row(22, 40000))
-        node.start(["qm", "/usr/sbin/qm", "mtunnel"], env=os.environ | LOGIN)
-    for of_source, retries, awaited in [
-        ([describe_task()], 0, [("migration", "100")]),
-        ([describe_task()], 6, []),
-        ([describe_task(age=60)], 0, []),
-        ([], 0, []),
-    ]:
-        node.run_on_peer(*of_source)
-        node.file("of-peer", format_row(40000, 22, retries=retries))
-        assert node.list_awaited("migration", "startall") == awaited
+def test_a_running_migration_is_listed_with_its_address_unless_it_hangs(node):
+    worker = node.send("qmigrate", silent_s=0)
+    migration = {"guest": "100", "task": f"UPID:pve1:{worker.pid:08X}:0A:0B:qmigrate:100:root@pam:"}
+    assert node.salt["pvesr.end_stalled"]() == NOTHING | {"migrations": [migration | {"addresses": [OLD]}]}
+    node.file("own", "")  # between two connections
+    assert node.salt["pvesr.end_stalled"]() == NOTHING | {"migrations": [migration | {"addresses": []}]}
 
 
-def test_a_backup_is_awaited_unless_its_server_does_not_answer(node):
-    node.send("vzdump", silent_s=0)
-    assert node.list_awaited("task") == [("task", "100")]
-    node.file("own", format_row(40000, 8007, retries=6))
-    assert node.list_awaited("task") == []
-
-
-def test_a_restart_of_pve_cluster_spares_only_the_tasks_that_it_is_asked_to(node):
-    node.send("startall")
-    assert node.list_awaited("migration") == []
-    result = node.salt["pve_node.restart_pve_cluster"](NEW, spare=["startall"])
-    assert [task["kind"] for task in result["busy"]] == ["startall"] and not node.calls("systemctl")
+def test_a_hanging_migration_is_listed_only_once(node):
+    node.send("qmigrate", retries=6)
+    answer = node.salt["pvesr.end_stalled"]()
+    assert [stall["kind"] for stall in answer["left"]] == ["migration"] and "migrations" not in answer
 
 
 def test_an_orphan_is_counted_for_the_metrics_and_not_ended(node, monkeypatch):

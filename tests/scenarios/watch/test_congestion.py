@@ -75,14 +75,14 @@ def test_a_link_that_loses_single_packets_is_left_once_a_write_hangs(world):
 
 
 @pytest.mark.parametrize("failover", ["auto", "degraded"])
-def test_a_backup_that_congests_the_substitute_does_not_hasten_the_failback_that_waits_for_it(failover):
-    with open_watched_cluster("guide/2", failover=failover, home="auto", healthy_for=60) as line:
+def test_a_backup_that_congests_the_substitute_does_not_hasten_the_failback(failover):
+    with open_watched_cluster("guide/2", failover=failover, home="auto", healthy_for=600) as line:
         line.cut_network("private")
         line.watch(40)
         line.world.nodes.start_task("pve2", seconds=6000)
         line.bring_up("private")
         line.watch(200)
-        assert line.reports[-1]["result"] == "watch-postponed"
+        assert line.reports[-1]["result"] == "watch-healing"
         counts = {"0": {"failures": 3, "sent": 120, "lost": 4}}
         report_flapping(line.world, {"pve1": {"pve2": counts}, "pve2": {"pve1": counts}})
         assert look(line.world) == "watch-backup-dead" and len(line.world.watch_runs) == 1

@@ -3,7 +3,6 @@
 import contextlib
 
 import pytest
-from pve_corosync.api.settings import SETTINGS
 from pve_corosync.watch.congestion import CHECK_S
 
 from tests.support.incidents.flap_counts import report_flapping
@@ -20,7 +19,6 @@ def nightly(*values):
 @pytest.fixture(autouse=True)
 def short_checks(monkeypatch):
     monkeypatch.setattr("pve_corosync.watch.check.CHECK_S", 25)
-    monkeypatch.setitem(SETTINGS, "task_timeout", 5)
 
 
 def congest(world, network):
@@ -72,14 +70,11 @@ def open_loaded_cluster(task_type=REPLICATION, percent=10):
 
 def test_nothing_orders_a_failover_for_single_pings_and_a_typed_one_moves():
     with open_watched_cluster("guide/2") as line:
-        backup = line.world.nodes.start_task("pve2")
+        line.world.nodes.start_task("pve2")
         congest(line.world, "private")
         assert_only_reported(line.world)
         assert_no_advice(line.world)
         assert line.is_unchanged
-        line.world.run("corosync.failover")
-        assert line.sim.nets[line.sim.daemons["pve1"].links[0]["pve1"]] == "public" and not backup.broken_at
-        backup.ends = 0
         assert line.world.run("corosync.failover")["retcode"] == 0 and locate_names(line.world) == "public"
 
 
@@ -107,16 +102,13 @@ def test_the_watch_fails_back_from_a_congested_substitute_in_its_own_time(failov
         assert (line.reports[-1]["result"], line.reports[-1]["retcode"]) == ("watch-home", 0)
 
 
-def test_a_typed_failback_from_a_congested_substitute_spares_a_backup():
+def test_a_typed_failback_from_a_congested_substitute_does_not_wait_for_a_backup():
     with open_congested_substitute(home="ask") as line:
         world = line.world
         line.watch(60)
         assert line.reports[-1]["result"] == "watch-home-ready"
         assert world.ask_status()["command"] == "salt-run corosync.failback"
-        backup = world.nodes.start_task("pve2")
-        assert "tasks-running" in [item["code"] for item in world.run("corosync.failback")["findings"]]
-        assert line.is_unchanged
-        backup.ends = 0
+        world.nodes.start_task("pve2")
         assert world.run("corosync.failback")["retcode"] == 0 and locate_names(world) == "private"
 
 
@@ -167,18 +159,14 @@ def test_a_replication_excuses_no_loss_under_corosync_or_on_another_network(setu
 
 
 @pytest.mark.nightly
-def test_the_failback_from_a_loaded_substitute_waits_for_its_backup():
+def test_the_failback_from_a_loaded_substitute_does_not_wait_for_its_backup():
     with open_watched_cluster("recommended/2", primary_hold=5, home="auto", healthy_for=30) as line:
         line.cut_network("lan")
         line.watch(120, lambda: line.world.watch_runs)
         line.bring_up("lan")
-        backup = line.world.nodes.start_task("pve1")
+        line.world.nodes.start_task("pve1")
         line.sim.lose(locate_names(line.world), 10)
         line.begin()
-        line.watch(70)
-        assert line.is_unchanged
-        backup.ends = 0
-        line.sim.losses = {}
         line.watch(200, lambda: locate_names(line.world) == "lan")
         assert locate_names(line.world) == "lan"
 

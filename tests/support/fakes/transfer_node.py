@@ -89,9 +89,6 @@ class TransferNode(World):
     def end_orphans(self):
         return [stall["volume"] for stall in self.salt["pvesr.end_orphans"]()["ended"]]
 
-    def list_awaited(self, *kinds):
-        return [(row["kind"], row["guest"]) for row in self.salt["pve_node.awaited_tasks"](list(kinds))]
-
     def send(self, task="", **state):
         """Start a job whose child has a socket. It exits with 7 if it sees that child end."""
         title = f'$0 = sprintf("task UPID:pve1:%08X:0A:0B:{task}:100:root\\@pam:", $$);' if task else ""

@@ -15,6 +15,7 @@ class Task:
     type: str
     boot: str  #: it does not outlive this boot of its node
     ends: float
+    target: str  #: the address that another node had when it began
     #: the address that its node had before a restart of pve-cluster that has broken it.
     broken_at: str = ""
     hangs: bool = False
@@ -38,7 +39,9 @@ class TaskFunctions:
         return []
 
     def start_task(self, name, task_type="vzdump", seconds=math.inf):
-        self.started_tasks.append(Task(name, task_type, self.sim.daemons[name].boot, self.clock + seconds))
+        target = next((row.published for peer, row in self.sim.daemons.items() if peer != name), "")
+        boot = self.sim.daemons[name].boot
+        self.started_tasks.append(Task(name, task_type, boot, self.clock + seconds, target))
         return self.started_tasks[-1]
 
     def list_running_tasks(self, name):
@@ -54,13 +57,18 @@ class TaskFunctions:
         stall = {"peer": "", "address": "192.0.2.1", "seconds": 30, "cause": "unanswered"}
         return [task.describe_transfer() | stall for task in self.list_running_tasks(name) if task.hangs]
 
-    def pvesr_end_stalled(self, name, nodes=None):
+    def pvesr_end_stalled(self, name, nodes=None, test=False):
         stalls = self.pvesr_stalled(name)
         for task in self.list_running_tasks(name):
-            if task.hangs and task.type == REPLICATION:
+            if task.hangs and task.type == REPLICATION and not test:
                 task.ends = self.clock
         ended = [row for row in stalls if row["job"]]
-        return {"ended": ended, "left": [row for row in stalls if row not in ended], "retried": []}
+        answer = {"ended": ended, "left": [row for row in stalls if row not in ended], "retried": []}
+        running = [
+            task for task in self.list_running_tasks(name) if task.type == "qmigrate" and not task.hangs
+        ]
+        migrations = [{"guest": "100", "task": task.upid, "addresses": [task.target]} for task in running]
+        return answer | {"migrations": migrations} if migrations else answer
 
     def pve_guests_interrupted(self, name):
         tasks = [task for task in self.started_tasks if task.node == name]
@@ -73,4 +81,4 @@ class TaskFunctions:
     def break_tasks(self, name):
         """Call this right before a node's pve-cluster restarts."""
         for task in self.list_running_tasks(name):
-            task.broken_at, task.ends = self.sim.daemons[name].published, self.clock
+            task.broken_at = self.sim.daemons[name].published
