@@ -153,6 +153,10 @@ class Daemon:
         self.next_boot = {}  # what is wrong with the files and units of the next one
         self.routes = []  # of packets to the other nodes, where these are told
         self.hosts = self.published = None  # the nodes' names in /etc/hosts, the own one's in .members
+        self.missed = {}  # peer -> its old address in .members, for a missed broadcast; replaced as a whole
+        self.loses_broadcasts = 0  # how many more addresses of peers do not reach it, even with quorum
+        self.lost = frozenset()  # the peers whose last broadcast was lost in that way
+        self.ignores_address = False  # its pmxcfs accepts a new address, and does nothing
         self.disk = {}  # other files, ``{path: bytes}``; replaced as a whole, since copies share it
         self.etc_pve, self.etc_pve_version = (
             {},

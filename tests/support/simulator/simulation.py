@@ -392,6 +392,19 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
             daemon.local = daemon.cluster
             self.change(self.find_partition(name))
 
+    def publish(self, name, address):
+        """Have pmxcfs broadcast a node's address. Nodes outside its partition learn it when they meet."""
+        group, old = self.find_partition(name), self.daemons[name].published
+        self.daemons[name].published = address
+        for peer, daemon in self.daemons.items():
+            is_lost = peer != name and daemon.loses_broadcasts > 0
+            daemon.loses_broadcasts -= is_lost
+            daemon.lost = daemon.lost | {name} if is_lost else daemon.lost - {name}
+            if is_lost or (peer != name and peer not in group):
+                daemon.missed = {name: old} | daemon.missed
+            else:
+                daemon.missed = {node: at for node, at in daemon.missed.items() if node != name}
+
     def expect_votes(self, name, votes):
         """Type ``pvecm expected`` on a node. It holds for its membership, until the next reload or start."""
         for member in self.find_partition(name):
@@ -572,8 +585,9 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
         if me.local_mode or me.starts == me.starts_before_pmxcfs and not me.runs:
             return {"nodename": name, "version": 0, "cluster": None, "nodelist": {}}
         cluster = {"name": me.cluster_name, "version": me.version, "nodes": len(me.votes)}
+        me.missed = {n: old for n, old in me.missed.items() if n in me.lost or n not in group}
         rows = {
-            n: {"id": d.nodeid, "online": n in group, "ip": d.published or names[n]}
+            n: {"id": d.nodeid, "online": n in group, "ip": me.missed.get(n) or d.published or names[n]}
             for n, d in self.daemons.items()
             if n in me.votes
         }
