@@ -124,6 +124,7 @@ RUNS = {
     "d35676fc-tasks": {"20261218000000000001": ("degraded", "refused")},
     "caf790a4-probe": {"20261218000000000001": ("nominal", "failed")},
     "caf790a4-pings": {"20261218000000000001": ("degraded", "reached")},
+    "48aed272-ssh": {"20261218000000000001": ("degraded", "not true")},
 }
 #: the releases that have stored a guard, a stable period and journals on the nodes.
 SINCE_0_7_0 = ["e0095b53", "6e979758"]
