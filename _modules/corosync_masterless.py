@@ -261,25 +261,26 @@ def apply(
 
 @internal
 @public
-def follow_layout(request: Text) -> Report:
+def follow_phase(request: Text) -> Report:
     """Move the node names on this node to a layout's primary network.
 
     A node that moves the names in a masterless run, such as a failover, calls this on its peers over SSH.
+    Releases that restart pve-cluster for the move lack a function of this name, so they never get the call.
 
     :param request: A JSON object with ``layout``, ``skip``, ``force``, ``pillar`` and ``phase``. It is
         encoded in hexadecimal digits, so that no shell interprets any of its characters. ``pillar`` is the
         caller's pillar ``corosync``. ``phase`` is the one phase to run: ``move_primary``, ``update_certs`` or
-        ``reload_services``. An earlier release sends no ``phase``, which means all three.
+        ``reload_services``.
 
     Returns the report of ``corosync.apply``.
     """
     try:
         given = json.loads(bytes.fromhex(request))
         call = {key: given[key] for key in ("layout", "skip", "force")}
-        pillar = given["pillar"]
+        pillar, phase = given["pillar"], given["phase"]
     except (ValueError, KeyError, TypeError) as exc:
         raise SaltInvocationError(f"request: no arguments of corosync.apply: {exc!r}") from None
-    build_run = partial(NodeRun, names=NameScope.OWN, follows_peer=True, only_phase=given.get("phase", ""))
+    build_run = partial(NodeRun, names=NameScope.OWN, follows_peer=True, only_phase=phase)
     return _run(build_run, call, pillar, wait=LOCK_WAIT)
 
 

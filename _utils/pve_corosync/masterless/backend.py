@@ -239,7 +239,7 @@ class LocalBackend(base.BaseBackend):
             return self._test_links(
                 nodes, kwarg | {"seconds": PROBE_S}, on_response or (lambda name, answer: None)
             )
-        if function == "corosync.follow_layout":
+        if function == "corosync.follow_phase":
             return self.sight.peers.salt_all(nodes, function, kwarg | {"pillar": self.pillar}, wait)
         if function == "corosync.abandon_links":
             return self.sight.peers.salt_all(nodes, function, kwarg, wait)

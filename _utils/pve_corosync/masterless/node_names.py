@@ -173,7 +173,7 @@ class _Peers:
         if not nodes:
             return
         call = {"layout": request.layout.name, "skip": request.skip, "force": request.force, "phase": phase}
-        reports, unreached = self.run.ask(nodes, "corosync.follow_layout", call, PEER_TIMEOUT_S)
+        reports, unreached = self.run.ask(nodes, "corosync.follow_phase", call, PEER_TIMEOUT_S)
         (self.pending if request.console.over_ssh else self.problems).update(unreached)
         for name, report in reports.items():
             self.run.add_findings(*(item for item in report["findings"] if item["code"] == OLD_NETWORK))

@@ -162,7 +162,7 @@ class Guard:
         """Release the guard and its block, and drop the run lock of a run that the guard has stopped."""
         release()
         # Release this node's run lock if the run that the guard has stopped still holds it. A peer that rolls
-        # back asks this node to move its name too (``corosync.follow_layout``). The lock of a dead run would
+        # back asks this node to move its name too (``corosync.follow_phase``). The lock of a dead run would
         # make that call fail.
         with runs.locked("run", 10.0):
             if (lock := runs.holder()) and write_guard.is_interrupted(self.record, lock):

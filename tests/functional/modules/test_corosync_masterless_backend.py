@@ -72,12 +72,12 @@ def test_a_peer_is_asked_to_follow_with_this_nodes_pillar(pair):
     backend = LocalBackend(request, look_with(pair), (), "run1", pillar=pair.pillar)
     backend.gather()
     call = {"layout": "missing", "skip": [], "force": []}
-    asked = backend.call_nodes(["pve2"], "corosync.follow_layout", call, 9)["pve2"]["return"]["asked"]
+    asked = backend.call_nodes(["pve2"], "corosync.follow_phase", call, 9)["pve2"]["return"]["asked"]
     assert json.loads(bytes.fromhex(asked)) == call | {"pillar": pair.pillar}
-    report = pair.call("corosync.follow_layout", asked)
+    report = pair.call("corosync.follow_phase", asked)
     assert (report["result"], report["findings"][0]["code"]) == ("refused", "layout-unknown")
     with pytest.raises(SaltInvocationError, match="no arguments of corosync.apply"):
-        pair.call("corosync.follow_layout", "7b7d")
+        pair.call("corosync.follow_phase", "7b7d")
 
 
 @pytest.mark.parametrize("answers_ping", [True, False], ids=["its Corosync pauses", "cut"])

@@ -150,7 +150,7 @@ def test_a_console_waits_for_a_node_that_restarts_pve_cluster(monkeypatch, when,
         before = own.published
 
         def is_begun(command):
-            return "corosync.follow_layout" in command if "asked" in when else own.published != before
+            return "corosync.follow_phase" in command if "asked" in when else own.published != before
 
         refused = refuse_logins(monkeypatch, site, is_begun, seconds)
         report = type_on(site, "pve2", PLAIN)

@@ -52,7 +52,7 @@ STALLED = "CS_ERR_TRY_AGAIN"
 #: functions that end with an error on a node without /etc/pve.
 OF_ETC_PVE = {
     *("pve_node.migration_network", "pve_node.data_network"),
-    *("pve_node.restart_pve_cluster", "corosync.primary_gate"),
+    *("pve_node.restart_pve_cluster", "pve_node.publish_address", "corosync.primary_gate"),
     *("pve_certs.update", "pve_certs.facts", "pvesr.run_all"),
 }
 
@@ -165,6 +165,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
 
         # faults
         self.on_restart = lambda: None  # called when a state has restarted pve-cluster
+        self.on_publish = lambda: None  # called when a node has published a new address
         self.called = 1e9  # when an operator's command waits for the end of this work
         self.boots_for = 60.0  # seconds that a node is away when it is rebooted
         self.away = {}  # node -> when it is back
@@ -419,7 +420,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             missing += [f"link {number} to {peer}" for peer in peers if number not in self.sim.up(name, peer)]
         return {"missing": missing}
 
-    def corosync_follow_layout(self, name, layout, skip, force, phase):
+    def corosync_follow_phase(self, name, layout, skip, force, phase):
         asker = self.request
         nodes = list_participants(asker.layout, skip, Console(name))
         self.own, self.request = name, dataclasses.replace(asker, console=Console(name), nodes=nodes)

@@ -23,7 +23,7 @@ from tests.support.simulator.simulated_machine import Clock, on_node, replaced
 
 REPO = pathlib.Path(__file__).resolve().parents[3]
 #: the simulator's methods for these only stand in for the modules where Salt is missing.
-NEVER_SIMULATED = {"corosync.follow_layout", "corosync.ping", "pve_node.names", "pve_node.data_network"}
+NEVER_SIMULATED = {"corosync.follow_phase", "corosync.ping", "pve_node.names", "pve_node.data_network"}
 #: what ssh says while the other node has no ``/etc/pve``, which holds root's ``authorized_keys``.
 DENIED = subprocesses.Result(255, "", "root@pve: Permission denied (publickey).", 0.0)
 

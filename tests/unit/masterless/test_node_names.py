@@ -44,7 +44,7 @@ def test_a_node_changes_only_itself(guide, monkeypatch):
     monkeypatch.setattr(minions.PeerSsh, "ask", record_command)
     for name in guide.nodes:
         guide.type(DEGRADED, name)
-    assert "corosync.follow_layout" in words
+    assert "corosync.follow_phase" in words
     assert words.isdisjoint({"pve_node.names", "pve_node.restart_pve_cluster", "pve_certs.update"})
 
 
