@@ -13,6 +13,7 @@ from pve_corosync.cluster.layouts import effective_layout
 from pve_corosync.cluster.layouts.active_layout import rebase_config
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.commands import FAILOVER, Console
+from pve_corosync.findings import CODES
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.backup_choice import BackupPolicy
@@ -60,8 +61,9 @@ class Request:
 
     @property
     def options(self) -> dict[str, Any]:
-        """The arguments besides the layout, as keywords for ``commands.call``."""
-        return {"skip": self.skip, "force": self.force, "strategy": self.strategy}
+        """The arguments besides the layout, as keywords for ``commands.call``; without unknown codes."""
+        force = [code for code in self.force if code in CODES]
+        return {"skip": self.skip, "force": force, "strategy": self.strategy}
 
     @property
     def purpose(self) -> dict[str, Any]:

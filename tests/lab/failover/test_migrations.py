@@ -6,7 +6,6 @@ The tests type only Proxmox VE's own commands, but they need the stand-ins for `
 import re
 import shlex
 import time
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -171,28 +170,17 @@ def test_a_cut_migration_whose_source_waits_for_its_target_is_reported_and_can_b
 
 
 @pytest.mark.core
-def test_a_planned_move_waits_for_a_slow_migration(cluster):
-    def is_waiting():
-        newer = ["find", "/var/cache/salt/master/jobs", "-type", "f", "-newer", WAITS]
-        return cluster.exec(
-            MASTER, [*newer, "-exec", "grep", "-l", "pve_node.awaited_tasks", "{}", "+"]
-        ).stdout
-
-    for machine in (MASTER, "pve1"):
-        cluster.write(machine, WAITS, "")
+def test_a_planned_move_names_a_slow_migration_which_then_ends_well(cluster):
+    cluster.write("pve1", WAITS, "")
     checksum = start_migration(cluster, 100)
-    hosts = cluster.read("pve1", "/etc/hosts")
-    with ThreadPoolExecutor() as pool:
-        failover = pool.submit(run, cluster, "corosync.failover")
-        wait_for(is_waiting, 120, every=2, what="the run to ask for tasks")
-        time.sleep(15)  # long enough for the silence to be examined
-        is_untouched = cluster.read("pve1", "/etc/hosts") == hosts
-        cluster.exec("pve1", ["rm", WAITS], check=True)
-        code, report = failover.result()
-    assert is_untouched
+    code, report = run(cluster, "corosync.failover")
     assert code == 0 and members(cluster, "pve2")["pve1"] == PUBLIC["pve1"]
-    assert read_checksum(cluster, "pve2") == checksum and not find_task(cluster)
-    assert "guest-locked" not in codes(report, None)
+    named = [item["data"] for item in report["findings"] if item["code"] == "migration-on-old-network"]
+    assert named == [{"node": "pve1", "guest": "300", "task": find_task(cluster), "networks": ["vrack"]}]
+    cluster.exec("pve1", ["rm", WAITS], check=True)
+    wait_for(lambda: not find_task(cluster), 120, every=2, what="the migration to end")
+    assert read_checksum(cluster, "pve2") == checksum
+    assert "guest-locked" not in codes(run(cluster, "corosync.status")[1], None)
 
 
 def boot_guests(lab, vmids):

@@ -33,8 +33,7 @@ def test_a_planned_failover_names_the_migration(world, command, source):
 def test_a_highstate_warns_of_it(world, monkeypatch):
     task = world.nodes.start_task("pve2", "qmigrate")
     monkeypatch.setattr("pve_corosync.node.transfers.list_transfers", lambda: [task.describe_transfer()])
-    world.pillar["layout"] = "degraded"
-    world.highstate("pve1")
+    world.run("corosync.apply", "degraded")
     assert task.upid in " ".join(world.highstate("pve2")["pve_node.primary"]["warnings"])
 
 

@@ -106,21 +106,21 @@ def test_the_rollback_of_a_try_ends_no_move_although_it_renews_the_record_of_an_
 
 
 @pytest.mark.parametrize("is_killed", [False, True], ids=["by the run", "by the guards"])
-def test_a_rollback_while_a_failback_waits_for_a_task_brings_the_next_one_no_earlier(is_killed):
+def test_a_rollback_before_a_failback_has_moved_the_names_brings_the_next_one_no_earlier(is_killed):
     """The watch may drop the move and its count of tries, but healthy_for begins again."""
     with open_watched_cluster("guide/2", failover="degraded", home="auto", healthy_for=300) as line:
-        world, nodes, repairs = line.world, line.world.nodes, []
-        list_tasks = nodes.pve_node_awaited_tasks
+        world, repairs = line.world, []
+        publish = world.publish
 
-        def cut_for_20_s_and_list_tasks(name, kinds):
-            if nodes.started_tasks and not repairs:
+        def cut_for_20_s_and_publish(minions, function, *more):
+            if function == "pve_node.names" and not repairs:
                 set_down(world, "private")
                 line.pending = [(line.now + 20, "private")]
                 repairs.append(world.now + 20)
                 if is_killed:
                     world.is_killed = True
                     raise Killed
-            return list_tasks(name, kinds)
+            return publish(minions, function, *more)
 
         def find_name_network():
             return world.sim.nets[world.sim.daemons["pve2"].published]
@@ -128,8 +128,7 @@ def test_a_rollback_while_a_failback_waits_for_a_task_brings_the_next_one_no_ear
         line.cut_network("private")
         line.watch(30)
         line.bring_up("private")
-        world.on_change = lambda: nodes.started_tasks or nodes.start_task("pve2", "qmigrate", 180)
-        nodes.pve_node_awaited_tasks = cut_for_20_s_and_list_tasks
+        world.publish = cut_for_20_s_and_publish
         line.watch(600, lambda: repairs)
         world.has_master = False
         line.watch(line.now + 90)
@@ -137,5 +136,5 @@ def test_a_rollback_while_a_failback_waits_for_a_task_brings_the_next_one_no_ear
         assert bool(world.fire_timers()) == is_killed
         assert not line.outsiders and find_name_network() == "public"
         line.watch(1500, lambda: find_name_network() == "private")
-        assert find_name_network() == "private" and not nodes.started_tasks[0].broken_at
+        assert find_name_network() == "private"
         assert line.reports[-1]["times"]["decided"] >= repairs[0] + 300
