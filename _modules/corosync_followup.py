@@ -55,9 +55,9 @@ def primary_gate(addresses: Data, timeout: Seconds = 30) -> dict:
 @internal
 @public
 def refresh_services(always: Flag = False) -> dict:
-    """Reload the services that cache addresses, unless they were reloaded since the address changed.
+    """Reload pve-firewall, and pveproxy for a new certificate, if such a reload is due.
 
-    :param always: Reload the services even if no reload is due.
+    :param always: Reload pve-firewall, pvestatd, pvedaemon and pveproxy, even if no reload is due.
 
     Returns ``{"due": text, "done": as pve_node.reload_services | None}``; raises if a reload is to be done
     without quorum, or if it fails for a service.
@@ -66,8 +66,8 @@ def refresh_services(always: Flag = False) -> dict:
     if not due and not always:
         return {"due": "", "done": None}
     if reason := __salt__["pmxcfs.why_not"]():
-        raise CommandExecutionError(f"{reason}; a reload of pveproxy would block")
-    done = __salt__["pve_node.reload_services"]()
+        raise CommandExecutionError(f"{reason}; the services are reloaded only with a writable /etc/pve")
+    done = __salt__["pve_node.reload_services"](everything=always)
     if done["failed"]:
         failed = "; ".join(
             f"{name}: {done['services'][name]['why'] or 'does not run'}" for name in done["failed"]

@@ -76,18 +76,19 @@ def facts(address: Line | None = None) -> dict:
 
     Returns ``{"node", "address", "certificate": {"subject", "sans": [text], "not_after":
     "2027-11-18T10:00:00Z", "days_left": int, "fingerprint": "AA:BB:…", "covers_name": bool,
-    "covers_address": bool} | None, "damaged": text, "foreign": bool, "kept": {"reason", "faults"} | None,
-    "host_key": {"type", "fingerprint"} | None, "known_hosts": {node: {"present", "ok", "fingerprints",
-    "why"}}, "faults": [text], "to_update": [text], "problems": [text], "host_key_problems": [text],
-    "served": {"fingerprint", "file", "expected"} | None, "not_served": text, "restorable": [address],
-    "reloads_services": True, "defers_reload": True}``.
+    "covers_address": bool} | None, "damaged": text, "foreign": bool, "kept": {"reason", "faults",
+    "is_expired"} | None, "host_key": {"type", "fingerprint"} | None, "known_hosts": {node: {"present", "ok",
+    "fingerprints", "why"}}, "faults": [text], "to_update": [text], "problems": [text], "host_key_problems":
+    [text], "served": {"fingerprint", "file", "expected"} | None, "not_served": text, "restorable": [address],
+    "put_aside": [address]}``.
 
     ``damaged`` is the reason why the file is not a certificate. ``faults`` lists the problems of the
     certificate, ``host_key_problems`` the others, ``problems`` all of them, and ``to_update`` those that
     ``pve_certs.update`` can repair. A certificate is ``foreign`` if the cluster's CA did not issue it. It
     is never replaced by default, so its faults are listed under ``kept``. The fingerprint is the SHA-256
     one that Proxmox VE shows. ``served`` compares port 8006 with the file that it should serve, and
-    ``not_served`` is set if they differ. ``restorable`` has the addresses that an earlier certificate covers.
+    ``not_served`` is set if they differ. ``restorable`` has the addresses that a saved certificate covers.
+    ``put_aside`` has those that were lost when the present certificate replaced an older one.
 
     CLI Example:
 
@@ -118,6 +119,7 @@ def facts(address: Line | None = None) -> dict:
     if own is None:
         host_key_problems.insert(0, f"host key: {HOST_KEY} does not exist or is no key")
     served = pveproxy.read_served()
+    restorable, put_aside = certificate_backups.list_addresses(files[pem]) if certificate else ([], [])
     answer = {
         "node": node,
         "address": address,
@@ -133,9 +135,8 @@ def facts(address: Line | None = None) -> dict:
         "host_key_problems": host_key_problems,
         "served": served,
         "not_served": pveproxy.describe_mismatch(served),
-        "restorable": certificate_backups.list_restorable_addresses(files[pem]) if certificate else [],
-        "reloads_services": True,  # tells the master that update() takes the argument services
-        "defers_reload": True,  # and the argument reload
+        "restorable": restorable,
+        "put_aside": put_aside,
     }
     return certificates.accept_kept(answer, keep=False)
 
@@ -155,7 +156,7 @@ def try_web_port(primary: Data) -> dict:
 
 
 @public
-def update(force: Flag | None = None, services: Flag = False, reload: Flag = True) -> dict:
+def update(force: Flag | None = None, reload: Flag = True) -> dict:
     """
     Update this node's host key file, renew its certificate if necessary, and verify both.
 
@@ -167,20 +168,15 @@ def update(force: Flag | None = None, services: Flag = False, reload: Flag = Tru
 
     force
         True always replaces the certificate, and False never replaces it. By default, it is renewed if it
-        is damaged or expired, or lacks the node's name or its address in ``/etc/pve/.members``. The
-        default keeps a certificate that the cluster's CA did not issue, and obeys ``certificates: keep``
-        in the pillar.
-
-    services
-        Reload all services that cache addresses, not only pveproxy. ``services`` in the result is None
-        unless that succeeded.
+        is damaged or expired. With ``certificates: renew`` in the pillar, it is also renewed if it lacks
+        the node's name or its address in ``/etc/pve/.members``. The default keeps a certificate that the
+        cluster's CA did not issue.
 
     reload
-        False leaves every reload to ``corosync.reload_services`` or the state ``pve_node.trusted``.
+        False leaves the reload of pveproxy to ``corosync.reload_services`` or the state ``pve_node.trusted``.
 
     Returns ``{"changed", "forced", "before": fingerprint|None, "after": fingerprint, "backup": path|None,
-    "restored": bool, "facts": …, "services": …}``. Raises CommandExecutionError if there is still a problem
-    afterwards.
+    "restored": bool, "facts": …}``. Raises CommandExecutionError if there is still a problem afterwards.
 
     CLI Example:
 
@@ -201,8 +197,7 @@ def update(force: Flag | None = None, services: Flag = False, reload: Flag = Tru
         backup = node_certificate.update(force).backup
     elif certificates.needs_host_key(before, before["node"]):
         node_certificate.update(force=False)
-    reloaded = __salt__["pve_node.reload_services"]() if reload and services else None
-    if reload and (not reloaded or reloaded["services"]["pveproxy"]["why"]):
+    if reload:
         pveproxy.load_certificate()
     after = certificates.accept_kept(facts(), keep)
     if after["to_update"]:
@@ -220,7 +215,6 @@ def update(force: Flag | None = None, services: Flag = False, reload: Flag = Tru
         "backup": backup,
         "restored": bool(replaced),
         "facts": after,
-        "services": reloaded if reloaded and not reloaded["failed"] else None,
     }
 
 
@@ -300,14 +294,13 @@ def _certificate(
         return None, "", [f"{path} does not exist"]
     try:
         certificate = certificate_backups.parse_pem(text)
-        sans = _sans(certificate)
+        names = certificate_backups.read_names(certificate)
     except ValueError as exc:
         damaged = f"it is empty or damaged: {exc}"
         return None, damaged, [f"{path}: {damaged}"]
-    # cryptography before 42 has no not_valid_after_utc
-    utc = datetime.timezone.utc
-    end = getattr(certificate, "not_valid_after_utc", None) or certificate.not_valid_after.replace(tzinfo=utc)
-    days_left = (end - datetime.datetime.now(utc)).days
+    sans = [*names.get_values_for_type(x509.DNSName), *map(str, names.get_values_for_type(x509.IPAddress))]
+    end = certificate_backups.read_time(certificate, "not_valid_after")
+    days_left = (end - datetime.datetime.now(datetime.timezone.utc)).days
     row = {
         "subject": certificate.subject.rfc4514_string(),
         "sans": sans,
@@ -326,13 +319,3 @@ def _certificate(
     if days_left < 0:
         faults.append(f"it ended at {row['not_after']}")
     return row, "", faults
-
-
-def _sans(certificate: "x509.Certificate") -> list[str]:
-    try:
-        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except x509.ExtensionNotFound:
-        return []
-    return names.get_values_for_type(x509.DNSName) + [
-        str(ip) for ip in names.get_values_for_type(x509.IPAddress)
-    ]

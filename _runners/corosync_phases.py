@@ -152,19 +152,19 @@ def update_certs(
     brief: Flag = False,
 ) -> Report:
     """
-    Renew the node certificates and host key files that need it, one node at a time, and verify them.
+    Check the node certificates and host key files, and write those that need it.
 
     This is one phase of ``corosync.failover``. Each old certificate is backed up on its node, and
     restored if the renewal fails. API clients that pin a certificate need its new fingerprint.
 
     layout
-        The layout whose primary addresses the certificates must cover. Default: the pillar's, or the
+        The layout whose primary addresses a new certificate must cover. Default: the pillar's, or the
         active one if a failover has moved the names.
 
     renew
-        True renews every certificate. By default, a certificate is renewed if it is damaged or expired,
-        or lacks the node's name or address. The default keeps a certificate that the cluster's CA did not
-        issue, and obeys ``certificates: keep`` in the pillar.
+        True renews every certificate, as after a lasting change of addresses. By default, only a damaged
+        or expired one is renewed. With ``certificates: renew`` in the pillar, so is one that lacks the
+        node's name or address. The default keeps a certificate that the cluster's CA did not issue.
 
     skip
         Nodes to skip, such as ``pve3`` or ``pve3,pve4``, in addition to those that the pillar skips.
@@ -201,16 +201,16 @@ def reload_services(
     brief: Flag = False,
 ) -> Report:
     """
-    Reload the services that cache node addresses: pve-firewall, pvestatd, pvedaemon and pveproxy.
+    Reload pve-firewall, which keeps the subnet of the node's address, and pveproxy for a new certificate.
 
-    This is one phase of ``corosync.failover``. It does nothing on a node where they were reloaded after
-    the last start of pve-cluster.
+    This is one phase of ``corosync.failover``. It does nothing on a node whose address and certificate
+    have not changed since the last reload.
 
     layout
         The layout to name in the report. It does not affect what is reloaded.
 
     always
-        Reload the services even if that was done already.
+        Reload pve-firewall, pvestatd, pvedaemon and pveproxy on every node, whether they need it or not.
 
     skip
         Nodes to skip, such as ``pve3`` or ``pve3,pve4``, in addition to those that the pillar skips.

@@ -21,10 +21,6 @@ if TYPE_CHECKING:
 
 __virtualname__ = "pve_node"
 
-KEPT_BECAUSE = {"foreign": "the cluster's CA did not issue it", "pillar": "the pillar says so"}
-#: the keys of a state, as Salt compiles it, that do not make it conditional.
-PLAIN_KEYS = {"state", "fun", "name", "order", "require", "require_in", "failhard", "layout"}
-
 
 def __virtual__() -> str | tuple[bool, str]:
     if "pve_node.hold_primary" in __salt__:
@@ -39,9 +35,8 @@ def primary(
     """
     Ensure that the node names, replication and migration use a layout's primary network.
 
-    The state updates ``/etc/hosts``, and restarts pve-cluster if this node's address has changed. If
-    ``pve_node.trusted`` follows in the same run, that state reloads the services for both. A
-    replication that hangs on a network which the names have left is ended.
+    The state updates ``/etc/hosts``, and restarts pve-cluster if this node's address has changed. It then
+    reloads pve-firewall. A replication that hangs on a network which the names have left is ended.
 
     name
         The ID of the state. It has no effect.
@@ -61,7 +56,7 @@ def primary(
           pve_node.primary:
             - require: [corosync: links]
     """
-    options = {"test": __opts__["test"], "wait": wait, "force": force, "reload": not _is_trusted_next()}
+    options = {"test": __opts__["test"], "wait": wait, "force": force}
     held = __salt__["pve_node.hold_primary"](layout, **options)
     comment = ""
     if held["changes"]:
@@ -83,12 +78,12 @@ def primary(
 @state
 def trusted(name: Name, layout: Name | None = None) -> dict:
     """
-    Ensure that this node's certificate covers its name and address, and that its host key is known.
+    Ensure that this node has a valid certificate, and that its host key is known.
 
-    The state runs ``pvecm updatecerts`` only if something is missing, and on one node at a time. A new
-    certificate has a new fingerprint, so an earlier one is put back if it fits. The services are reloaded if
-    port 8006 serves another certificate than its file. A certificate that the cluster's CA did not issue is
-    kept, with a warning. ``certificates: keep`` in the pillar keeps any valid certificate.
+    The state runs ``pvecm updatecerts`` only if something is missing, and on one node at a time. It keeps a
+    valid certificate. With ``certificates: renew`` in the pillar, it replaces one that lacks the node's name
+    or address, unless another CA than the cluster's has issued it. A failback restores the certificate that
+    such a renewal has put aside. pveproxy is reloaded if it serves another certificate than its file.
 
     name
         The ID of the state. It has no effect.
@@ -106,28 +101,17 @@ def trusted(name: Name, layout: Name | None = None) -> dict:
     if not held["changes"]:
         comment = "certificate and host key are in order"
     elif "problems" not in held["changes"]:
-        comment = "services would reload" if __opts__["test"] else "the services have the certificate"
+        comment = "services would reload" if __opts__["test"] else "the services were reloaded"
     elif __opts__["test"]:
         comment = f"pvecm updatecerts would be run: {'; '.join(held['changes']['problems']['old'])}"
     else:
         comment = "pvecm updatecerts has put them in order"
     kept = held["kept"]
-    if not kept:
+    if not kept or kept["reason"] != "foreign":
         return _ended(held, comment)
-    note = f"the certificate is kept, as {KEPT_BECAUSE[kept['reason']]}: {'; '.join(kept['faults'])}"
+    note = f"the certificate is kept, as the cluster's CA did not issue it: {'; '.join(kept['faults'])}"
     ret = _ended(held, comment if held["changes"] else "the host key is in order", [note])
-    return ret | {"warnings": [note]} if kept["reason"] == "foreign" else ret
-
-
-def _is_trusted_next() -> bool:
-    """Return whether the state ``trusted`` is still to come in this run, without a condition."""
-    if any(tag.endswith("_|-trusted") for tag in globals().get("__running__") or ()):
-        return False
-    return any(
-        (chunk.get("state"), chunk.get("fun")) == (__virtualname__, "trusted")
-        and all(key in PLAIN_KEYS or key.startswith("__") for key in chunk)
-        for chunk in globals().get("__lowstate__", ())
-    )
+    return ret | {"warnings": [note]} if kept["is_expired"] else ret
 
 
 def _ended(held: dict, comment: str, notes: Iterable[str] = ()) -> dict:

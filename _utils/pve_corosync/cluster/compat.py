@@ -131,20 +131,6 @@ def derive_fates(listed: dict[str, list[str]], own: dict[str, tuple[str, str]]) 
     return fates if any(row["fate"] != LOST for row in fates.values()) else None
 
 
-def convert_certificates(answer: dict[str, Any]) -> dict[str, Any]:
-    """Return a node's certificate check in the current form.
-
-    Up to release 4a41133, a node reports all problems in one list. Up to 39979bbb, only the text of a problem
-    shows whether it is about the certificate or about a host key.
-    """
-    if answer.get("faults") is None:
-        answer = answer | {"faults": answer["problems"]}
-    if answer.get("host_key_problems") is not None:
-        return answer
-    faults = {f"certificate: {text}" for text in answer["faults"]}
-    return answer | {"host_key_problems": [text for text in answer["problems"] if text not in faults]}
-
-
 def restore_keys(nodes: Iterable[dict[str, Any]]) -> None:
     """Put the secret key back into all copies of corosync.conf, if an older node has reported the key.
 

@@ -301,14 +301,14 @@ HOST_KEY = {"present! ok!": flag, "why!": text, "fingerprints": TEXTS}
 HANDSHAKES = {text: text}
 #: what ``corosync.exit_facts`` returns; a part that could not be read is None there, and why is in problems.
 CERTIFICATES = {
-    "problems! faults host_key_problems": TEXTS,
+    "problems! faults! host_key_problems!": TEXTS,
     "host_key": {"fingerprint": text},
     "known_hosts!": {text: HOST_KEY},
 }
 EXIT = {
     "problems!": {text: text},
     "resolved": {text: TEXTS},
-    "certificates": translated(CERTIFICATES, compat.convert_certificates),
+    "certificates": CERTIFICATES,
     "jobs": {text: JOB},
     "stalls": [STALL],
     "guests": INTERRUPTED_GUESTS,

@@ -307,10 +307,7 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
     run.run_on_node(node, text, "pve_node.restart_pve_cluster", {"address": address})
     text = format_message("certificates/node", node=node)
     wait = settings["certs_timeout"] + 5
-    certificates = run.ask([node], "pve_certs.facts", {"address": address}, wait)[0].get(node, {})
-    # If the node's release allows it, update the certificate without a reload of the services, because the
-    # loop below reloads them.
-    options = {"reload": False} if certificates.get("defers_reload") else {}
+    options = {"reload": False}  # the loop below reloads the services
     new_keys = run.run_on_node(node, text, "pve_certs.update", options, wait)["changed"] or new_keys
     for name in request.nodes:
         kwargs = {"always": name == node and new_keys}

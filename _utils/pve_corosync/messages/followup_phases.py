@@ -25,9 +25,10 @@ members-stale | {node}, after the restart on {restarted}: {missing}
     -> journalctl -u pve-cluster on {restarted} and {node}
 host-key-differs | {problem}
     -> on {peer}: pvecm updatecerts; if you did not change its key, find out who did
+certificate-kept/expired | the certificate of {node} has expired, and the cluster's CA did not issue it
+    -> renew it where it was issued, or replace it: salt {minion} pve_certs.update force=True
 certificate-kept/foreign | {node} keeps its certificate: the cluster's CA did not issue it
     -> Proxmox VE expects your own certificate in pveproxy-ssl.pem. To replace this one: salt {minion} pve_certs.update force=True
-certificate-kept/pillar | {node} keeps its certificate, as the pillar says, though it lacks the node's name or primary address
 replication-failed | job {job} on {node}: {error}
     -> its log on {node}: /var/log/pve/replicate/{job}; after the repair: salt {minion} pvesr.run {job}
 replication-failed/base |
@@ -108,8 +109,8 @@ reload-services | reload services
 reload-services/node | reload the services of {node}
 reload-services/failed | services on {nodes} still need a reload
 reload-services/already | the services already use the current addresses
-reload-services/done | reloaded on {nodes}; running tasks were left alone
-reload-services/gone | reloaded on {nodes}; tasks that ended meanwhile: {tasks}
+reload-services/done | {services:and} reloaded on {nodes}
+reload-services/none | no service that needs a reload runs on {nodes}
 
 # certificates
 certificates/renew | renew the certificate
@@ -122,6 +123,7 @@ certificates/already | valid, nothing was changed
 certificates/kept | kept on {nodes}, nothing was changed
 certificates/host-keys | host key file written on {nodes}; no new certificate
 certificates/restored | an earlier one is back on {nodes}, which changes the fingerprint
+certificates/unseen | replaced on {nodes}, where clients see your own certificate instead
 certificates/done | new on {nodes}; API clients that pin the certificate need the new fingerprint
 
 # the preview of the phases after the links
@@ -130,9 +132,11 @@ forecast/restart | restart pve-cluster on {nodes}, one at a time
 forecast/datacenter | change the network of replication and migration in datacenter.cfg
 forecast/renew | renew on {nodes}, which changes the fingerprint
 forecast/restore | put an earlier certificate back on {nodes}, which changes the fingerprint
+forecast/unseen | replace on {nodes}, where clients see your own certificate instead
 forecast/keep | keep on {nodes}
 forecast/host-key | write the host key file of {nodes}
-forecast/reload | reload pve-firewall, pvestatd, pvedaemon and pveproxy on {nodes}
+forecast/reload | reload pve-firewall on {nodes}
+forecast/reload-proxy | ; reload pveproxy on {nodes}
 forecast/reload-if-due | reload only what an earlier run left to reload
 forecast/stalled | ; end the running {jobs:job|jobs} {jobs} if {jobs:it hangs|they hang}
 forecast/jobs | run {jobs:job|jobs} {jobs}

@@ -20,9 +20,19 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 
 
-def list_restorable_addresses(current: str) -> list[str]:
-    """Return the IP addresses in all backed-up certificates that could replace the current certificate."""
-    return sorted({address for _text, addresses in _list_candidates(current) for address in addresses})
+def list_addresses(current: str) -> tuple[list[str], list[str]]:
+    """Return the IP addresses of the backups that could replace this certificate, and those put aside.
+
+    An address is put aside if an older certificate has it, and the current one lacks it. A newer backup is
+    that of a failover which has ended.
+    """
+    present = parse_pem(current)
+    backups = [*_list_candidates(current)]
+    issued = read_time(present, "not_valid_before")
+    older = [row for row in backups if read_time(parse_pem(row[0]), "not_valid_before") <= issued]
+    own = {str(address) for address in read_names(present).get_values_for_type(x509.IPAddress)}
+    restorable, earlier = ({address for row in rows for address in row[1]} for rows in (backups, older))
+    return sorted(restorable), sorted(earlier - own)
 
 
 def restore(current: str, address: str) -> str | None:
@@ -50,8 +60,8 @@ def _list_candidates(current: str) -> Iterator[tuple[str, list[str]]]:
         text = files.read_text(path)
         try:
             earlier = parse_pem(text)
-            names = earlier.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-        except (ValueError, x509.ExtensionNotFound):
+            names = read_names(earlier)
+        except ValueError:
             continue
         # The issuer's name identifies the CA, because the name of each cluster CA contains a UUID
         # (PVE/Cluster/Setup.pm, gen_pveca_cert).
@@ -61,14 +71,21 @@ def _list_candidates(current: str) -> Iterator[tuple[str, list[str]]]:
             yield text, [str(address) for address in names.get_values_for_type(x509.IPAddress)]
 
 
-def _is_valid_now(earlier: x509.Certificate) -> bool:
-    utc = datetime.timezone.utc
+def read_names(owner: x509.Certificate) -> x509.SubjectAlternativeName:
+    try:
+        return owner.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except x509.ExtensionNotFound:
+        return x509.SubjectAlternativeName([])
+
+
+def read_time(owner: x509.Certificate, name: str) -> datetime.datetime:
     # Before version 42, cryptography lacks the ``*_utc`` attributes, so add the time zone to the plain ones.
-    start, end = (
-        getattr(earlier, f"{name}_utc", None) or getattr(earlier, name).replace(tzinfo=utc)
-        for name in ("not_valid_before", "not_valid_after")
-    )
-    return start <= datetime.datetime.now(utc) < end
+    return getattr(owner, f"{name}_utc", None) or getattr(owner, name).replace(tzinfo=datetime.timezone.utc)
+
+
+def _is_valid_now(earlier: x509.Certificate) -> bool:
+    now = datetime.datetime.now(datetime.timezone.utc)
+    return read_time(earlier, "not_valid_before") <= now < read_time(earlier, "not_valid_after")
 
 
 def _fits_key(earlier: x509.Certificate) -> bool:

@@ -60,16 +60,19 @@ def describe_mismatch(served: ServedCertificate | None) -> str:
     return f"pveproxy serves another certificate than {served['file']}"
 
 
-def load_certificate() -> bool:
-    """Reload pveproxy if it listens but does not serve its certificate file. Return whether it was reloaded.
+def needs_reload() -> bool:
+    """Return whether pveproxy listens, and is not known to serve its certificate file."""
+    served = read_served()
+    return served is not None and served["fingerprint"] != served["expected"]
+
+
+def load_certificate() -> None:
+    """Reload pveproxy if it needs that for its certificate file.
 
     :raises files.Failed: the reload failed or had no effect.
     """
-    served = read_served()
-    if not served or served["fingerprint"] == served["expected"]:
-        return False
-    reload_proxy()
-    return True
+    if needs_reload():
+        reload_proxy()
 
 
 def reload_proxy() -> service_reload.Outcome:

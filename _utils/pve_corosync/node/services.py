@@ -1,4 +1,4 @@
-"""The Proxmox VE services on this node that cache addresses, and the tasks that run in them."""
+"""The Proxmox VE services on this node that need a reload for a new address or certificate, and its tasks."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ FIREWALL = "pve-firewall"
 #: the file that records the last reload of pve-firewall: the start times of pve-firewall and pve-cluster, and
 #: the node's address.
 STAMP = f"{files.STATE_DIR}/services-looked.json"
-#: the services that are reloaded to close their open connections. They need no reload to learn new
-#: addresses, because they read ``.members`` on each request.
-RELOADED = ("pvestatd", "pvedaemon", "pveproxy")
+#: the other services of the guide's restart. They need no reload to learn new addresses, because they read
+#: ``.members`` on each request. Only pveproxy needs one, for a new certificate.
+DAEMONS = ("pvestatd", "pvedaemon", "pveproxy")
 #: a marker file that exists while the services need a reload, because a node name has moved or a certificate
 #: is new.
 DUE = f"{files.STATE_DIR}/services-due"
@@ -50,13 +50,16 @@ def list_tasks() -> list[str]:
     return sorted(filter(None, set(map(system.task, titles))))
 
 
-def reload(pillar: Any = None) -> dict:
-    """Reload the services that can safely be reloaded. See ``pve_node.reload_services`` for details."""
-    names = (FIREWALL, *RELOADED)
+def reload(pillar: Any = None, everything: bool = False) -> dict:
+    """Reload pve-firewall, and pveproxy if it needs that. See ``pve_node.reload_services`` for details."""
+    names = [FIREWALL]
+    if everything:
+        names += DAEMONS
+    elif pveproxy.needs_reload():
+        names.append("pveproxy")
     units_before = read_units(("pve-cluster", *names))
     unwritable_reason = cluster_file.find_write_obstacle()
     address = read_own_address()
-    tasks_before = list_tasks()
     report = _reload_services({name: units_before[name] for name in names}, unwritable_reason)
     if not unwritable_reason and (report[FIREWALL]["done"] == "left alone" or not report[FIREWALL]["why"]):
         firewall_access.release_expired_entries(pillar)
@@ -79,16 +82,7 @@ def reload(pillar: Any = None) -> dict:
         files.write_json(files.path(STAMP), stamp)
     if not failed and not unwritable_reason:
         files.remove(files.path(DUE))
-    tasks_after = list_tasks()
-    return {
-        "services": report,
-        "tasks": {
-            "before": tasks_before,
-            "after": tasks_after,
-            "gone": sorted(set(tasks_before) - set(tasks_after)),
-        },
-        "failed": failed,
-    }
+    return {"services": report, "failed": failed}
 
 
 def mark_due() -> None:
@@ -181,9 +175,9 @@ def _find_reload_obstacle(name: str, unit: dict, unwritable_reason: str) -> str:
         reason = "not installed"
     elif not unit["active"]:
         reason = f"does not run ({unit['state']})"
-    elif name in RELOADED and unwritable_reason:
+    elif name in DAEMONS and unwritable_reason:
         reason = f"{unwritable_reason}; a start of pveproxy would block up to 80 s"
-    elif name in RELOADED and not unit["can_reload"]:
+    elif name in DAEMONS and not unit["can_reload"]:
         reason = "cannot reload, and a restart would kill the tasks that run in it"
     elif name == "pveproxy" and certificate.is_damaged():
         reason = (

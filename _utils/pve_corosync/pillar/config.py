@@ -157,7 +157,7 @@ def _build_config(
         networks=networks,
         totem=_build_base_totem(values),
         device=values["device"] and QuorumDevice(**values["device"]),
-        keeps_certificates=values["certificates"] == "keep",
+        keeps_certificates=values["certificates"] != "renew",
         home=values["layout"],
         home_addresses=[at for name, row in networks.items() if name not in given_up for at in row.values()],
         leaves_lossy_links=values[lossy_links.KEY],

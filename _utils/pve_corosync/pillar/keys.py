@@ -35,7 +35,7 @@ leave_lossy_links | flag | | false | Corosync [leaves a link that loses packets]
 firewall | firewall | | `{}` | see below
 watch | watch | | none | the [automatic failover](watch.md); see below
 device | device | | unchanged | a quorum device, see below; `false`: none
-certificates | choice | renew keep | `renew` | `keep`: a valid node certificate is not renewed when the primary address changes, so its fingerprint stays
+certificates | choice | keep renew | `keep` | `renew`: a node [certificate](safety.md#names-services-and-certificates) that lacks the primary address is renewed, which changes its fingerprint
 token | number | 1000 to 300000 ms | unchanged | `totem { token }`; needs only a reload
 token_coefficient | number | 0 to 60000 ms | unchanged | `totem { token_coefficient }`; needs only a reload
 knet_mtu | mtu | 0 to 65535 bytes | unchanged | `totem { knet_mtu }`: the [largest packet](links.md#limit-the-packet-size), at least 576; 0: Corosync discovers it

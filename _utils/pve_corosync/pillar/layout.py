@@ -66,7 +66,7 @@ class Layout:
     settings: dict[str, str | None] = field(default_factory=dict)
     #: the nodes' addresses on the networks that the pillar's layout relies on, and this layout abandons
     abandoned_addresses: list[str] = field(default_factory=list)
-    keeps_certificates: bool = False  #: the pillar has ``certificates: keep``
+    keeps_certificates: bool = True  #: false with ``certificates: renew`` in the pillar
     #: the networks that a derived layout avoids; empty for any other layout
     avoids: tuple[str, ...] = ()
     #: the spare network that replaces the avoided networks in a derived layout; "" if none is needed, or if

@@ -1,8 +1,8 @@
-"""The phase that renews the nodes' certificates and host key files."""
+"""The phase that checks the nodes' certificates and host key files, and writes those that need it."""
 
 from __future__ import annotations
 
-from pve_corosync.cluster import certificates, compat
+from pve_corosync.cluster import certificates
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
@@ -21,7 +21,7 @@ RENEWALS_AT_ONCE = 8
 
 @phase
 def update_certs(run: Phase, force: bool | None = None, services: bool = True) -> Result:
-    """Renew outdated certificates and host key files, and verify the result on all nodes.
+    """Write the certificates and host key files that need it, and verify the result on all nodes.
 
     :param force: True renews every certificate, and False renews none. By default, only those that need it.
     :param services: Whether to reload the services of the nodes whose certificate has changed. The reload
@@ -31,7 +31,7 @@ def update_certs(run: Phase, force: bool | None = None, services: bool = True) -
     settings = run.settings
 
     def answers(seen: tuple[Cluster, list]) -> bool:
-        """Return whether /etc/pve responds on all nodes; it can hang just after pve-cluster restarts."""
+        """Return whether /etc/pve responds on all nodes; it can hang just after the links have changed."""
         return not any(pve.hangs(node.pmxcfs) for node in seen[0].answered.values())
 
     observed, findings = run.until(settings["verify_timeout"], run.gather, answers)
@@ -41,11 +41,13 @@ def update_certs(run: Phase, force: bool | None = None, services: bool = True) -
         return "refused"
     facts, bad = _read_certificates(run)
     updates = _plan_updates(request, facts, force)
-    outcomes = _update_nodes(run, updates, facts)
+    outcomes = _update_nodes(run, updates)
     bad |= {node: "" for node in updates if node not in outcomes}
-    restored = [node for node, row in outcomes.items() if row.get("restored")]
-    renewed = [node for node in outcomes if updates[node] and node not in restored]
-    run.report["fingerprints"] = {"new": sorted(renewed), "restored": sorted(restored)}
+    replaced = sorted(node for node in outcomes if updates[node])
+    shown = [node for node in replaced if certificates.is_shown(facts[node])]
+    restored = [node for node in shown if outcomes[node]["restored"]]
+    renewed = [node for node in shown if node not in restored]
+    run.report["fingerprints"] = {"new": renewed, "restored": restored}
     host_keys = [node for node, row in outcomes.items() if not updates[node] and row["changed"]]
     read_back = {node: row["facts"] for node, row in outcomes.items() if row.get("facts")}
     facts |= read_back
@@ -56,25 +58,23 @@ def update_certs(run: Phase, force: bool | None = None, services: bool = True) -
         bad |= unread
     wrong = run.add_problems(_judge_certificates(request, facts))
     run.report["certificates"] = {node: row["certificate"] for node, row in facts.items()}
-    reloaded = run.report["services"] = {
-        node: row["services"] for node, row in outcomes.items() if row.get("services")
-    }
-    if reloaded:
-        run.note_act(run.add_row(format_message("reload-services"), [*reloaded], {}, run.backend.elapsed()))
     if services:
-        good, failed = refresh_services(run, sorted({*renewed, *restored} - reloaded.keys()), always=True)
-        reloaded |= {node: row["done"] for node, row in good.items()}
+        good, failed = refresh_services(run, replaced)
+        run.report["services"] = {node: row["done"] for node, row in good.items()}
         bad |= failed
     if bad or wrong:
         return run.ends("failed", format_message("certificates/failed"))
-    if renewed or restored:
-        changed = {"certificates/done": renewed, "certificates/restored": restored}
-        texts = [format_message(key, nodes=sorted(nodes)) for key, nodes in changed.items() if nodes]
+    if replaced:
+        changed = {
+            "certificates/done": renewed,
+            "certificates/restored": restored,
+            "certificates/unseen": [node for node in replaced if node not in shown],
+        }
+        texts = [format_message(key, nodes=nodes) for key, nodes in changed.items() if nodes]
         return run.ends("done", "; ".join(texts))
     if host_keys:
         return run.ends("done", format_message("certificates/host-keys", nodes=host_keys))
-    kept = [item["data"]["node"] for item in run.report["findings"] if item["code"] == "certificate-kept"]
-    if kept:
+    if kept := [node for node, row in sorted(facts.items()) if certificates.is_outdated(row, row["address"])]:
         return run.ends("already", format_message("certificates/kept", nodes=kept))
     return run.ends("already", format_message("certificates/already"))
 
@@ -85,80 +85,68 @@ def _read_certificates(run: Phase) -> tuple[dict, dict]:
     return answers
 
 
+def is_replaced(request: Request, node: str, answer: dict, address: str | None) -> bool:
+    """Return whether a node gets another certificate, new or earlier, once it has this address."""
+    renews = certificates.needs_renewal(answer, address, request.layout.keeps_certificates)
+    return renews or certificates.is_returning(answer, node, address, request.config)
+
+
 def _plan_updates(request: Request, answers: dict[str, dict], force: bool | None = None) -> dict[str, bool]:
     """Return ``{node: whether it gets a new certificate}`` for the nodes that need ``pvecm updatecerts``.
 
     :param answers: ``{node: result of pve_certs.facts}``.
     """
-    keep = request.layout.keeps_certificates
     updates = {}
     for node in (name for name in request.nodes if name in answers):
         row = answers[node]
-        renews = certificates.needs_renewal(row, row["address"], keep) if force is None else force
+        renews = is_replaced(request, node, row, row["address"]) if force is None else force
         if renews or certificates.needs_host_key(row, node) or not row["certificate"]:
             updates[node] = renews
     return updates
 
 
-def _update_nodes(run: Phase, updates: dict[str, bool], answers: dict[str, dict]) -> dict[str, dict]:
+def _update_nodes(run: Phase, updates: dict[str, bool]) -> dict[str, dict]:
     """Have nodes write their host key files and certificates; return ``{node: result}`` of each success.
 
-    Nodes with an earlier release of this extension reload their services right after the renewal, so they
-    renew after the others, whose new certificates are then in place for the reload. Nodes with the oldest
-    releases go last and one at a time, because they may sign without the cluster-wide lock. Nodes that get no
-    new certificate only run ``pvecm updatecerts``, in that same last pass.
-
-    :param updates: ``{node: whether it gets a new certificate}``.
-    :param answers: ``{node: result of pve_certs.facts}``, which also shows what the node's release supports.
+    :param updates: ``{node: whether it gets a new certificate}``. The others only run ``pvecm updatecerts``.
     """
-    settings = run.settings
+    wait = run.settings["certs_timeout"]
     outcomes: dict[str, dict] = {}
-    together = [node for node, renews in updates.items() if renews and answers[node].get("reloads_services")]
-    deferring = [node for node in together if answers[node].get("defers_reload")]
-    reloading = [node for node in together if node not in deferring]
-    for group, option in ((deferring, {"reload": False}), (reloading, {"services": True})):
-        for start in range(0, len(group), RENEWALS_AT_ONCE):
-            nodes = group[start : start + RENEWALS_AT_ONCE]
-            wait = len(nodes) * settings["certs_timeout"] + settings["services_timeout"]
-            call = {"force": True} | option
-            outcomes |= run.do(format_message("certificates/renew"), nodes, "pve_certs.update", call, wait)[0]
-    for node, renews in updates.items():
-        if node not in together:
-            text = format_message("certificates/renew" if renews else "certificates/host-key")
-            function = "pve_certs.update" if renews else "pvecm.updatecerts"
-            outcomes |= run.do(text, [node], function, {"force": renews}, settings["certs_timeout"])[0]
+    renewing = [node for node, renews in updates.items() if renews]
+    text, call = format_message("certificates/renew"), {"force": True, "reload": False}
+    for start in range(0, len(renewing), RENEWALS_AT_ONCE):
+        nodes = renewing[start : start + RENEWALS_AT_ONCE]
+        outcomes |= run.do(text, nodes, "pve_certs.update", call, len(nodes) * wait)[0]
+    text = format_message("certificates/host-key")
+    for node in (node for node in updates if node not in renewing):
+        outcomes |= run.do(text, [node], "pvecm.updatecerts", {"force": False}, wait)[0]
     return outcomes
 
 
 def _judge_certificates(request: Request, facts: dict[str, dict]) -> list[Finding]:
     """Return the findings on the certificates and host keys of all nodes."""
     wanted = phases.wanted_primary(request.layout)
+    keep = request.layout.keeps_certificates
     findings = []
     for node, reported in sorted(facts.items()):
-        row = certificates.accept_kept(
-            compat.convert_certificates(reported), request.layout.keeps_certificates
-        )
+        row = certificates.accept_kept(reported, keep)
         texts = list(row["problems"])
         if row["address"] != wanted[node]:
             texts.append(format_message("certificates/address", address=row["address"], wanted=wanted[node]))
         for text in texts:
             findings.append(found("phase-failed", "certificate", node=node, words={"problem": text}))
-        if kept := row.get("kept"):
-            findings.append(_report_kept(request, node, kept["reason"]))
+        if row["kept"] and row["kept"]["reason"] == "foreign":
+            findings.append(_report_foreign(request, node, row["kept"]["is_expired"]))
     for (node, peer), text in sorted(phases.host_key_problems(facts).items()):
         findings.append(found("host-key-differs", node=node, peer=peer, words={"problem": text}))
     return findings
 
 
-def _report_kept(request: Request, node: str, reason: str) -> Finding:
-    """Return the finding on an outdated certificate that is deliberately not renewed.
-
-    :param reason: ``foreign`` if the cluster's CA has not issued the certificate, or ``pillar`` for the
-        setting ``certificates: keep``.
-    """
-    severity = "warning" if reason == "foreign" else "info"
+def _report_foreign(request: Request, node: str, is_expired: bool) -> Finding:
+    """Return the finding on a certificate that would be renewed if the cluster's CA had issued it."""
+    variant, severity = ("expired", "warning") if is_expired else ("foreign", "info")
     words = {"minion": request.minions[node]}
-    return found("certificate-kept", reason, severity=severity, node=node, reason=reason, words=words)
+    return found("certificate-kept", variant, severity=severity, node=node, reason="foreign", words=words)
 
 
 def _not_writable(request: Request, cluster: Cluster) -> list[Finding]:

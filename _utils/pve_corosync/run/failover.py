@@ -154,13 +154,11 @@ class FailoverRun:
         if self.request.chooses_layout and not self.outcomes:
             self._choose_first_layout()
         pending = list(wanted)
-        previous: Report = {}
         while pending:
             phase = pending.pop(0)
             if not self._is_due(phase):
                 continue
-            outcome = self._examine(self._run_phase(phase, self._build_input(previous)))
-            previous = outcome.report
+            outcome = self._examine(self._run_phase(phase, self._build_input()))
             match decide_next(outcome):
                 case Action.CONTINUE:
                     self._record(outcome)
@@ -198,14 +196,13 @@ class FailoverRun:
         """Return the report of the link changes; empty if an orchestration has left that phase out."""
         return failover_report.merge_outcomes(self.outcomes).get(LINKS.key, {})
 
-    def _build_input(self, previous: Report, **link_options: Any) -> PhaseInput:
+    def _build_input(self, **link_options: Any) -> PhaseInput:
         return PhaseInput(
             request=self.request,
             backend=self.facts,
             txn=self.txn,
             link_options={"command": self.command} | self.journal_fields | link_options,
             replication_timeout=self.replication_timeout,
-            previous=previous,
         )
 
     def _run_phase(self, phase: FailoverPhase, given: PhaseInput) -> PhaseOutcome:
@@ -370,7 +367,7 @@ class FailoverRun:
             format_message("going-back", target=rollback.describe_target(target), cause=cause)
         )
         given = replace(
-            self._build_input({}, back=False, is_rollback=True),
+            self._build_input(back=False, is_rollback=True),
             request=rollback.build_rollback_request(self.request, target),
             txn=f"{self.backend.jid}{BACK}",
         )
@@ -383,7 +380,6 @@ class FailoverRun:
             self.facts.note_outside_work()
             if reports[-1]["retcode"]:
                 break
-            given = replace(given, previous=reports[-1])
         self.facts.gather()
         report = failover_report.add_rollback(failed.report, reports, self.request, target, cause)
         return replace(failed, report=report)

@@ -27,9 +27,6 @@ class PhaseInput:
     #: keyword arguments of :func:`.apply.apply` for the link change, such as ``command`` and journal fields.
     link_options: dict[str, Any]
     replication_timeout: float | None
-    #: the report of the previous phase. It is empty for the first phase of a run, of a rollback, and of each
-    #: state of an orchestration, because something else may have run before that phase.
-    previous: Report
 
 
 @dataclass(frozen=True)
@@ -78,8 +75,7 @@ def _update_certificates(given: PhaseInput) -> Report:
 
 
 def _reload_services(given: PhaseInput) -> Report:
-    reloaded = given.previous.get("services", {})
-    return service_phase.reload_services(given.request, given.backend, reloaded=reloaded)
+    return service_phase.reload_services(given.request, given.backend)
 
 
 def _replicate(given: PhaseInput) -> Report:

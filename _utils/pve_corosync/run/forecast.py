@@ -14,6 +14,7 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import Report
 from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.certificate_phase import is_replaced
 from pve_corosync.run.failover_report import summarize_phase
 from pve_corosync.run.layout_choice import choose_tested_layout
 from pve_corosync.run.logins import check_logins
@@ -90,6 +91,8 @@ def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str,
         if reloaded
         else format_message("forecast/reload-if-due")
     )
+    if renewed:
+        services += format_message("forecast/reload-proxy", nodes=renewed)
     if jobs := {row["job"] for node in cluster.members.values() for row in node.transfers if row["job"]}:
         services += format_message("forecast/stalled", jobs=sorted(jobs))
     primary_text, findings = _forecast_primary(run, observed, restarted)
@@ -131,26 +134,26 @@ def _forecast_primary(run: Run, observed: Cluster, restarted: list[str]) -> tupl
 
 
 def _forecast_certificates(run: Run) -> tuple[list[str], str]:
-    """Return the nodes whose certificate would be replaced, and a description of what the phase would do."""
+    """Return the nodes that would serve another certificate, and a description of what the phase would do."""
     layout = run.request.layout
     answers, unknown = run.ask(run.request.nodes, "pve_certs.facts")
     wanted = layout.primary_addresses
-    keep = layout.keeps_certificates
     outdated = [name for name, row in answers.items() if certificates.is_outdated(row, wanted[name])]
-    retained = [name for name in outdated if certificates.find_keep_reason(answers[name], keep)]
-    renewed = [name for name in outdated if name not in retained]
-    host_keys = [name for name, row in answers.items() if certificates.needs_host_key(row, name)]
-    parts = []
-    restored = [name for name in renewed if certificates.can_restore(answers[name], wanted[name])]
-    if new := [name for name in renewed if name not in restored]:
-        parts.append(format_message("forecast/renew", nodes=new))
-    if restored:
-        parts.append(format_message("forecast/restore", nodes=restored))
-    if retained:
-        parts.append(format_message("forecast/keep", nodes=retained))
-    if host_keys:
-        parts.append(format_message("forecast/host-key", nodes=host_keys))
-    return renewed, _join(parts, unknown)
+    replaced = [name for name in outdated if is_replaced(run.request, name, answers[name], wanted[name])]
+    shown = [name for name in replaced if certificates.is_shown(answers[name])]
+    restored = [name for name in shown if certificates.can_restore(answers[name], wanted[name])]
+    changes = {
+        "forecast/renew": [name for name in shown if name not in restored],
+        "forecast/restore": restored,
+        "forecast/unseen": [name for name in replaced if name not in shown],
+        "forecast/keep": [name for name in outdated if name not in replaced],
+        "forecast/host-key": [
+            name for name, row in answers.items() if certificates.needs_host_key(row, name)
+        ],
+    }
+    return shown, _join(
+        [format_message(key, nodes=nodes) for key, nodes in changes.items() if nodes], unknown
+    )
 
 
 def _forecast_jobs(run: Run, is_held: bool) -> str:

@@ -1,8 +1,6 @@
-"""The phase that reloads the Proxmox VE services which cache the nodes' addresses."""
+"""The phase that reloads the Proxmox VE services which keep an old address or certificate."""
 
 from __future__ import annotations
-
-from collections.abc import Collection
 
 from pve_corosync.messages import format_message
 from pve_corosync.results import Result
@@ -13,7 +11,7 @@ from pve_corosync.run.phase import Phase, phase
 def refresh_services(run: Phase, nodes: list[str], always: bool = False) -> tuple[dict, dict]:
     """Reload the services on some nodes; return ``({node: result}, {node: error})``.
 
-    :param always: Whether to reload even on a node whose address has not changed since the last reload.
+    :param always: As for :func:`reload_services`.
     """
     if not nodes:
         return {}, {}
@@ -26,20 +24,19 @@ def refresh_services(run: Phase, nodes: list[str], always: bool = False) -> tupl
 
 
 @phase
-def reload_services(run: Phase, always: bool = False, reloaded: Collection[str] = ()) -> Result:
-    """Reload the services that cache addresses, on every node that needs it.
+def reload_services(run: Phase, always: bool = False) -> Result:
+    """Reload pve-firewall, and pveproxy for a new certificate, on every node that needs it.
 
     A replication that hangs also holds on to an old address, so this phase ends it. That is done here because
     masterless runs and rollbacks run this phase too.
 
-    :param always: Whether to reload even on a node whose address has not changed since the last reload.
-    :param reloaded: Nodes to leave out, because they have just reloaded their services for a new certificate.
+    :param always: Whether to reload pvestatd, pvedaemon and pveproxy too, on every node, as the guide does.
     """
     observed = run.gather()[0]
     if run.refused(check_cluster(run.request.view(observed))):
         return "refused"
     run.skip_unmounted(observed)
-    good, bad = refresh_services(run, [name for name in run.request.nodes if name not in reloaded], always)
+    good, bad = refresh_services(run, run.request.nodes, always)
     run.free_replication(observed)
     run.report["services"] = {node: row["done"] for node, row in good.items()}
     done = {node: row["done"] for node, row in sorted(good.items()) if row["done"]}
@@ -47,8 +44,10 @@ def reload_services(run: Phase, always: bool = False, reloaded: Collection[str] 
         return run.ends("failed", format_message("reload-services/failed", nodes=sorted(bad)))
     if not done:
         return run.ends("already", format_message("reload-services/already"))
-    gone: set[str] = set()
-    for row in done.values():
-        gone.update(row["tasks"]["gone"])
-    key = "reload-services/gone" if gone else "reload-services/done"
-    return run.ends("done", format_message(key, nodes=done, tasks=sorted(gone)))
+    services = {name for row in done.values() for name in _list_reloaded(row)}
+    key = "reload-services/done" if services else "reload-services/none"
+    return run.ends("done", format_message(key, services=sorted(services), nodes=done))
+
+
+def _list_reloaded(done: dict) -> list[str]:
+    return [name for name, row in done["services"].items() if row["done"] != "left alone"]

@@ -511,7 +511,7 @@ def _describe_failure(job: dict[str, Any]) -> str:
     return format_message(key, cause=cause, time=due.partition("_")[2])
 
 
-@each("certificates", "each certificate covers name and primary address", "certificates")
+@each("certificates", "each certificate is valid", "certificates")
 def _certificates(_world: World, _node: Node, certificates: Any) -> Iterable[str]:
     return certificates["faults"]
 

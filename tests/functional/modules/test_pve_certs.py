@@ -28,6 +28,7 @@ def node(tmp_path, monkeypatch):
     monkeypatch.setattr("socket.gethostname", lambda: "pve1")
     world.mount()
     world.path = tmp_path
+    world.pillar["corosync"] = {"certificates": "renew"}
     world.file("etc/pve/.members", MEMBERS)
     world.file("etc/ssh/ssh_host_rsa_key.pub", f"{KEY} root@pve1\n")
     world.file("etc/pve/nodes/pve1/ssh_known_hosts", f"pve1 {KEY}")
@@ -153,7 +154,7 @@ def test_a_foreign_certificate_is_only_replaced_by_force_and_with_a_copy(node):
 def test_pveproxy_is_not_reloaded_onto_a_damaged_certificate(node):
     node.units(pve_cluster="active", pvedaemon="active", pveproxy="active")
     node.file("etc/pve/nodes/pve1/pve-ssl.pem", "")
-    services = node.salt["pve_node.reload_services"]()["services"]
+    services = node.salt["pve_node.reload_services"](everything=True)["services"]
     assert "empty or damaged" in services["pveproxy"]["why"]
     assert node.calls("systemctl reload") == ["systemctl reload-or-restart pvedaemon.service"]
 
@@ -172,10 +173,9 @@ def test_update_beside_a_hung_etc_pve_does_not_speak_of_quorum(node):
     assert node.calls("pvecm") == []
 
 
-def test_a_renewal_can_reload_each_service_once_and_tells_if_that_failed(node):
-    node.units(pve_cluster="active", pvedaemon="active", pveproxy="active")
-    assert node.salt["pve_certs.update"](services=True)["services"]["failed"] == []
-    units = sorted(call.split()[-1] for call in node.calls("systemctl reload"))
-    assert units == ["pvedaemon.service", "pveproxy.service"]
-    (node.path / "reload-or-restart-fails").write_text("it is masked")
-    assert node.salt["pve_certs.update"](services=True)["services"] is None
+@pytest.mark.parametrize("days, is_renewed", [(100, False), (-1, True)])
+def test_by_default_only_an_expired_certificate_is_renewed(node, days, is_renewed):
+    node.pillar.clear()
+    node.file("etc/pve/nodes/pve1/pve-ssl.pem", certificate("10.66.0.1", "pve1", days=days))
+    done = node.salt["pve_certs.update"]()
+    assert done["changed"] == done["forced"] == is_renewed and done["facts"]["problems"] == []

@@ -267,8 +267,13 @@ def test_wait_members_tells_what_is_missing(node):
     assert node.salt["pve_node.members"]() == {"own": "pve1", "nodes": ADDRESSES, "quorate": True}
 
 
+def test_only_the_firewall_is_reloaded_for_a_new_address(node):
+    assert [*node.salt["pve_node.reload_services"]()["services"]] == ["pve-firewall"]
+    assert node.calls("systemctl re") == ["systemctl reload-or-restart pve-firewall.service"]
+
+
 def test_reload_services_reloads_and_restarts_nothing(node):
-    told = node.salt["pve_node.reload_services"]()
+    told = node.salt["corosync.refresh_services"](always=True)["done"]
     assert {name: entry["done"] for name, entry in told["services"].items()} == {
         "pve-firewall": "reloaded",
         "pvestatd": "reloaded",
@@ -288,7 +293,7 @@ def test_reload_services_without_quorum_touches_the_firewall_only(node):
     node.mount(writable=False)
     node.units(pvestatd="inactive")
     (node.path / "units/pvedaemon").unlink()
-    told = node.salt["pve_node.reload_services"]()["services"]
+    told = node.salt["pve_node.reload_services"](everything=True)["services"]
     assert told["pve-firewall"]["done"] == "reloaded"
     assert "not quorate" in told["pveproxy"]["why"] and told["pvestatd"]["why"] == "does not run (inactive)"
     assert told["pvedaemon"] == {
@@ -367,24 +372,15 @@ def test_a_reload_that_failed_is_no_look(node):
     assert node.salt["pve_node.services_due"]()
 
 
-def test_reload_services_names_what_fails_and_the_tasks(node):
-    def task(pid):
-        add_process(node.root, pid, [f"task UPID:pve1:{pid}:vzdump:100:root@pam:"])
+def test_reload_services_names_what_fails(node):
+    node.hook("on-start", '[ "$1" != pvestatd ] || echo failed >"$WORLD/units/pvestatd"')
+    assert node.salt["pve_node.reload_services"](everything=True)["failed"] == ["pvestatd"]
 
-    task(10)
-    task(11)
+
+def test_tasks_are_the_workers_with_a_upid(node):
+    add_process(node.root, 10, ["task UPID:pve1:10:vzdump:100:root@pam:"])
     add_process(node.root, 12, ["pvedaemon worker"])
-    node.hook(
-        "on-start",
-        '[ "$1" != pvestatd ] || { rm -r "$WORLD/root/proc/11"; echo failed >"$WORLD/units/pvestatd"; }',
-    )
-    told = node.salt["pve_node.reload_services"]()
-    assert told["failed"] == ["pvestatd"]
-    assert told["tasks"] == {
-        "before": ["UPID:pve1:10:vzdump:100:root@pam:", "UPID:pve1:11:vzdump:100:root@pam:"],
-        "after": ["UPID:pve1:10:vzdump:100:root@pam:"],
-        "gone": ["UPID:pve1:11:vzdump:100:root@pam:"],
-    }
+    assert node.salt["pve_node.tasks"]() == ["UPID:pve1:10:vzdump:100:root@pam:"]
 
 
 def test_a_defect_is_not_taken_for_a_module_that_is_not_there(node):

@@ -144,7 +144,7 @@ def test_a_daemon_that_the_reload_has_ended_is_started(service):
 def test_a_pvestatd_that_a_storage_keeps_busy_fails_nothing(service, monkeypatch):
     monkeypatch.setattr(services, "PVESTATD_PATIENCE_S", 0.2)
     service.start_work()
-    report = services.reload()
+    report = services.reload(everything=True)
     assert report["failed"] == [] and report["services"]["pvestatd"]["why"]
     with pytest.raises(service_reload.Postponed):
         service_reload.reload_service("pvestatd", 0.2)

@@ -38,7 +38,7 @@ def due(monkeypatch, text):
 
 @pytest.fixture
 def refreshed(pair):
-    """Whether pveproxy was asked to reload: the hook of its unit tells."""
+    """The services that were restarted or reloaded: the hook of the units tells."""
     path = pair.one.bin.parent / "refreshed"
     pair.one.hook(
         "on-start",
@@ -54,7 +54,7 @@ def test_the_move_is_told_before_done_once_and_then_held(pair, refreshed):
     assert refreshed() == []
     done = pair.state("pve_node.primary", "names")
     assert done["result"] is True and done["changes"] == tested["changes"], done
-    assert refreshed()[0] == "pve-cluster" and "pveproxy" in refreshed()
+    assert refreshed()[0] == "pve-cluster" and "pve-firewall" in refreshed()
     again = pair.state("pve_node.primary", "names")
     assert (again["result"], again["changes"]) == (True, {}), again
 
@@ -94,14 +94,14 @@ def test_services_that_an_earlier_run_left_are_refreshed(pair, refreshed, monkey
     assert tested["result"] is None and set(tested["changes"]) == {"services"} and refreshed() == seen
     done = pair.state("pve_node.primary", "names")
     assert done["result"] is True and done["changes"] == tested["changes"], done
-    assert "pve-cluster" not in refreshed()[len(seen) :] and "pveproxy" in refreshed()[len(seen) :]
+    assert "pve-cluster" not in refreshed()[len(seen) :] and "pve-firewall" in refreshed()[len(seen) :]
 
 
 def test_services_that_cannot_be_refreshed_fail_the_state(pair, refreshed, monkeypatch):
     (pair.one.bin.parent / "reload-or-restart-fails").write_text("it is masked\n")
     ret = pair.state("pve_node.primary", "names")
     assert ret["result"] is False and set(ret["changes"]) == {"hosts", "firewall", "members"}, ret
-    assert "pveproxy: it is masked" in ret["comment"]
+    assert "pve-firewall: it is masked" in ret["comment"]
     due(monkeypatch, "pve-firewall runs since before")
     ret = pair.state("pve_node.primary", "names")
     assert (ret["result"], ret["changes"]) == (False, {}) and "it is masked" in ret["comment"], ret
@@ -120,6 +120,7 @@ def test_a_restart_that_fails_does_not_hide_the_changed_names(pair):
 
 @pytest.mark.nightly
 def test_a_certificate_for_the_address_to_come_is_told_before_and_loaded(pair, refreshed):
+    pair.pillar["certificates"] = "renew"
     tested = pair.state("pve_node.trusted", "keys", test=True)
     assert tested["result"] is None and "198.51.100.10 is not among" in tested["comment"], tested
     pair.state("pve_node.primary", "names")
@@ -127,12 +128,13 @@ def test_a_certificate_for_the_address_to_come_is_told_before_and_loaded(pair, r
     done = pair.state("pve_node.trusted", "keys")
     assert done["result"] is True and set(done["changes"]) == {"problems", "fingerprint", "services"}, done
     assert {key: done["changes"][key] for key in tested["changes"]} == tested["changes"]
-    assert "pveproxy" in refreshed()[len(seen) :]
+    assert refreshed()[len(seen) :] == ["pve-firewall"], "no pveproxy listens"
     again = pair.state("pve_node.trusted", "keys")
     assert (again["result"], again["changes"]) == (True, {}), again
 
 
 def test_a_certificate_that_was_not_loaded_is_loaded_by_the_next_run(pair, refreshed):
+    pair.pillar["certificates"] = "renew"
     pair.state("pve_node.primary", "names")
     fails = pair.one.bin.parent / "reload-or-restart-fails"
     fails.write_text("it is masked\n")
@@ -143,34 +145,27 @@ def test_a_certificate_that_was_not_loaded_is_loaded_by_the_next_run(pair, refre
     assert pair.state("pve_node.trusted", "keys", test=True)["result"] is None
     ret = pair.state("pve_node.trusted", "keys")
     assert ret["result"] is True and set(ret["changes"]) == {"services"}, ret
-    assert "pveproxy" in refreshed()[len(seen) :]
+    assert refreshed()[len(seen) :]
     assert pair.state("pve_node.trusted", "keys")["changes"] == {}
 
 
 def run_both_states(pair):
     """Apply the two states as one highstate does, and return their results."""
-    lowstate = [{"state": "pve_node", "fun": "primary"}, {"state": "pve_node", "fun": "trusted"}]
-    return [pair.state(f"pve_node.{chunk['fun']}", "id", lowstate=lowstate) for chunk in lowstate]
+    return [pair.state(f"pve_node.{function}", "id") for function in ("primary", "trusted")]
 
 
-def test_both_states_together_reload_each_service_once(pair, refreshed):
+def test_both_states_together_reload_only_the_firewall_and_keep_the_certificate(pair, refreshed):
     assert [ret["result"] for ret in run_both_states(pair)] == [True, True]
-    assert sorted(refreshed()) == ["pve-cluster", "pve-firewall", "pvedaemon", "pveproxy", "pvestatd"]
+    assert sorted(refreshed()) == ["pve-cluster", "pve-firewall"] and pair.one.calls("pvecm") == []
     assert [ret["changes"] for ret in run_both_states(pair)] == [{}, {}]
 
 
 @pytest.mark.nightly
 def test_a_renewal_that_fails_does_not_cost_the_names_their_reload(pair, refreshed):
+    pair.pillar["certificates"] = "renew"
     pair.one.tool("pvecm", "exit 1")
     assert [ret["result"] for ret in run_both_states(pair)] == [True, False]
     assert refreshed().count("pve-firewall") == 1
-
-
-@pytest.mark.nightly
-def test_the_reload_is_not_left_to_a_state_that_may_not_run(pair, refreshed):
-    lowstate = [{"state": "pve_node", "fun": "trusted", "onlyif": "false"}]
-    assert pair.state("pve_node.primary", "names", lowstate=lowstate)["result"] is True
-    assert "pve-firewall" in refreshed()
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""Every way to move the node names reloads each node's services once, after its certificate."""
+"""Every way to move the node names reloads each node's firewall once, and keeps its certificate."""
 
 import pytest
 
@@ -27,12 +27,14 @@ def test_a_failback_reloads_once(way):
         assert site.traffic()["names"] == "private"
         assert sorted(site.backend.reloads) == site.nodes
         assert not any(map(site.backend.pve_node_services_due, site.nodes))
-        assert all(kwarg.get("reload") is False for _node, kwarg in site.list_calls("pve_certs.update"))
+        assert not site.list_calls("pve_certs.update")
+        assert not any(kwarg.get("always") for _node, kwarg in site.list_calls("corosync.refresh_services"))
 
 
 def test_a_console_moves_all_names_then_renews_all_certificates_then_reloads():
     functions = ["pve_node.restart_pve_cluster", "pve_certs.update", "corosync.refresh_services"]
     with build_site(DESIGNS["guide"]) as site:
+        site.pillar["certificates"] = "renew"
         assert site.type("salt-run corosync.failover")["retcode"] == 0
         site._calls.clear()
         WAYS["console"](site)

@@ -11,11 +11,12 @@ VRACK = {name: simulation.address("vrack", number) for number, name in enumerate
 PUBLIC = {name: simulation.address("public", number) for number, name in enumerate(NODES, 1)}
 
 
-def moved(layout="degraded", **request):
+def moved(layout="degraded", certificates="keep", **request):
     """The backend of a phase, after the links and nothing else have moved to a layout."""
     backend = cluster(layout, dead=())
     assert run(backend)["retcode"] == 0
-    return SimulatedCluster(build_request(load_config(pillar()), layout, **request), backend.sim)
+    config = load_config(pillar() | {"certificates": certificates})
+    return SimulatedCluster(build_request(config, layout, **request), backend.sim)
 
 
 def names(backend):

@@ -63,6 +63,7 @@ class World:
             folder.mkdir(parents=True)
         monkeypatch.setenv("PATH", f"{self.bin}:{os.environ['PATH']}")
         monkeypatch.setenv("WORLD", str(path))
+        self.pillar = {}
         self._mods = None
 
     def tool(self, name, script):
@@ -178,5 +179,5 @@ class World:
         The execution modules, loaded as a minion does it.
         """
         if self._mods is None:
-            self._mods = load_minion(build_minion_opts(self.root)).modules
+            self._mods = load_minion(build_minion_opts(self.root, pillar=self.pillar)).modules
         return self._mods

@@ -50,5 +50,5 @@ def assert_served(world):
     assert is_stable(world)
     (network,) = list_name_networks(world)
     assert world.sim.is_sound(network, "pve1", "pve2")
-    assert world.nodes.certified == world.nodes.published() and not world.nodes.overlaps
+    assert not world.nodes.certified_earlier and not world.nodes.overlaps
     assert not [job for job in world.nodes.abandoned_jobs if job.function in EXCLUSIVE]

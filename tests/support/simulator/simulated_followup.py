@@ -1,6 +1,7 @@
 """The functions of simulated nodes that follow the links: names, certificates, services and replication."""
 
 import functools
+import itertools
 import json
 
 from pve_corosync import addresses as ip
@@ -139,29 +140,33 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
             self.reloads.append(name)
             self.run_on_node(name, lambda: files.remove(files.path(node_services.DUE)))
             self.run_on_node(name, firewall_access.release_expired_entries, self.get_pillar())
-        return {"due": "yes" if due else "", "done": {"tasks": {"gone": []}, "services": {}} if due else None}
+        names = [node_services.FIREWALL, *node_services.DAEMONS * always]
+        done = {"services": {unit: {"done": "reloaded"} for unit in names}, "failed": []}
+        return {"due": "yes" if due else "", "done": done if due else None}
 
-    def pve_certs_update(self, name, force=None, services=False, reload=True):
+    def pve_certs_update(self, name, force=None, reload=True):
         if self.is_cluster_locked:
             return "the lock of the cluster is held"
         address = self.sim.daemons[name].published
-        before, self.certified[name] = self.certified.get(name, address), address
-        earlier = self.certified_earlier.setdefault(name, set())
-        restored = before != address and address in earlier
-        earlier.add(before)
-        changed = bool(force) or before != address
-        if changed and not reload:
+        before = self.certified.get(name, address)
+        if force is None:
+            keep = certificates.is_kept_by_pillar(self.get_pillar())
+            force = certificates.needs_renewal(self.pve_certs_facts(name), address, keep)
+        earlier = self.certified_earlier.setdefault(name, [])
+        restored = force and before != address and address in earlier
+        earlier += [before] * (before not in earlier)
+        self.certified[name] = address if force else before
+        if force and not reload:
             self.run_on_node(name, node_services.mark_due)
-        can_reload = services and ("corosync.refresh_services", name) not in self.returns
-        reloaded = self.corosync_refresh_services(name, always=True)["done"] if can_reload else None
-        outcome = {"changed": changed, "restored": restored, "before": before, "after": address}
-        return outcome | {"facts": self.pve_certs_facts(name), "services": reloaded}
+        outcome = {"changed": force, "restored": restored, "before": before, "after": self.certified[name]}
+        return outcome | {"facts": self.pve_certs_facts(name)}
 
     def pve_certs_facts(self, name, address=None):
         keys = {peer: [f"key of {peer}"] for peer in self.sim.daemons}
         known = {p: {"present": True, "ok": True, "why": "", "fingerprints": key} for p, key in keys.items()}
         published = self.sim.daemons[name].published
         sans = [name, self.certified.get(name, published)]
+        earlier = self.certified_earlier.get(name, [])  # oldest first
         faults = [] if published in sans else [f"the address {published} is not among {', '.join(sans)}"]
         found = {
             "address": address or published,
@@ -172,9 +177,8 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
             "to_update": [f"certificate: {text}" for text in faults],
             "host_key_problems": [],
             "kept": None,
-            "reloads_services": True,
-            "defers_reload": True,
-            "restorable": sorted(self.certified_earlier.get(name, ())),
+            "restorable": sorted(earlier),
+            "put_aside": [*itertools.takewhile(sans[1].__ne__, earlier)],
         }
         found = certificates.accept_kept(found, keep=False)
         return found | {"host_key": {"fingerprint": f"key of {name}"}, "known_hosts": known}

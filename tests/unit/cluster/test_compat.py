@@ -66,17 +66,13 @@ def test_the_full_folder_is_read_from_the_text_only_for_an_older_node(facts, fol
     assert compat.convert_facts(facts).get("disk_folder") == folder
 
 
-@pytest.mark.parametrize(
-    "reported",
-    [
-        {"problems": ["certificate: it lacks the name", "no host key"]},
-        {"problems": ["in other words", "no host key"], "host_key_problems": ["no host key"]},
-    ],
-    ids=["older node", "reworded"],
-)
-def test_a_kept_certificate_leaves_the_problems_of_the_host_keys(reported):
-    answer = reported | {"certificate": {"days_left": 9}, "foreign": True, "faults": ["it lacks the name"]}
+def test_a_kept_certificate_leaves_the_problems_of_the_host_keys():
+    answer = {
+        "problems": ["certificate: it lacks the name", "no host key"],
+        "host_key_problems": ["no host key"],
+    }
+    answer |= {"certificate": {"days_left": 9}, "foreign": True, "faults": ["it lacks the name"]}
     answer["to_update"] = answer["problems"]
-    accepted = certificates.accept_kept(compat.convert_certificates(answer), keep=False)
+    accepted = certificates.accept_kept(answer, keep=False)
     assert accepted["problems"] == accepted["to_update"] == ["no host key"]
-    assert accepted["kept"] == {"reason": "foreign", "faults": ["it lacks the name"]}
+    assert accepted["kept"] == {"reason": "foreign", "faults": ["it lacks the name"], "is_expired": False}

@@ -9,7 +9,7 @@ from tests.support.simulator.simulated_cluster import NODES, SimulatedCluster, p
 
 
 def test_a_hung_etc_pve_keeps_only_its_node_from_new_certificates():
-    backend = moved()
+    backend = moved(certificates="renew")
     move(backend)
     backend.sim.harm("pve2", "/etc/pve hangs")
     report = certificate_phase.update_certs(backend.request, backend)
@@ -32,34 +32,35 @@ def renewals(backend):
 
 
 def test_certificates_are_renewed_in_one_call_and_only_once():
-    backend = moved()
+    backend = moved(certificates="renew")
     move(backend)
     assert certificate_phase.update_certs(backend.request, backend)["result"] == "done"
     assert certificate_phase.update_certs(backend.request, backend)["result"] == "already"
     assert renewals(backend) == [["pve1", "pve2"]] and backend.certified == PUBLIC
 
 
-def test_a_foreign_certificate_stays_with_a_warning_unless_a_new_one_is_asked_for():
-    backend = moved()
+def test_a_foreign_certificate_stays_with_a_note_unless_a_new_one_is_asked_for():
+    backend = moved(certificates="renew")
     backend.foreign = {"pve2"}
     move(backend)
     report = certificate_phase.update_certs(backend.request, backend)
     (item,) = report["findings"]
-    assert (item["code"], item["severity"], item["data"]["node"]) == ("certificate-kept", "warning", "pve2")
+    assert (item["code"], item["severity"], item["data"]["node"]) == ("certificate-kept", "info", "pve2")
     assert report["retcode"] == 0 and renewals(backend) == [["pve1"]]
     certificate_phase.update_certs(backend.request, backend, force=True)
     assert backend.certified == PUBLIC
 
 
-def test_the_pillar_keeps_certificates_and_the_exit_checklist_accepts_them():
-    backend = SimulatedCluster(
-        build_request(load_config(pillar() | {"certificates": "keep"}), "degraded"), moved().sim
-    )
+def test_certificates_are_kept_without_a_finding_and_the_exit_checklist_accepts_them():
+    backend = SimulatedCluster(build_request(load_config(pillar()), "degraded"), moved().sim)
+    backend.foreign = {"pve2"}
     move(backend)
     report = certificate_phase.update_certs(backend.request, backend)
     assert (report["result"], renewals(backend), backend.certified) == ("already", [], VRACK)
     assert checks.verify_layout(backend.request, backend)["retcode"] == 0
-    assert checks.verify_layout(build_request(load_config(pillar()), "degraded"), backend)["retcode"] == 1
+    assert report["findings"] == [] and not any(report["fingerprints"].values())
+    renewing = build_request(load_config(pillar() | {"certificates": "renew"}), "degraded")
+    assert checks.verify_layout(renewing, backend)["retcode"] == 1
 
 
 def test_certificates_wait_for_an_etc_pve_that_answers_again():

@@ -31,7 +31,7 @@ FAILING = {
 
 @pytest.mark.parametrize("do", FAILING)
 def test_a_failed_phase_reports_that_a_killed_run_left_ha_released(do):
-    backend = moved()
+    backend = moved(certificates="renew")
     backend.certified["pve1"] = "10.9.9.9"
     backend.returns = {(FAILING[do], "pve1"): "disk full"}
     report = PHASES[do](backend.request, backend)

@@ -1,18 +1,21 @@
 """The calls that the phases after the links make, and when they must not spare one."""
 
 import pytest
+from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import certificate_phase, failover
 
-from tests.support.simulator.simulated_cluster import cluster
+from tests.support.simulator.simulated_cluster import cluster, pillar
 
 THREE = ["pve1", "pve2", "pve3"]
 
 
 @pytest.fixture
 def backend():
-    """Three nodes without quorum; a gather is listed among the calls."""
+    """Three nodes without quorum, which renew their certificates; a gather is listed among the calls."""
     made = cluster(nodes=tuple(THREE))
+    made.request = build_request(load_config(pillar(THREE) | {"certificates": "renew"}), "degraded")
     gather = made.gather
 
     def list_and_gather():
@@ -47,7 +50,7 @@ def change_answer(backend, function, node, change):
 
 def test_all_nodes_renew_before_any_reloads(backend):
     assert make_run(backend).run_all()["retcode"] == 0
-    functions = ("pve_certs.facts", "pve_certs.update", "corosync.refresh_services")
+    functions = ("pve_certs.facts", "pve_certs.update", *["corosync.refresh_services"] * 2)
     assert list_calls(backend) == [(function, THREE) for function in functions]
     assert backend.certified == backend.published() and backend.reloads == THREE
 
@@ -55,32 +58,25 @@ def test_all_nodes_renew_before_any_reloads(backend):
 def test_a_large_cluster_renews_in_groups(backend, monkeypatch):
     monkeypatch.setattr(certificate_phase, "RENEWALS_AT_ONCE", 2)
     assert make_run(backend).run_all()["retcode"] == 0
-    assert list_calls(backend)[1:] == [
+    assert list_calls(backend)[1:4] == [
         ("pve_certs.update", THREE[:2]),
         ("pve_certs.update", THREE[2:]),
         ("corosync.refresh_services", THREE),
     ]
 
 
-def test_nodes_of_earlier_releases_renew_last_and_without_the_newer_arguments(backend):
-    def answer(name):
-        lacks = {"pve1": ["defers_reload"], "pve2": ["defers_reload", "reloads_services"]}
-        return original(name) | dict.fromkeys(lacks.get(name, ()))
-
-    original, backend.pve_certs_facts = backend.pve_certs_facts, answer
+def test_by_default_the_certificates_are_only_read(backend):
+    backend.request = build_request(load_config(pillar(THREE)), "degraded")
+    before = dict(backend.certified)
     assert make_run(backend).run_all()["retcode"] == 0
-    assert [call[1:] for call in backend.calls if call[0] == "pve_certs.update"] == [
-        (["pve3"], {"force": True, "reload": False}),
-        (["pve1"], {"force": True, "services": True}),
-        (["pve2"], {"force": True}),
-    ]
-    assert not backend.due and sorted(backend.reloads) == THREE
+    assert list_calls(backend) == [("pve_certs.facts", THREE), ("corosync.refresh_services", THREE)]
+    assert backend.certified == before and backend.reloads == THREE
 
 
 def test_a_node_that_keeps_its_certificate_still_reloads_its_services(backend):
     backend.foreign = {"pve2"}
     assert make_run(backend).run_all()["retcode"] == 0
-    assert list_calls(backend)[3:] == [("corosync.refresh_services", ["pve2"])] and not backend.due
+    assert backend.reloads == ["pve1", "pve3", "pve2"] and not backend.due
 
 
 def test_a_reload_that_failed_with_the_renewal_is_repeated_and_reported(backend):
@@ -110,7 +106,7 @@ def test_with_ha_armed_replication_starts_from_fresh_facts(backend):
 
     backend.gather = gather_armed
     assert make_run(backend).run_all()["retcode"] == 0
-    assert list_calls(backend)[3] == ("gather", THREE)
+    assert list_calls(backend)[4] == ("gather", THREE)
 
 
 def test_an_orchestration_hands_nothing_over_as_other_states_may_run_in_between(backend):
