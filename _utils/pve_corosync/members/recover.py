@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection
 from pve_corosync import commands
 from pve_corosync.cluster import ha_services
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.disk_loss import DiskLoss
+from pve_corosync.cluster.disk_loss import DiskLoss, compute_age
 from pve_corosync.cluster.disk_survey import GuestSurvey
 from pve_corosync.cluster.guest_inventory import GuestRecord, Inventory, ServiceRecord, get_storage
 from pve_corosync.cluster.ha_placement import (
@@ -29,11 +29,12 @@ from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members.guest_survey import read_inventory
 from pve_corosync.members.nodelist_entry import check_quorum_without, is_listed
 from pve_corosync.members.procedure import Procedure, Stopped, procedure
+from pve_corosync.members.receives import end_receives, end_refused
 from pve_corosync.members.stranded_guests import advise_on_guest, list_ha_targets
 from pve_corosync.messages import format_message
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy
-from pve_corosync.run.guest_disks import add_needs, end_receives, survey_guests
+from pve_corosync.run.guest_disks import add_needs, survey_guests
 from pve_corosync.tools.guests import PROGRAMS
 from pve_corosync.tools.storage import is_allowed
 from pve_corosync.verification.guest_disks import format_recovery, format_step, list_words
@@ -47,6 +48,8 @@ START_S = 180
 #: seconds for ZFS to discard a partly received incremental stream.
 DISCARD_S = 60
 POLL_S = 1.5
+#: the age in seconds above which a copy is used only by force. Its replication has probably been failing.
+STALE_S = 24 * 3600
 #: the requested states in which HA leaves a guest alone.
 PAUSED = ("disabled", "ignored")
 
@@ -70,12 +73,15 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
     if not guest:
         run.refused([found("recover-refused", "unknown", guest=vmid, words={"node": writers[0]})])
         return "refused"
+    # HA starts the guest of an offline node by itself, whatever this run decides.
+    may_start = bool(guest["ha"] and guest["disks"]) and _is_gone(guest["node"], cluster)
+    has_ended = may_start and not test and end_receives(run, cluster, writers, [vmid])
     survey = survey_guests(run.backend, cluster, inventory)
     loss = survey.find_loss(vmid, to)
     node = loss.holder if loss and loss.holder else guest["node"]
     service = _HaService(run, vmid, node if loss else writers[0], guest["ha"])
     if loss:
-        findings = _check_recovery(loss, survey, cluster, run.request.force)
+        findings = _check_recovery(loss, survey, cluster, run.request.force, test)
         # _check_failback reports that HA would move the recovered guest away again, and its remedy ends by
         # starting the guest. So check that only if the new node has a copy of every disk, and no other error
         # blocks the recovery.
@@ -86,19 +92,19 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
             )
             findings += _check_prediction(inventory, vmid)
         if run.refused(findings):
-            return "refused"
+            return end_refused(run, has_ended)
     elif _is_gone(node, cluster):
-        advice = advise_on_guest(survey, cluster, vmid)
+        advice = advise_on_guest(survey, cluster, vmid, test)
         if list_ha_targets(survey, cluster, vmid):
             run.report["node"] = node
             return run.ends("test" if test else "already", advice)
         run.refused([found("recover-refused", "gone", guest=vmid, words={"node": node, "advice": advice})])
-        return "refused"
+        return end_refused(run, has_ended)
     run.report["node"] = node
     words = (list_words(loss) if loss else {}) | {"guest": vmid, "holder": node, "state": service.earlier}
     is_exposed = not loss and vmid in cluster.node(node).receiving_guests
     if is_exposed and not test:
-        _end_receives(run, cluster, node, vmid)
+        end_receives(run, cluster, [node], [vmid])
     if not loss and not service.is_unfinished:
         if is_exposed:
             result: Result = "test" if test else "done"
@@ -119,7 +125,7 @@ def _explain_no_quorum(cluster: Cluster) -> list[Finding]:
 
 
 def _check_recovery(
-    loss: DiskLoss, survey: GuestSurvey, cluster: Cluster, force: Collection[str]
+    loss: DiskLoss, survey: GuestSurvey, cluster: Cluster, force: Collection[str], test: bool
 ) -> list[Finding]:
     """Return the findings that prevent moving a guest to the node that has the copy of its disks.
 
@@ -161,20 +167,24 @@ def _check_recovery(
     if reason:
         findings = [found("recover-refused", reason, guest=loss.guest, words=words)]
     else:
-        findings = _list_doubts(loss, force)
+        is_left_to_ha = is_gone and bool(list_ha_targets(survey, cluster, loss.guest, loss))
+        findings = _list_doubts(loss, force, is_left_to_ha)
     if not is_gone:
         return findings
     # The run does not move a guest off an unreachable node, but prints the commands for the operator. A node
     # that is only cut off looks the same as one that is off, and still runs its guests.
-    words["advice"] = advise_on_guest(survey, cluster, loss.guest, loss)
+    words["advice"] = advise_on_guest(survey, cluster, loss.guest, test, loss)
     if reason == "none":
         return [found("recover-refused", "gone-no-copy", guest=loss.guest, words=words)]
     variant = "gone-doubt" if errors(findings, force) else "gone"
     return [found("recover-refused", variant, guest=loss.guest, words=words), *findings]
 
 
-def _list_doubts(loss: DiskLoss, force: Collection[str]) -> list[Finding]:
-    """Return a finding for each reason why the chosen copy may be incomplete or not the newest."""
+def _list_doubts(loss: DiskLoss, force: Collection[str], is_left_to_ha: bool) -> list[Finding]:
+    """Return a finding for each reason why the chosen copy may be incomplete, old or not the newest.
+
+    :param is_left_to_ha: Whether HA will start the guest on that copy by itself, however old it is.
+    """
     doubts = {
         "recover-unasked": loss.unasked,
         "recover-storage": loss.unreadable,
@@ -183,6 +193,9 @@ def _list_doubts(loss: DiskLoss, force: Collection[str]) -> list[Finding]:
         "recover-partial": loss.lacking,
     }
     codes = [code for code, doubt in doubts.items() if doubt]
+    # Ask about the age last, because the answer to any other doubt may lead to another copy.
+    if {*codes} <= {*force} and not is_left_to_ha and (compute_age(loss.held, loss.now) or 0) > STALE_S:
+        codes.append("recover-stale")
     accepted = [code for code in codes if code in force or code == "recover-older"]
     words = list_words(loss) | {"choose": format_recovery(loss.guest, "NODE", accepted)}
     return [found(code, guest=loss.guest, words=words) for code in codes]
@@ -270,30 +283,11 @@ def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, writ
     if loss.guest not in inventory["guests"] or survey.find_loss(loss.guest, holder) != loss:
         raise Stopped(format_message("recover/changed", guest=loss.guest))
     if any(pool["type"] == "zfspool" for pool in loss.pools.values()):
-        _end_receives(run, cluster, holder, loss.guest)
+        end_receives(run, cluster, [holder], [loss.guest])
     if survey.list_receiving(loss.guest, holder):
         _wait_for_zfs(run, cluster, inventory, holder, loss.guest)
     text = format_message("recover/move", **list_words(loss))
     run.run_on_node(holder, text, "pve_guests.take", {"guest": loss.guest, "source": loss.node})
-
-
-def _end_receives(run: Procedure, cluster: Cluster, node: str, vmid: str) -> None:
-    """End the replications that a node is receiving into a guest's disks.
-
-    If such a replication later fails by itself, it rolls the disks back. A replication whose stream has not
-    begun is ended too, although ZFS does not show it yet.
-    """
-    started = run.backend.elapsed()
-    has_ended, error = end_receives(run.backend, node, vmid)
-    if error:
-        raise Stopped(f"{node}: {error}")
-    if has_ended is None:
-        words = {"holder": node, "minion": cluster.get_minion(node)}
-        run.add_findings(found("recover-receive-unknown", guest=vmid, words=words))
-    elif has_ended:
-        text = format_message("recover/end-receives", guest=vmid)
-        run.backend.report_progress(text)
-        run.note_act(run.add_row(text, [node], {}, started))
 
 
 def _wait_for_zfs(run: Procedure, cluster: Cluster, inventory: Inventory, node: str, vmid: str) -> None:
@@ -345,15 +339,21 @@ def _finish(
     elif not service.is_managed:
         key = "recover/done"
     elif not service.resume():
-        return run.ends("waiting", format_message("recover/moving", **words))
+        return run.ends("waiting", _summarize("recover/moving", words))
     elif guest["ha"] and service.earlier == "disabled":
         key = "recover/done-ha"
         start = format_request(guest["ha"], "started")
     else:
-        return run.ends("done", format_message("recover/done-ha", **words))
+        return run.ends("done", _summarize("recover/done-ha", words))
     command = commands.salt([cluster.get_minion(words["holder"])], f"cmd.run {shlex.quote(start)}")
     run.report["next"] = [format_message("recover/start", command=command)]
-    return run.ends("done", format_message(key, **words))
+    return run.ends("done", _summarize(key, words))
+
+
+def _summarize(key: str, words: dict) -> str:
+    """Return the summary of a recovery, with the age of the copy if this run has moved the guest."""
+    summary = format_message(key, **words)
+    return format_message("recover/from", summary=summary, **words) if "copy" in words else summary
 
 
 def _wait(run: Procedure, node: str, text: str, seconds: float, find_pending: Callable[[], str]) -> None:

@@ -37,6 +37,7 @@ from pve_corosync.members.nodelist_entry import (
 )
 from pve_corosync.members.old_keys import revoke_old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
+from pve_corosync.members.receives import end_receives, end_refused
 from pve_corosync.members.stranded_guests import advise_on_guest
 from pve_corosync.members.unlisted_node import locate_node
 from pve_corosync.messages import format_message
@@ -79,6 +80,7 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
             run.add_findings(found("remove-keep-off", node=node))
         if test:
             return run.ends("test", format_message("take-out/already", node=node))
+        _end_cut_receives(run, cluster, node, others[0])
         return _name_what_is_left(run, node, others, others[0], cluster, "already")
 
     cluster, addresses = locate_node(run, node, cluster)
@@ -95,11 +97,12 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
             findings += _only_cut_off(run, node, member, addresses)
         if cluster.view.qdevice and not errors(findings, tolerated):
             findings.append(arbiter.check_leaving_node(run, node, cluster))
+    has_ended = not (test or errors(findings, tolerated)) and _end_cut_receives(run, cluster, node, member)
     # a node that is alive may run its guests, and a reinstalled one keeps its own for a recovery
     if not errors(findings, tolerated) and not (no_quorum and _is_reinstalled(node, cluster)):
-        findings += _check_guests(run, cluster, node, member, no_quorum)
+        findings += _check_guests(run, cluster, node, member, no_quorum, test)
     if run.refused([yielding(item, force) for item in findings]):
-        return "refused"
+        return end_refused(run, has_ended)
     absent = _list_absent(node, cluster)
     run.add_findings(*(describe_skipped(request.view(cluster), name) for name in absent))
     steps = _plan_steps(request, node, cluster, with_device)
@@ -144,6 +147,24 @@ def _only_cut_off(run: Procedure, node: str, member: str, addresses: set[str]) -
         if run.ask([member], "network.connect", call, WAIT)[0].get(member, {}).get("result"):
             return [found("remove-alive", "ssh", node=node, address=address)]
     return []
+
+
+def _end_cut_receives(run: Procedure, cluster: Cluster, node: str, member: str) -> bool:
+    """End the replications that the node has left unfinished, also of guests that HA has recovered already.
+
+    This precedes the removal, and even its refusal for the node's guests: HA starts them once it has quorum.
+    Return whether there was any.
+    """
+    targets = get_running_peers(cluster, node)
+    vmids = {vmid for target in targets.values() for vmid in target.receiving_guests}
+    vmids.update(vmid for vmid, path in _read_guest_paths(run, member).items() if path.startswith(f"{node}/"))
+    return end_receives(run, cluster, targets, sorted(vmids))
+
+
+def _read_guest_paths(run: Procedure, member: str) -> dict[str, str]:
+    """Return ``{VMID: its file below /etc/pve/nodes}`` for the whole cluster."""
+    paths = sorted(run.query_node(member, "pvecm.guests"))
+    return {path.rpartition("/")[2].removesuffix(".conf"): path for path in paths}
 
 
 def _name_missing_votes(run: Procedure, node: str, others: list[str], absent: list[str]) -> Result:
@@ -309,15 +330,16 @@ def _alive(node: str, cluster: Cluster, others: dict[str, Node]) -> list[Finding
     return [found("remove-answers", node=node, words={"minion": minion})]
 
 
-def _check_guests(run: Procedure, cluster: Cluster, node: str, member: str, lost: bool) -> list[Finding]:
+def _check_guests(
+    run: Procedure, cluster: Cluster, node: str, member: str, lost: bool, test: bool
+) -> list[Finding]:
     """Return a finding if the cluster still has guests on the node, or replicates to it.
 
     :param lost: without quorum none of it can be moved before the node is out: these are warnings then.
     """
     severity = "warning" if lost else None
     jobs = run.query_node(member, "pvesr.list")
-    guests = sorted(run.query_node(member, "pvecm.guests"))
-    paths = {path.rpartition("/")[2].removesuffix(".conf"): path for path in guests}
+    paths = _read_guest_paths(run, member)
     own = {vmid: path for vmid, path in paths.items() if path.startswith(f"{node}/")}
     to_it = []
     for name, job in sorted(jobs.items()):
@@ -331,7 +353,8 @@ def _check_guests(run: Procedure, cluster: Cluster, node: str, member: str, lost
             inventory = read_inventory(run, member, node=node)
         except Stopped:  # it only serves the advice
             inventory = Inventory(guests={}, pools={}, is_disarmed=False)
-        advice = [advise_on_guest(GuestSurvey(inventory, {}), cluster, vmid, may_move=False) for vmid in own]
+        survey = GuestSurvey(inventory, {})
+        advice = [advise_on_guest(survey, cluster, vmid, test, may_move=False) for vmid in own]
         if not lost:
             advice += _advise_on_jobs(node, own, jobs)
         words: dict[str, Any] = {"node": node, "advice": "\n".join(["", *advice])}

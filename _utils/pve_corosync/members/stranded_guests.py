@@ -21,12 +21,18 @@ from pve_corosync.verification.guest_disks import format_recovery, list_words
 
 
 def advise_on_guest(
-    survey: GuestSurvey, cluster: Cluster, vmid: str, loss: DiskLoss | None = None, may_move: bool = True
+    survey: GuestSurvey,
+    cluster: Cluster,
+    vmid: str,
+    test: bool,
+    loss: DiskLoss | None = None,
+    may_move: bool = True,
 ) -> str:
     """Return advice on how to get a guest from an offline node onto a running node.
 
     The first line is a sentence, and the indented lines below it are commands.
 
+    :param test: Whether the run is a preview, which has not ended the guest's cut-off replications.
     :param may_move: Whether the caller has checked the copies of the guest's disks. If not, the advice is to
         run ``corosync.recover``, which checks them, instead of moving the configuration by hand.
     """
@@ -34,7 +40,9 @@ def advise_on_guest(
     lines = []
     if guest and (targets := list_ha_targets(survey, cluster, vmid, loss)):
         text = format_message("stranded/ha", guest=vmid, targets=targets)
-        if guest["disks"]:
+        if loss and loss.held:
+            text = format_message("stranded/age", text=text, **list_words(loss))
+        if guest["disks"] and test:
             text = format_message("stranded/receives", text=text)
             lines.append(commands.salt(map(cluster.get_minion, targets), f"pvesr.end_receives {vmid}"))
     elif not (guest and may_move):

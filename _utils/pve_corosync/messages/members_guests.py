@@ -100,6 +100,7 @@ recover-refused/silent | guest {guest} may still have its disks on {node}, and r
 recover-refused/gone | {node} is offline. If it is only cut off, guest {guest} still runs there
     -> start {node}, or make sure that it is off and stays off. {advice}
 stranded/ha | HA recovers guest {guest} on {targets:or} by itself, within about three minutes of quorum without its node. Do not move its file
+stranded/age | {text}. HA will use {copy}
 stranded/receives | {text}. To end a replication that was cut off, type now:
 stranded/recover | For guest {guest}, type:
 stranded/disarmed | HA is disarmed. Arm it, and repeat this command:
@@ -137,6 +138,8 @@ recover-partial | {holder} lacks {lacking:and} of guest {guest}
     -> {restore}
 recover-unfinished | no replication of {unfinished:and} to {holder} was completed, so that copy may be only an early snapshot of guest {guest}
     -> {restore}. To see whether that snapshot is newer, on {holder}: zfs list -t snapshot -o name,creation
+recover-stale | the best copy of guest {guest} is {copy}. The guest would lose whatever that copy lacks
+    -> if you have a newer backup, {restore}
 recover-receive-unknown | {holder} has an older release, and cannot say whether a replication of guest {guest} was cut off. If so, Proxmox VE rolls its disks back within two hours
     -> {sync:{minion}}; then: salt {minion} pvesr.end_receives {guest}
 recover-failback | HA {would} move guest {guest} on to {target} before it starts it, and it would stay stopped: {target} {obstacles}
@@ -150,7 +153,8 @@ recover/test-ha | HA would let go of guest {guest}, which would move from {node}
 recover/test-resume | guest {guest} has its disks on {holder}; its HA state would be {state} again
 recover/test-receives | guest {guest} has its disks on {holder}; the unfinished replication into them would be ended
 recover/done-receives | guest {guest} has its disks on {holder}; the unfinished replication into them was ended
-recover/end-receives | end the unfinished replication of guest {guest}
+recover/end-receives | end any unfinished replication of {guests:guest|guests} {guests:and}
+refused-receives-ended | refused; only an unfinished replication was ended, which would have rolled a disk back
 recover/wait-receives | ZFS on {node} to drop the unfinished replication
 recover/receiving | it still receives into {disks:and}; see there: pgrep -af 'zfs rec'
 recover/request | request the state {state} for {service}
@@ -169,5 +173,6 @@ recover/done-ha | guest {guest} was recovered on {holder}, and its HA state is {
 recover/moving | guest {guest} was recovered on {holder}. HA is still moving it, and starts it afterwards: see ha-manager status
 recover/partial | guest {guest} is on {holder}, and stopped. Remove {lacking:and} from it first: a disk that is only detached keeps its replication failing
 recover/partial-kept | guest {guest} is on {holder}, and stopped. Copy {lacking:and} there first. Do not remove {lacking:it|them} from the guest: another node may have the data
+recover/from | {summary}. It uses {copy}
 recover/start | start it: {command}
 """  # noqa: E501

@@ -105,13 +105,13 @@ def add_needs(backend: MasterBackend, survey: GuestSurvey, nodes: Iterable[str])
     )
 
 
-def end_receives(backend: MasterBackend, node: str, vmid: str) -> tuple[bool | None, str]:
-    """Have a node end the replications that it is receiving for a guest, without rolling the disks back.
+def end_receives(backend: MasterBackend, node: str, vmids: list[str]) -> tuple[bool | None, str]:
+    """Have a node end the replications that it is receiving for guests, without rolling the disks back.
 
     :returns: ``(ended, error)``. ``ended`` says whether there was any such replication, and is None if the
         call failed. ``error`` is "" on success, and also if the node's release merely lacks the function.
     """
-    query = _Query(backend, [node], "pvesr.end_receives", {"ended!": [response_schemas.plain]}, guests=[vmid])
+    query = _Query(backend, [node], "pvesr.end_receives", {"ended!": [response_schemas.plain]}, guests=vmids)
     if query.outdated:
         return None, ""
     if query.errors:

@@ -7,6 +7,7 @@ import pytest
 pytest.importorskip("salt")
 
 from pve_corosync.render.screen_blocks import format_findings
+from pve_corosync.texts import lasting
 
 from tests.support.remedies.premises import open_premises
 from tests.support.simulator.guest_cluster import GuestCluster, disk
@@ -27,14 +28,25 @@ def lose_node(replicas, **options):
     return cluster
 
 
-def ask(cluster, command="recover"):
-    (item,) = cluster.type(command, "200" if command == "recover" else "pve2")["findings"]
+def ask(cluster, command="recover", test=False):
+    (item,) = cluster.type(command, "200" if command == "recover" else "pve2", test=test)["findings"]
     return item["remedy"]
 
 
 def assert_runs_on(cluster, node):
     cluster.wait(300)
     assert (cluster.running, cluster.fencing.aborted_rounds) == ({("200", node)}, 0)
+
+
+def test_an_old_replica_that_ha_will_start_is_named_with_its_age_and_needs_no_force():
+    cluster = lose_node(dict.fromkeys(ON_BOTH, 90 * 86400), ha="started")
+    assert lasting(90 * 86400) in ask(cluster)
+
+
+def test_the_move_to_an_old_replica_is_printed_only_by_force():
+    cluster = lose_node({"pve1": 90 * 86400})
+    assert "mv " not in str(cluster.type("recover", "200")["findings"])
+    assert "mv " in str(cluster.type("recover", "200", force=["recover-stale"])["findings"])
 
 
 def test_an_early_move_stops_the_manager_until_the_file_is_back():
@@ -49,13 +61,16 @@ def test_an_early_move_stops_the_manager_until_the_file_is_back():
 
 @pytest.mark.parametrize("command", ["remove", "recover"])
 @pytest.mark.parametrize("seconds", [0, 80])
-def test_a_guest_that_ha_recovers_gets_no_move_and_its_receive_is_ended(command, seconds):
+@pytest.mark.parametrize("test", [False, True])
+def test_a_guest_that_ha_recovers_gets_no_move_and_its_receive_is_ended(command, seconds, test):
     cluster = lose_node(ON_BOTH, ha="started")
     cluster.receives["pve5", disk(200)] = False
     cluster.wait(seconds)
-    remedy = ask(cluster, command)
+    remedy = ask(cluster, command, test)
     assert "mv " not in remedy and "corosync.recover" not in remedy
-    paste(cluster, remedy)
+    assert bool(cluster.receives) == ("pvesr.end_receives" in remedy) == test
+    if test:
+        paste(cluster, remedy)
     assert_runs_on(cluster, "pve5")
     cluster.expire_receives()
     assert not cluster.rolled_back

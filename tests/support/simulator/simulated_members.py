@@ -84,6 +84,9 @@ class MemberFunctions:
     def pvecm_release_lock(self, name):
         return True
 
+    def pvesr_end_receives(self, name, guests):
+        return {"ended": []}
+
     def pvesr_list(self, name):
         return self.jobs.get(name, {})
 

@@ -73,6 +73,55 @@ def test_the_recovery_of_a_guest_that_ha_has_started_ends_the_receive():
     assert cluster.running == {("200", "pve1")} and not cluster.receives
 
 
+def lose_sender(kind, node):
+    """Return a cluster whose node has died while it sent guest 200, which is under HA, to pve1."""
+    cluster = GuestCluster(kind)
+    assert cluster.type("rebuild")["result"] == "rebuilt"
+    cluster.wait(0)
+    cluster.add_guest("200", node, {"pve1": 60, node: 60}, ha="started")
+    cluster.receives["pve1", disk(200)] = True
+    cluster.sim.harm(node, "it is off")
+    cluster.running.clear()
+    return cluster
+
+
+def test_the_removal_of_a_dead_node_ends_its_replications_before_it_restores_quorum():
+    cluster = lose_sender("no quorum", "pve3")
+    assert cluster.type("remove", "pve3", force=["remove-no-quorum"], test=True)["result"] == "test"
+    assert cluster.type("remove", "pve3")["result"] == "refused" and cluster.receives
+    cluster.returns["pvesr.end_receives", "pve1"] = "process 7 is still there"
+    assert cluster.type("remove", "pve3", force=["remove-no-quorum"])["result"] == "failed"
+    assert not cluster.sim.has_quorum("pve1")
+    cluster.returns.clear()
+
+    assert cluster.type("remove", "pve3", force=["remove-no-quorum"])["retcode"] == 0
+
+    cluster.wait(300)
+    cluster.expire_receives()
+    assert cluster.running == {("200", "pve1")} and not cluster.rolled_back
+
+
+def test_a_removal_also_protects_a_guest_that_ha_has_recovered_already():
+    cluster = lose_sender("no quorum", "pve3")
+    cluster.guests = {}
+    cluster.add_guest("200", "pve1", {}, ha="started")
+    assert cluster.type("remove", "pve3", force=["remove-no-quorum"])["result"] == "removed"
+    assert not cluster.receives
+
+
+@pytest.mark.parametrize(("age", "is_stale"), [(900, False), (90 * 86400, True)])
+def test_a_recovery_gives_the_age_of_the_replica_and_needs_force_for_an_old_one(age, is_stale):
+    cluster = GuestCluster()
+    cluster.add_guest("200", "pve2", {"pve1": age}, ha="started")
+    cluster.type("rebuild")
+    if is_stale:
+        report = cluster.type("recover", "200")
+        assert (report["result"], list_codes(report)) == ("refused", ["recover-stale"])
+        assert lasting(age) in report["findings"][0]["text"] and not cluster.running
+    report = cluster.type("recover", "200", force=["recover-stale"] * is_stale)
+    assert cluster.running == {("200", "pve1")} and lasting(age) in report["summary"]
+
+
 def advise_on_lost_base(backend):
     job = {"target": "pve5", "state": NO_BASE}
     cluster = backend.gather()[0]

@@ -1,0 +1,47 @@
+"""Ending the replications that a node was sending when it went offline, before their guests start.
+
+The receiving process waits for two hours. It then rolls its disk back, even under a running guest
+(``volume_import`` in PVE/Storage/ZFSPoolPlugin.pm).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import found
+from pve_corosync.members.procedure import Procedure, Stopped
+from pve_corosync.messages import format_message
+from pve_corosync.results import Result
+from pve_corosync.run import guest_disks
+
+
+def end_receives(run: Procedure, cluster: Cluster, nodes: Iterable[str], vmids: list[str]) -> bool:
+    """End the replications that some nodes are receiving into the disks of some guests.
+
+    Return whether there was any. One whose stream has not begun is ended too, although ZFS does not show it.
+
+    :raises Stopped: A node has failed to do so. All other nodes have been called by then.
+    """
+    errors = []
+    acts = run.acts
+    for node in nodes if vmids else ():
+        started = run.backend.elapsed()
+        has_ended, error = guest_disks.end_receives(run.backend, node, vmids)
+        if error:
+            errors.append(f"{node}: {error}")
+        elif has_ended is None:
+            words = {"holder": node, "minion": cluster.get_minion(node)}
+            run.add_findings(found("recover-receive-unknown", guest=",".join(vmids), words=words))
+        elif has_ended:
+            text = format_message("recover/end-receives", guests=vmids)
+            run.backend.report_progress(text)
+            run.note_act(run.add_row(text, [node], {}, started))
+    if errors:
+        raise Stopped("; ".join(errors))
+    return run.acts > acts
+
+
+def end_refused(run: Procedure, has_ended: bool) -> Result:
+    """End a refused run. Its summary must not say that nothing was changed if it has ended a replication."""
+    return run.ends("refused", format_message("refused-receives-ended")) if has_ended else "refused"
