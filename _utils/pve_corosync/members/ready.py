@@ -8,7 +8,7 @@ blocked if a node does not report a fact that a check needs.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 from typing import Any, TypeVar
 
 from pve_corosync import commands
@@ -128,7 +128,18 @@ class RebootReadiness:
     def list_notes(self) -> list[Finding]:
         """Return a warning on the shared storages that may depend on the node; a run cannot check them."""
         storages = list(self.unchecked_storages)
-        return [found("reboot-unchecked", storages=storages)] if storages else []
+        return [found("reboot-unchecked", severity="warning", storages=storages)] if storages else []
+
+    def after_reboot_of(self, previous: str) -> RebootReadiness:
+        """Return the readiness in a run that has rebooted another node before; "" if there is none.
+
+        Nobody has had a chance to check the unchecked storages since then, so they block the reboot.
+        """
+        if not (previous and self.unchecked_storages):
+            return self
+        data: dict[str, Any] = {"node": self.node, "storages": list(self.unchecked_storages)}
+        finding = found("reboot-unchecked", "next", words={"previous": previous}, **data)
+        return replace(self, checks=(*self.checks, Check("storage", finding["text"], finding)))
 
     def find_blockers(self, force: Collection[str] = ()) -> list[Finding]:
         return errors([check.finding for check in self.checks if check.finding], force)

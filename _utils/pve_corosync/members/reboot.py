@@ -209,9 +209,10 @@ def reboot(
     cluster = run.take_over_dead_runs(test, applies_pillar=False)
     if run.refused(_check_master_host(run, nodes)):
         return "refused"
+    previous = dict(zip(nodes, ["", *nodes]))
     if test:
         answers = gather_readiness(request, run.backend, cluster, nodes, maintenance, Stage.BEFORE_EVACUATION)
-        return _report_readiness(run, answers)
+        return _report_readiness(run, {node: answers[node].after_reboot_of(previous[node]) for node in nodes})
     journal = run.backend.read_unfinished_attempts(run.does, run.node)
     earlier = _find_rebooted_earlier(run, journal, nodes, patience)
     maintenance = maintenance and any(node.ha.get("configured") for node in cluster.answered.values())
@@ -236,7 +237,7 @@ def reboot(
                 if not prior:
                     if number:
                         ceph_reboot.wait_until_stoppable(run, node, patience)
-                    readiness = _prepare_node(run, node, maintenance, changes, baseline)
+                    readiness = _prepare_node(run, node, previous[node], maintenance, changes, baseline)
                     if readiness.find_blockers(request.force):
                         return _report_readiness(run, {node: readiness}, rebooted=nodes[:number])
                     storages = baseline.list_storages(node)
@@ -252,14 +253,21 @@ def reboot(
 
 
 def _prepare_node(
-    run: Procedure, node: str, maintenance: bool, changes: RebootChanges, baseline: BaselineGuard
+    run: Procedure,
+    node: str,
+    previous: str,
+    maintenance: bool,
+    changes: RebootChanges,
+    baseline: BaselineGuard,
 ) -> RebootReadiness:
     """Prepare a node for its reboot, and return its readiness afterwards.
 
     If the node is ready, record which guests, storages and networks work now (the baseline), because they
     must work again after the reboot. If needed, then have HA move its guests away, and check readiness again.
+
+    :param previous: The node that this command has rebooted before, or "".
     """
-    readiness = _check_node(run, node, maintenance, Stage.BEFORE_EVACUATION)
+    readiness = _check_node(run, node, maintenance, Stage.BEFORE_EVACUATION).after_reboot_of(previous)
     if readiness.find_blockers(run.request.force):
         return readiness
     run.add_findings(*readiness.list_notes())

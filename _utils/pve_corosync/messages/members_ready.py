@@ -67,7 +67,9 @@ reboot-master | this Salt master runs on {node}, so the reboot would stop this c
 reboot-master/guest | this Salt master is {guest} on {node}. It would stop with the node, and the run with it
     -> move it first, on {node}: {moves}
 reboot-unchecked | the state of the shared storage {storages:and} is not known. If it is replicated between the nodes, as DRBD is, it must be in sync
-    -> name one node at a time, and check the storage in between
+    -> check the storage before you reboot the next node
+reboot-unchecked/next | the shared storage {storages:and} cannot be checked. If it is replicated between the nodes, as DRBD is, {node} may have the only current data after the reboot of {previous}
+    -> check that it is in sync, for DRBD with drbdadm status; then: {salt-run:corosync.reboot {node}}
 # what does not
 ready-master | this Salt master is {guest}, and stops with the node
 ready-master/moves | this Salt master is {guest}, which HA migrates live

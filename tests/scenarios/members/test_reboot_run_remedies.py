@@ -15,6 +15,8 @@ from tests.support.simulator.rebooting_cluster import RebootingCluster
 
 pytestmark = pytest.mark.slow
 
+DRBD = "drbd: mirror\n\tcontroller 10.60.0.1\n\tresourcegroup two\n"
+
 
 def test_a_run_goes_on_without_a_lost_storage_which_is_repaired_later():
     with open_premises("3", "plain", has_ha=False) as premises:
@@ -37,7 +39,7 @@ def test_a_run_goes_on_without_a_lost_storage_which_is_repaired_later():
 
 def test_nodes_with_an_unchecked_storage_are_rebooted_one_at_a_time():
     site = RebootingCluster()
-    site.sim.storage_cfg = "drbd: mirror\n\tcontroller 10.60.0.1\n\tresourcegroup two\n"
+    site.sim.storage_cfg = DRBD
     for name in site.nodes[:2]:
         site.notes.clear()  # the run before has succeeded
         report = site.reboot(name)
@@ -45,6 +47,17 @@ def test_nodes_with_an_unchecked_storage_are_rebooted_one_at_a_time():
         assert (report["result"], item["code"]) == ("done", "reboot-unchecked")
         assert item["data"]["storages"] == ["mirror"]
     assert site.reboots == [("pve1", []), ("pve2", [])]
+
+
+@pytest.mark.parametrize("test", [True, False])
+def test_a_run_stops_before_its_second_node_while_a_storage_cannot_be_checked(test):
+    site = RebootingCluster()
+    site.sim.storage_cfg = DRBD
+    report = site.reboot(*site.nodes, test=test)
+    stop = next(item for item in report["findings"] if item["severity"] == "error")
+    assert (report["result"], stop["code"], stop["data"]["node"]) == ("refused", "reboot-unchecked", "pve2")
+    assert site.reboots == ([] if test else [("pve1", [])])
+    assert COMMAND.search(stop["remedy"])[0] == "salt-run corosync.reboot pve2"
 
 
 def test_the_flag_of_a_node_that_stays_away_is_removed_on_another(tmp_path, monkeypatch):

@@ -61,11 +61,11 @@ class RebootingCluster(SimulatedCluster):
         self.on_reboot = lambda name: None
         self.arrivals_without_storage = []
 
-    def reboot(self, *nodes, force=(), maintenance=True):
+    def reboot(self, *nodes, force=(), maintenance=True, test=False):
         """Type the command; it finds the journal of its earlier runs."""
         self.earlier = list(self.notes)
         request = build_request(load_config(pillar(self.nodes)), force=force)
-        return reboot.reboot(request, self, *nodes, patience=300, maintenance=maintenance)
+        return reboot.reboot(request, self, *nodes, patience=300, maintenance=maintenance, test=test)
 
     def wake(self):
         for name in [name for name, then in self.shutdowns.items() if then <= self.clock]:

@@ -118,7 +118,9 @@ def test_a_positive_answer_names_what_only_a_run_checks_and_the_unchecked_storag
     assert commands.command("reboot", "pve1") in guests and "mirror" in storages
     for shown in (report, check_readiness(site, *site.nodes)):
         assert "mirror" in str(format_readiness(shown))
-    assert [item["code"] for item in site.reboot(*site.nodes)["findings"]] == ["reboot-unchecked"]
+    report = site.reboot(*site.nodes, force=["reboot-unchecked"])
+    assert [item["code"] for item in report["findings"]] == ["reboot-unchecked"]
+    assert len(site.reboots) == len(site.nodes)
 
 
 def test_the_first_line_names_a_skipped_node():
