@@ -32,6 +32,7 @@ code-differs/master | the master and all nodes run different versions of pve-cor
     -> {salt-run:saltutil.sync_all}, then: {sync:{minions}}
 code-differs/master-package | the master and all nodes run different versions of pve-corosync (master: {master}, nodes: {theirs})
     -> {sync:{minions}}
+syncing-code | sending the master's version of pve-corosync to {nodes:and}
 fleet/no-code | its nodes answer, but lack the pve-corosync modules
 sync/package | check that file_roots has the folder `states` from salt-run corosync.about, then: {command}
 pillar-differs | {nodes:and} {nodes:has|have} a different pillar `corosync` from the master's

@@ -57,6 +57,7 @@ timers/changed | the strict ping settings are changed (config_version {version})
 # it brings back a skipped node
 watch-rejoin | {node} has missed a change; starting its Corosync with the current corosync.conf
 watch-rejoined | {node} is a member again
+watch-synced | {nodes:and} had missed an upgrade of pve-corosync, and now {nodes:has|have} the master's version
 watch/rejoined | {node} has rejoined
 watch-refused/rejoin | {node} could not rejoin: {why}
     -> {salt-run:corosync.status}
