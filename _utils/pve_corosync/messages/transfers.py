@@ -37,6 +37,7 @@ guest-lock-stale/qm-snapshot |
     -> on {node}: qm unlock {guest}; then delete the snapshot that has a `snapstate` in its file: qm delsnapshot {guest} NAME --force
 guest-lock-stale/pct-snapshot |
     -> on {node}: pct unlock {guest}; then delete the snapshot that has a `snapstate` in its file: pct delsnapshot {guest} NAME --force
+reload-owed | {service} still needs a reload, which must wait for {programs:and}. Repeat the command when the packages are installed
 packages-unfinished | dpkg has left {count} {packages:package|packages} half installed on {node}, such as {some}
     -> before its next reboot, on {node}: dpkg --configure -a; apt-get -f install
 guests-not-started | {guests:guest|guests} {guests:and} on {node} {guests:is|are} still off: /etc/pve went away while the node was starting its guests

@@ -14,7 +14,8 @@ import io
 from collections.abc import Iterator
 from typing import Literal
 
-from pve_corosync.node import files, subprocesses
+from pve_corosync.messages import format_message
+from pve_corosync.node import files, packages, subprocesses
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools import system
 
@@ -33,16 +34,22 @@ class Postponed(files.Failed):
     """The daemon has received SIGHUP, but is still busy. It will reload when its current work ends."""
 
 
+class Owed(files.Failed):
+    """No reload was tried, because packages are being installed. Their scripts reload the same daemons."""
+
+
 def reload_service(name: str, patience: float = TIMEOUT_S) -> Outcome:
     """Wait for any earlier reload of a service, then reload it.
 
     If the service is not active before or after the reload, start it: a reload may have killed it.
 
     :param patience: seconds for the daemon to end its current work.
-    :raises files.Failed: systemd refused, or the daemon is not back in time.
+    :raises files.Failed: apt or dpkg runs, systemd refused, or the daemon is not back in time.
     """
     try:
         with _lock(name):
+            if installers := packages.list_lock_holders():
+                raise Owed(format_message("reload-owed", service=name, programs=installers))
             unit = _wait_until_ready(name)
             if unit["active"]:
                 _replace_image(name, unit["pid"], patience)

@@ -161,6 +161,8 @@ def _reload_service(name: str) -> dict:
         done = (
             pveproxy.reload_proxy() if name == "pveproxy" else service_reload.reload_service(name, patience)
         )
+    except service_reload.Owed:
+        raise
     except files.Failed as exc:
         # nothing depends on the reload of pvestatd, so a storage that hangs must not fail a failover
         is_harmless = name == "pvestatd" and isinstance(exc, service_reload.Postponed)

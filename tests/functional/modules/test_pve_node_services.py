@@ -11,7 +11,9 @@ import pytest
 from pve_corosync.node import files, service_reload, services
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools import system
+from salt.exceptions import CommandExecutionError
 
+from tests.support.fakes import fake_dpkg
 from tests.support.fakes._pve_world import REPO, World
 
 pytestmark = pytest.mark.slow
@@ -104,6 +106,18 @@ def reload():
 def test_a_reload_ends_when_the_daemon_is_back(service):
     assert reload() == "reloaded" and service.is_back(1)
     assert reload() == "reloaded" and service.is_back(2)
+
+
+def test_while_dpkg_runs_a_reload_stays_owed(service):
+    node = service.node
+    node.file("etc/hosts", "")
+    fake_dpkg.write_database(node.root, {})
+    services.mark_due()
+    with fake_dpkg.hold_lock(node.root) as pid, pytest.raises(CommandExecutionError, match=f"process {pid}"):
+        node.salt["corosync.refresh_services"](always=True)
+    assert service.is_back(0) and services.is_marked_due()
+    node.salt["corosync.refresh_services"](always=True)
+    assert service.is_back(1) and not services.is_marked_due()
 
 
 def test_two_jobs_take_turns(service):
