@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import functools
+import hashlib
 import time
 from collections.abc import Callable, Collection, Iterable
+from pathlib import Path
 from typing import Any
 
 from pve_corosync import commands
@@ -231,6 +233,18 @@ class ManagedCluster(MasterRunBackend):
         pillar = reader.plain(self.master.pillar(self.minions[node])) or {}
         return None if pillar.get("_errors") else pillar.get("corosync")
 
+    def list_served(self, names: Collection[str]) -> list[str]:
+        """Return the nodes to which a sync would give the release that the master runs.
+
+        A sync deletes the code from a node to which the master serves none. So each node asks the file server
+        for the hash of the file that tells the release: the package's archive, or else its ``__init__.py``.
+        """
+        folder = Path(__file__).parents[1]
+        path = next(path for name in ("__code__.zip", "__init__.py") if (path := folder / name).exists())
+        call = {"path": f"salt://_utils/pve_corosync/{path.name}", "saltenv": self.master.saltenv or None}
+        answers = self.call_nodes(names, "cp.hash_file", call, self.settings["gather_timeout"])
+        return [name for name in names if _is_hash_of(path, answers.get(name, {}).get("return"))]
+
     def call_outside_minion(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
         if minion not in self.master.accepted([minion], "list"):
             return None
@@ -258,6 +272,13 @@ class ManagedCluster(MasterRunBackend):
         cluster, findings = self.gather(quick=False)
         cluster, _held, dead = drop_dead_locks(cluster, dead_runs)
         return cluster, findings + dead
+
+
+def _is_hash_of(path: Path, answer: object) -> bool:
+    """Return whether an answer of ``cp.hash_file`` is the hash of a file. That of a missing file is ""."""
+    if not isinstance(answer, dict) or answer.get("hash_type") not in hashlib.algorithms_guaranteed:
+        return False
+    return answer.get("hsum") == hashlib.new(answer["hash_type"], path.read_bytes()).hexdigest()
 
 
 def _extract_facts(events: dict[str, dict]) -> dict[str, dict]:

@@ -41,6 +41,7 @@ class Master(JobPublisher):
     user: str = ""  #: who started it
     command: str = ""  #: the command line that did
     code: dict = field(default_factory=dict)  #: the digest of this project's code here, {} to compare none
+    saltenv: str = ""  #: the environment from which the master has synced that code; "" for ``base``
     #: as ``PillarInputs.collect``: prepares the pillars of minions, and returns the order to compile them in
     collect_inputs: Callable[..., list[str]] = lambda minions, one_is_enough=False: list(minions)
     #: ``([minion]) -> [those whose grains the master does not know]``

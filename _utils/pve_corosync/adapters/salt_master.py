@@ -90,6 +90,7 @@ def of(runner: dict) -> master.Master:
         user=orchestrated.get("user") or salt_caller.find_user(opts, salt_caller.get_salt_user(runner)),
         command=orchestrated.get("command") or "",
         code=node_files.code(runner["__file__"]),
+        saltenv=_find_saltenv(opts),
         new_jid=lambda: salt.utils.jid.gen_jid(opts),
         job_cache=LocalJobCache(opts),
         collect_inputs=lambda minions, one_is_enough=False: inputs.collect(minions, one_is_enough),

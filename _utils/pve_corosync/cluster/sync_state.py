@@ -7,7 +7,7 @@ So every node reports a digest of its copy for comparison.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Any
 
 from pve_corosync import commands
@@ -17,6 +17,8 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.digest import compute_digest
+
+CODE = "code-differs"
 
 
 def check_code(
@@ -29,8 +31,8 @@ def check_code(
     """Return the findings on nodes whose copy of this project's code differs from the master's.
 
     Such a finding is an error that keeps a run from starting. It is only a warning in a run that has already
-    started, and in an outage, which cannot wait for a sync. Each release works with the others
-    (tests/compat).
+    started, and in an outage, which cannot wait for a sync. A failover syncs such nodes itself
+    (``run.code_sync``).
 
     ``cluster.responses.decode_cluster`` explains the arguments.
     """
@@ -55,6 +57,25 @@ def check_code(
         data: dict[str, Any] = {"node": name, "code": digests[name], "here": code}
         findings.append(found("code-differs", severity=severity, words=words, **data))
     return findings
+
+
+def list_outdated(findings: Iterable[Finding]) -> list[str]:
+    """Return the nodes that the findings of :func:`check_code` name."""
+    rows = [item["data"] for item in findings if item["code"] == CODE]
+    return sorted({name for data in rows for name in data.get("nodes") or [data["node"]]})
+
+
+def drop_outdated(findings: Iterable[Finding]) -> list[Finding]:
+    """Return the findings without those of :func:`check_code`."""
+    return [item for item in findings if item["code"] != CODE]
+
+
+def admit_outdated(findings: Iterable[Finding]) -> list[Finding]:
+    """Return the findings, with those of :func:`check_code` as warnings."""
+    return [
+        item | {"severity": "warning", "forceable": False} if item["code"] == CODE else item
+        for item in findings
+    ]
 
 
 def _has_outage(nodes: dict[str, Node]) -> bool:

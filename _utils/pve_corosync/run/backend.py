@@ -84,6 +84,9 @@ class RunBackend(Protocol):
 class MasterBackend(RunBackend, Protocol):
     """The backend of a run on a master."""
 
+    #: whether :meth:`gather` reports code that differs from the master's only as a warning.
+    is_admitted: bool
+
     @property
     def findings(self) -> list[Finding]:
         """The findings on the pillars that the master has compiled; :meth:`gather` returns them too."""
@@ -124,6 +127,9 @@ class MasterBackend(RunBackend, Protocol):
 
     def compile_pillar(self, node: str) -> object:
         """Return the pillar ``corosync`` that a refresh would give a node; None if it does not compile."""
+
+    def list_served(self, names: Collection[str]) -> list[str]:
+        """Return the nodes to which a sync would give the release that the master runs."""
 
     def call_outside_minion(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
         """Call a function on a minion outside the cluster; return its return event, or None."""

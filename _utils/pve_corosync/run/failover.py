@@ -7,6 +7,7 @@ one. One loop therefore runs all phases, and decides after each phase how to go 
 
 1. It runs the next phase. :mod:`.failover_phases` lists the phases, and :mod:`.fact_cache` lets them share
    the nodes' facts. :mod:`.outage_monitor` ends the waits of the later phases if a network fails.
+   :mod:`.code_sync` gives the master's code to a node that has missed an upgrade.
 2. It examines the networks if a later phase has failed. A run that may switch its layout also does so after a
    failed link change, and after its first link change if it has chosen the layout itself. A wrong choice is
    then corrected before the names move.
@@ -32,6 +33,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.cluster.networks.quality import list_disturbing_paths
 from pve_corosync.cluster.networks.write_guard import make_failure_finding
+from pve_corosync.cluster.sync_state import admit_outdated, drop_outdated, list_outdated
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.backup_choice import BackupPolicy
@@ -43,6 +45,7 @@ from pve_corosync.report import Report
 from pve_corosync.run import failover_report, rollback, write_guards
 from pve_corosync.run.apply import BACK, NEXT
 from pve_corosync.run.backend import MasterBackend, Observation
+from pve_corosync.run.code_sync import must_sync_first, sync_nodes
 from pve_corosync.run.fact_cache import FactCache, Freshness
 from pve_corosync.run.failover_decision import Action, PhaseOutcome, decide_next
 from pve_corosync.run.failover_phases import CHECKLIST, LINKS, PHASES, FailoverPhase, PhaseInput
@@ -124,6 +127,8 @@ class FailoverRun:
         #: whether the run has waited for the Salt jobs that an interrupted run or phase has left running.
         #: An outage resets it to False.
         self.has_awaited_jobs = False
+        #: whether the run has had its one chance to sync the nodes that have missed an upgrade.
+        self.is_past_sync = False
 
     def run_all(self) -> Report:
         """Run all phases, and return the report."""
@@ -212,12 +217,30 @@ class FailoverRun:
         if phase is LINKS or self.progress.is_first_phase:
             title = format_first_title(title, request.layout.name, request.skip, request.force)
         self.progress.begin_phase(title)
+        self._sync_outdated_nodes(phase)
         with self.facts.serving(phase.facts):
             if phase.ends_on_outage:
                 outcome = self._run_monitored(phase, given)
             else:
                 outcome = PhaseOutcome(phase, phase.run(given))
         return replace(outcome, report=self.progress.end_phase(outcome.report))
+
+    def _sync_outdated_nodes(self, phase: FailoverPhase) -> None:
+        """Sync the outdated nodes, once: before the link change, or in an outage after it."""
+        if self.is_past_sync or (phase is LINKS and self.outcomes):
+            return
+        observed, findings = self.facts.read(phase.facts)
+        outdated = list_outdated(findings)
+        if phase is LINKS and not must_sync_first(self.request, self.backend, (observed, findings)):
+            if outdated:
+                self.backend.is_admitted = True
+                self.facts.record((observed, admit_outdated(findings)))
+            return
+        self.is_past_sync = True
+        if outdated and sync_nodes(self.backend, outdated):
+            self.facts.gather()
+            for outcome in self.outcomes:  # the next phase reports the nodes that still differ
+                outcome.report["findings"] = drop_outdated(outcome.report["findings"])
 
     def _run_monitored(self, phase: FailoverPhase, given: PhaseInput) -> PhaseOutcome:
         """Run a phase, and end it early if there is an outage.

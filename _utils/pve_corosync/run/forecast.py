@@ -6,6 +6,7 @@ from pve_corosync.api import exit_codes
 from pve_corosync.cluster import certificates
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.shared_link import is_replication_held
+from pve_corosync.cluster.sync_state import list_outdated
 from pve_corosync.findings import Finding, errors, found, ordered, refusal
 from pve_corosync.history.journal import SSH_REFUSED
 from pve_corosync.messages import format_message
@@ -15,6 +16,7 @@ from pve_corosync.report import Report
 from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.certificate_phase import is_replaced
+from pve_corosync.run.code_sync import must_sync_first
 from pve_corosync.run.failover_report import summarize_phase
 from pve_corosync.run.layout_choice import choose_tested_layout
 from pve_corosync.run.logins import check_logins
@@ -43,6 +45,13 @@ def preview_failover(request: Request, backend: MasterBackend) -> Report:
         request = request.with_chosen_layout(choice.layout)
         reason = {"choice": choice.reason} if choice.reason else {}
     report = _preview_first_phase(request, backend) | reason
+    if outdated := list_outdated(errors(report["findings"], request.force)):
+        # The run would sync these nodes, or in an outage go on without that.
+        if backend.list_served(outdated) == outdated or not must_sync_first(
+            request, backend, backend.gather()
+        ):
+            backend.is_admitted = True
+            report = _preview_first_phase(request, backend) | reason
     if report["result"] != "test":
         return report
     shown = {row["phase"] for row in report["phases"]}

@@ -18,6 +18,7 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import Report, normalize_report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.code_sync import sync_nodes
 from pve_corosync.run.outage_monitor import OutageMonitor
 from pve_corosync.run.run import Run
 
@@ -34,14 +35,16 @@ class RejoinRun(Run):
 
     :param request: A request for the active layout that skips all nodes without quorum.
     :param node: The node to rejoin.
+    :param is_outdated: Whether the node has missed an upgrade. It is then synced first.
     """
 
     does = "apply"
     backend: MasterBackend
 
-    def __init__(self, request: Request, backend: MasterBackend, node: str):
+    def __init__(self, request: Request, backend: MasterBackend, node: str, is_outdated: bool):
         super().__init__(request, backend)
         self.node = node
+        self.is_outdated = is_outdated
 
     def execute(self, members: Collection[str], **about: Any) -> Report:
         """Have the node rejoin, and return the report.
@@ -55,6 +58,8 @@ class RejoinRun(Run):
         return normalize_report(self.report)
 
     def _rejoin(self) -> Result:
+        if self.is_outdated:
+            sync_nodes(self.backend, [self.node])
         answers = self.backend.call_nodes([self.node], "corosync.apply", {"rejoin": True}, TIMEOUT_S)
         if self.node in self.backend.gather()[0].with_quorum:
             return self.ends("done", format_message("watch/rejoined", node=self.node))

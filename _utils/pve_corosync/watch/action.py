@@ -15,6 +15,7 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.ha import SAFE_LOSS
 from pve_corosync.cluster.layouts import effective_layout
+from pve_corosync.cluster.sync_state import list_outdated
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.diagnosis import summarize_findings
 from pve_corosync.diagnosis.failover_search import search_failover
@@ -252,7 +253,8 @@ class WatchAction:
         def run() -> Report:
             with managed.lock():
                 about: dict[str, Any] = {"by": managed.master.user or "watch", "pid": os.getpid()}
-                return RejoinRun(request, managed, node).execute(members, **about)
+                is_outdated = node in list_outdated(self.seen.findings)
+                return RejoinRun(request, managed, node, is_outdated).execute(members, **about)
 
         ran = salt_master.reported("apply", run, {})
         ok = ran["retcode"] == exit_codes.OK

@@ -192,6 +192,8 @@ class State:
     #: paragraphs for the mail on the pending move (``goal``), collected over its tries
     move_notes: list[str] = field(default_factory=list)
     mail: MailState = field(default_factory=MailState)
+    #: when the watch last tried to sync nodes that still differ from the master's code
+    synced: float = 0.0
 
     @classmethod
     def from_dict(cls, row: dict) -> State:

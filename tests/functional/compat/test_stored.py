@@ -309,37 +309,6 @@ def test_a_rollback_whose_timer_a_reboot_has_ended_is_not_pending(pair):
     assert pair.call("corosync.facts")["back"] is None and pair.call("corosync.disarm_back") is None
 
 
-def test_nodes_of_the_first_release_are_moved_if_that_is_forced(plain_world):
-    """Their functions lack the arguments that came later."""
-    world = plain_world()
-    world.master_fields["code"], world.nodes.first_release = {"core": "0123456789ab"}, {"pve1", "pve2"}
-    nodes = world.nodes
-    stage, finish, outcome = nodes.corosync_stage, nodes.corosync_finish, nodes.corosync_outcome
-    nodes.corosync_stage = lambda name, txn, steps, by="", ttl=900, takes_over=(): stage(name, txn, steps, by)
-    nodes.corosync_finish = lambda name, txn: finish(name, txn)
-    nodes.corosync_outcome = lambda name, txn, number, phase="": outcome(name, txn, number, phase)
-    nodes.lost_answers = {("pve2", 1, "")}  # its outcome is asked for
-    report = world.run("corosync.apply", "degraded", progress=False)
-    assert report["findings"][0]["code"] == "code-differs" and "corosync.stage" not in world.called
-    report = world.run("corosync.apply", "degraded", progress=False, force="code-differs")
-    assert (report["retcode"], report["result"]) == (0, "reached"), report["summary"]
-    assert not world.nodes.locks, "they were given back"
-
-
-def test_a_node_with_older_code_gives_its_lock_back_and_the_others_note_the_failover(plain_world):
-    """Its ``corosync.finish`` refuses an argument that it does not know."""
-    world = plain_world()
-    finish, world.nodes.first_release = world.nodes.corosync_finish, {"pve2"}
-
-    def one_is_older(name, txn, confirm=0, **more):
-        assert name == "pve1" or not more, "TypeError on the node"
-        return finish(name, txn, confirm=confirm, **more)
-
-    world.nodes.corosync_finish = one_is_older
-    assert world.run("corosync.apply", "degraded", progress=False)["result"] == "reached"
-    assert not world.nodes.locks and sorted(world.nodes.reached) == ["pve1"]
-
-
 @pytest.mark.parametrize(
     ("release", "layout"),
     [

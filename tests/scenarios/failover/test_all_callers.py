@@ -47,7 +47,7 @@ FAULTS = {name: _harmed(name) for name in simulation.FAULTS} | {
     "the network alone": lambda world: None,
     "a node is not installed yet": _not_installed,
     "a node has not joined yet": _not_joined,
-    "a node has the first release": lambda world: world.nodes.first_release.add("pve2"),
+    "a node has the previous release": lambda world: world.miss_upgrade("pve2"),
     "a node refuses the files": lambda world: world.nodes.stage_says.update(pve1="disk full"),
     "a step fails": lambda world: world.nodes.fails.update({("pve2", 1): "corosync refused version 6"}),
     "names cannot be written": _returns("pve_node.names", "pve2", "disk full"),

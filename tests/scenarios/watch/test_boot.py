@@ -81,14 +81,6 @@ def test_one_node_that_has_run_for_long_ends_the_grace():
         assert not line.outsiders
 
 
-def test_nodes_of_an_earlier_release_report_no_boot_and_get_no_grace():
-    with open_watched_cluster("guide/3") as line:
-        line.world.nodes.first_release = {"pve2"}
-        line.cut_power(private=NEVER)
-        line.watch(30)
-        assert "watch-failover" in [report["result"] for report in line.reports]
-
-
 def test_writes_that_have_worked_since_the_boot_are_restored_at_once_and_failed_back():
     """HA's watchdog may run, however young the nodes are."""
     with open_watched_cluster("guide/3", home="auto", healthy_for=20) as line:

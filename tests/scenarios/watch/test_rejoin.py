@@ -54,6 +54,15 @@ def test_a_skipped_node_is_a_member_after_its_boot_and_the_failback_restores_all
         assert line.reports[-1]["result"] == "watch-healthy" and line.world.ask_status()["kind"] == "healthy"
 
 
+def test_a_node_that_has_missed_an_upgrade_is_synced_before_it_rejoins():
+    with open_without_pve3() as line:
+        line.world.miss_upgrade("pve3")
+        boot_pve3(line, *RINGS)
+        line.watch(60, lambda: not line.outsiders)
+        called = line.world.called
+        assert not line.outsiders and called.index("saltutil.sync_all") < called.index("corosync.apply")
+
+
 @pytest.mark.parametrize("failover", ["auto", "degraded"])
 def test_the_name_of_a_node_that_has_rejoined_leaves_the_network_that_is_still_down(failover):
     with open_without_pve3("guide/3", ["private"], failover=failover, home="auto", healthy_for=60) as line:
@@ -112,10 +121,6 @@ def disarm(line):
     line.world.pillar["watch"]["failover"] = None
 
 
-def run_earlier_release(line):
-    line.world.nodes.first_release = {"pve3"}
-
-
 def remove_from_cluster(line):
     line.world.power_off("pve3")
     assert line.world.run("corosync.remove", "pve3")["retcode"] == 0
@@ -143,7 +148,6 @@ def expect_fewer_votes(line):
         skip_in_pillar,
         pause,
         disarm,
-        run_earlier_release,
         remove_from_cluster,
         run_pmxcfs_in_local_mode,
         expect_fewer_votes,

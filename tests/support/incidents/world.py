@@ -8,6 +8,7 @@ import collections
 import contextlib
 import copy
 import functools
+import hashlib
 import io
 import itertools
 import json
@@ -36,6 +37,7 @@ from salt.exceptions import CommandExecutionError
 
 from tests.support.incidents import outages
 from tests.support.incidents.sequence import DESIGNS
+from tests.support.package_layout import CORE
 from tests.support.screen_rules import ScreenJudge
 from tests.support.simulator import simulated_cluster, simulation
 from tests.support.simulator.network_designs import build_site
@@ -76,7 +78,8 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         self.failures = collections.Counter()  # how often each was
         self.faulty_since = {}  # of read_beacon
         self.pongs = {}  # of count_pongs
-        self.first_release = set()  # the nodes that run it
+        self.outdated = set()  # the nodes that have missed an upgrade; see ``Scenario.miss_upgrade``
+        self.served = CORE / "__init__.py"  # the file that the master serves under that name, or None
         self.unsynced = set()  # the nodes that lack this project's code
         self.checked_at = {}  # node -> when the watch asked it last
         self.pillars = None  # the world's ``NodePillars``
@@ -87,7 +90,7 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         if name in self.busy and self.clock > self.locked_at[name] + LOCK_TTL_S:
             del self.busy[name]
         keys = [key for row in compat.OPTIONAL_ARGUMENTS.values() for key in row.values()]
-        current = dict.fromkeys(keys, True) | {"code": {}}  # how a master tells the release of a node
+        current = dict.fromkeys(keys, True) | {"code": {"core": "old" if name in self.outdated else "new"}}
         daemon = self.sim.daemons[name]
         current |= {"uptime": self.clock - daemon.booted}
         if name in self.checked_at:
@@ -98,7 +101,7 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
             current["lacks_sendmail"] = True
         facts = current | super().report_facts(name) | {"time": Clock(self).time()}
         facts |= self.pillars.report_digest(name) if self.pillars else {}
-        if daemon.has_quit and name not in self.first_release:
+        if daemon.has_quit:
             facts["quit_on_old_file"] = True
         for peer, links in (facts.get("links") or {}).items():
             for number, row in links.items():
@@ -106,7 +109,7 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
                 row["down_count"] += self.failures[network, name, peer]
         if isinstance(self.get_pillar().get("watch"), dict):
             facts |= self.read_beacon(name, facts)
-        return {key: facts[key] for key in facts if name not in self.first_release or key not in current}
+        return facts
 
     def read_beacon(self, name, facts):
         """What a beacon knows. It has seen each fault since a command first met it, or the links changed."""
@@ -172,9 +175,19 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
         self.sim.settle()
         return error
 
-    def saltutil_sync_all(self, name):
-        self.unsynced.discard(name)
+    def cp_hash_file(self, name, path, saltenv=None):
+        if not self.served or path != "salt://_utils/pve_corosync/__init__.py":
+            return ""
+        return {"hsum": hashlib.sha256(self.served.read_bytes()).hexdigest(), "hash_type": "sha256"}
+
+    def saltutil_sync_all(self, name, refresh=True):
+        """Salt deletes what the master does not serve."""
+        (self.unsynced.discard if self.served else self.unsynced.add)(name)
+        self.outdated.discard(name)
         return {}
+
+    def saltutil_refresh_modules(self, name, **_options):
+        return True
 
     def saltutil_refresh_pillar(self, name, wait=False):
         return self.pillars.refresh(name)
@@ -237,10 +250,9 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
     def corosync_watch_facts(self, name, timeout=None):
         facts = self.report_facts(name)
         self.checked_at[name] = self.clock
-        if name not in self.first_release:
-            disk = self.sim.daemons[name].disk if name in self.sim.daemons else {}  # it may not have joined
-            mute = json.loads(disk.get(watch_timer.MEMBERS_WITHOUT_MAIL, "[]"))
-            facts = facts | {"watch_blocked": runs.BLOCKED in disk, "members_without_mail": mute}
+        disk = self.sim.daemons[name].disk if name in self.sim.daemons else {}  # it may not have joined
+        mute = json.loads(disk.get(watch_timer.MEMBERS_WITHOUT_MAIL, "[]"))
+        facts = facts | {"watch_blocked": runs.BLOCKED in disk, "members_without_mail": mute}
         return {"facts": facts, "look": self.corosync_look_look(name), "ago": 0.0}
 
 
@@ -366,6 +378,11 @@ class Scenario:
         self.sim.settle()
         self.sim.sync_etc_pve()
 
+    def miss_upgrade(self, *names):
+        """Upgrade the master and all nodes but these, which keep the previous release."""
+        self.master_fields["code"] = {"core": "new"}
+        self.nodes.outdated = {*names}
+
     def power_off(self, name):
         self.sim.harm(name, "it is off")
 
@@ -453,7 +470,8 @@ class Scenario:
         return events
 
     def _respond(self, name, function, kwarg):
-        if name in self.nodes.unsynced and function in load_folder("_modules")[1]:
+        is_too_new = name in self.nodes.outdated and function == "pve_node.publish_address"
+        if is_too_new or (name in self.nodes.unsynced and function in load_folder("_modules")[1]):
             return {"return": f"'{function}' is not available.", "retcode": 254, "success": False}
         minion = self._get_minion(name)
         is_scripted = (function, name) in self.nodes.returns or name in self.sim.planned
@@ -477,7 +495,7 @@ class Scenario:
         if states and name in self.nodes.unsynced:
             comment = f"State was not found in SLS '{states[0]}'"
             return {states[0]: {"name": states[0], "result": False, "changes": {}, "comment": comment}}
-        self.nodes.unsynced.discard(name)
+        self.nodes.saltutil_sync_all(name)
         minion = self._get_minion(name)
         if name in self.pillars.cached and not minion.is_local:  # a state run gets a pillar of its own
             minion.pillar = self.pillars.request(name)
