@@ -112,12 +112,12 @@ def test_while_dpkg_runs_a_reload_stays_owed(service):
     node = service.node
     node.file("etc/hosts", "")
     fake_dpkg.write_database(node.root, {})
-    services.mark_due()
+    marker = node.file(services.DUE.lstrip("/"), "")
     with fake_dpkg.hold_lock(node.root) as pid, pytest.raises(CommandExecutionError, match=f"process {pid}"):
         node.salt["corosync.refresh_services"](always=True)
-    assert service.is_back(0) and services.is_marked_due()
+    assert service.is_back(0) and marker.exists()
     node.salt["corosync.refresh_services"](always=True)
-    assert service.is_back(1) and not services.is_marked_due()
+    assert service.is_back(1) and not marker.exists()
 
 
 def test_two_jobs_take_turns(service):
