@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 from typing import Any, cast
 
 from pve_corosync import addresses
@@ -24,6 +25,10 @@ QNETD = "corosync-qnetd"
 PORT = 5403
 FOLDER = "/etc/corosync/qnetd"
 STORE = f"{FOLDER}/nssdb"
+#: By default the daemon also serves clients without TLS, and so without a certificate. This drop-in requires
+#: TLS. The option's value is ``req`` (corosync-qnetd.c), although corosync-qnetd(8) says ``required``.
+DROP_IN = f"/etc/systemd/system/{QNETD}.service.d/pve-corosync.conf"
+REQUIRE_TLS = ["[Service]", "ExecStart=", f"ExecStart={QNETD} -f -s req $COROSYNC_QNETD_OPTIONS"]
 
 
 class Arbiter:
@@ -65,13 +70,23 @@ class Arbiter:
         return bool(self._call("cmd.has_exec", {"cmd": "corosync-qnetd-certutil"}))
 
     def install(self) -> None:
-        """Install the package, which creates the certificate authority and starts the daemon."""
+        """Install the package, which creates the certificate authority and starts the daemon.
+
+        TLS is required first, because a repeat of an interrupted run leaves an installed arbiter as it is.
+        """
         run = self.run
         text = format_message("install/on", package=QNETD, node=self.minion)
         begun = run.backend.elapsed()
         run.backend.report_progress(text)
+        self._call("file.mkdir", {"dir_path": posixpath.dirname(DROP_IN)})
+        self._call("file.write", {"path": DROP_IN, "args": REQUIRE_TLS})
         self._call("pkg.install", {"pkgs": [QNETD], "refresh": True}, INSTALL_WAIT)
         run.note_act(run.add_row(text, [self.minion], {}, begun))
+
+    def confirm_tls(self) -> None:
+        """Stop unless the running daemon requires TLS."""
+        if not qdevice.is_tls_required(self._run_program("corosync-qnetd-tool", "-s")):
+            raise Stopped(format_message("arbiter-without-tls", minion=self.minion, path=DROP_IN))
 
     def check(self, cluster: str, services: dict[str, dict]) -> list[Finding]:
         """Return an error if a node cannot reach the arbiter, or another cluster uses it under our name.

@@ -107,6 +107,7 @@ def _set_up(run: Procedure, wanted: QuorumDevice, cluster: Cluster, test: bool) 
         arbiter.install()
         if run.refused(arbiter.check(cluster_name, services)):
             return run.ends("refused", format_message("device-installed", package=QNETD, node=wanted.minion))
+        arbiter.confirm_tls()
     _issue_certificates(run, arbiter, services)
     run.execute_steps(steps, request.nodes, choose_writer(request.nodes, cluster))
     run.run_on_nodes(

@@ -69,6 +69,7 @@ device-no-quorum | no quorum on {nodes}: {salt-run:corosync.status}
 device-no-vote | the arbiter {host} gives no vote to {nodes}
 device-no-vote/after | the arbiter {host} gives no vote to {nodes} after {seconds} s: on {nodes[0]}: corosync-qdevice-tool -s; on the arbiter: journalctl -u corosync-qnetd
 arbiter-silent | {minion}, the arbiter's minion, does not answer: salt {minion} test.ping
+arbiter-without-tls | corosync-qnetd on {minion} serves clients without TLS, in spite of {path}: start it with the option -s req
 arbiter-unknown | the master knows {count} minions with the address {host}
 arbiter-failed | {minion}: {what}: {error}
 exit-code | exit code {code}

@@ -24,6 +24,11 @@ def is_connected(text: str) -> bool:
     return _find_group(r"(?m)^State:\s+(.*)", text) == "Connected"
 
 
+def is_tls_required(text: str) -> bool:
+    """Return whether ``corosync-qnetd-tool -s`` shows that clients need TLS and a certificate."""
+    return _find_group(r"(?m)^TLS:\s+(.*)", text) == "Required (client certificate required)"
+
+
 def has_clients(text: str) -> bool:
     """Return whether ``corosync-qnetd-tool -l`` lists a client."""
     return "Client address:" in text

@@ -11,6 +11,19 @@ from tests.lab.support.seen import QuorumMonitor
 
 pytestmark = pytest.mark.nightly
 
+#: two types of message, and an error code (corosync-qdevice, msg.h and tlv.h).
+INIT_REPLY, SERVER_ERROR, TLS_REQUIRED = 4, 5, 3
+#: sends PREINIT with a cluster's name, and then INIT in place of STARTTLS.
+PLAIN_CLIENT = f"""
+import socket, struct
+with socket.create_connection(("{arbiter.DEVICE["host"]}", 5403), 10) as connection:
+    for kind, options in ((0, struct.pack("!HH4s", 1, 4, b"test")), (3, b"")):
+        connection.sendall(struct.pack("!HI", kind, len(options)) + options)
+        kind, length = struct.unpack("!HI", connection.recv(6, socket.MSG_WAITALL))
+        answer = connection.recv(length, socket.MSG_WAITALL)
+print(kind, struct.unpack_from("!HHH", answer)[2])
+"""
+
 
 @pytest.fixture
 def cluster(lab):
@@ -36,10 +49,17 @@ def expect(lab, *quorate):
         wait_for(lambda node=node: lab.writable(node), 30, what=f"/etc/pve of {node}")
 
 
+def answer_without_tls(lab):
+    """Return the type of the arbiter's answer to a client without TLS, and its first option."""
+    return tuple(map(int, lab.exec("pve1", ["python3", "-c", PLAIN_CLIENT], check=True).stdout.split()))
+
+
 def test_with_an_arbiter_one_node_keeps_quorum_when_the_vrack_dies(cluster):
-    with QuorumMonitor(cluster) as seen:
+    assert answer_without_tls(cluster)[0] == INIT_REPLY, "the package's own daemon serves such a client"
+    with arbiter.offering_qnetd(cluster), QuorumMonitor(cluster) as seen:
         code, said = orchestrate(cluster, "device")
     assert code == 0 and "3 of 3 votes" in said and seen.lost == [], said
+    assert answer_without_tls(cluster) == (SERVER_ERROR, TLS_REQUIRED)
     code, said = orchestrate(cluster, "device")
     assert code == 0 and "Succeeded: 1 Failed: 0" in said, said
     cluster.cut("vrack")

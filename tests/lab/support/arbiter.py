@@ -26,6 +26,17 @@ pidfile: /run/salt-arbiter.pid
 enable_gpu_grains: False
 enable_fqdns_grains: False
 """
+APT_SETTINGS = "/etc/apt/apt.conf.d/99local-archive"
+#: makes the packages in /root/debs the only source of apt.
+LOCAL_ARCHIVE = f"""cd /root/debs
+for deb in *.deb; do
+    dpkg-deb -f "$deb"
+    printf 'Filename: ./%s\\nSize: %s\\nSHA256: %.64s\\n\\n' \\
+        "$deb" "$(stat -c %s "$deb")" "$(sha256sum "$deb")"
+done > Packages
+echo 'deb [trusted=yes] file:/root/debs ./' > sources.list
+echo 'Dir::Etc::sourcelist "/root/debs/sources.list"; Dir::Etc::sourceparts "/dev/null";' > {APT_SETTINGS}
+"""
 
 
 def packages(suite, name):
@@ -53,13 +64,30 @@ def packages(suite, name):
 
 def install(lab, machine, name):
     """Install a package on a machine of the lab, which has no way to Debian's archive."""
-    if lab.exec(machine, ["dpkg", "-s", name]).returncode == 0:
-        return
+    if lab.exec(machine, ["dpkg", "-s", name]).returncode:
+        _upload(lab, machine, name)
+        lab.exec(
+            machine, ["sh", "-c", "dpkg -i /root/debs/*.deb && rm -r /root/debs"], timeout=120, check=True
+        )
+
+
+@contextlib.contextmanager
+def offering_qnetd(lab):
+    """Take corosync-qnetd off the arbiter's machine, and let its apt find the package in a local folder."""
+    lab.exec(MASTER, ["dpkg", "--purge", "corosync-qnetd"], timeout=120, check=True)
+    _upload(lab, MASTER, "corosync-qnetd")
+    lab.exec(MASTER, ["sh", "-ec", LOCAL_ARCHIVE], check=True)
+    try:
+        yield
+    finally:
+        lab.exec(MASTER, ["rm", "-r", "/root/debs", APT_SETTINGS], check=True)
+
+
+def _upload(lab, machine, name):
     lab.exec(machine, ["mkdir", "-p", "/root/debs"], check=True)
     for path in packages(lab.suite, name):
         command = ["sh", "-c", 'base64 -d > "/root/debs/$1"', "sh", path.name]
         lab.exec(machine, command, check=True, stdin=base64.b64encode(path.read_bytes()).decode())
-    lab.exec(machine, ["sh", "-c", "dpkg -i /root/debs/*.deb && rm -r /root/debs"], timeout=120, check=True)
 
 
 def wanted(lab, device, nodes=None):

@@ -101,9 +101,19 @@ class Cluster(SimulatedCluster):
     def _there_has_exec(self, cmd):
         return self.arbiter["installed"]
 
+    def _there_mkdir(self, dir_path):
+        return True
+
+    def _there_write(self, path, args):
+        self.arbiter["drop-in"] = " ".join(args)
+        return "Wrote 3 lines"
+
     def _there_install(self, pkgs, refresh):
         self.did.append(("install", "arbiter"))
         self.arbiter["installed"] = True
+        self.arbiter.setdefault(
+            "tls", "Required" if " -s req " in self.arbiter.get("drop-in", "") else "Supported"
+        )
         return {}
 
     def _there_run_all(self, cmd, python_shell, ignore_retcode):
@@ -111,6 +121,8 @@ class Cluster(SimulatedCluster):
         said = ""
         if cmd[0] == "certutil":
             said = self.arbiter["authority"]
+        elif cmd == ["corosync-qnetd-tool", "-s"]:
+            said = f"TLS:\t\t\t\t{self.arbiter['tls']} (client certificate required)\n"
         elif cmd[0] == "corosync-qnetd-tool":
             said = self.arbiter["listed"]
         else:

@@ -19,6 +19,7 @@ PEM = "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----"
 BLOB = "QQ=="
 #: how ``corosync-qnetd-tool -l`` begins each client (corosync-qdevice, qnetd-ipc-cmd.c).
 CLIENT = "    Node ID {0}:\n        Client address:\t\t::ffff:192.0.2.{0}:50038\n"
+TLS = "TLS:\t\t\t\t{} (client certificate required)\n"
 SECTION = """  device {
     model: net
     net {
@@ -43,6 +44,8 @@ class Arbiter:
     is_running: bool = True  #: corosync-qnetd
     is_filtered: bool = False  #: its port
     clients: str = ""  #: what ``corosync-qnetd-tool -l`` prints of another cluster
+    drop_in: str = ""  #: for the daemon's unit
+    tls: str = "Supported"  #: as ``corosync-qnetd-tool -s`` names the setting of the running daemon
 
     @property
     def is_serving(self):
@@ -50,18 +53,23 @@ class Arbiter:
 
     def install(self):
         self.installations += 1
+        self.tls = "Required" if " -s req " in self.drop_in else "Supported"
         self.authority = PEM.format(f"{self.minion}{self.installations}")
 
     def reinstall(self):
         """Install the operating system anew: the package and its CA are gone."""
-        self.authority = ""
+        self.authority = self.drop_in = ""
 
     def respond(self, function, kwarg, nodeids=()):
         """Return the return event of one of Salt's own functions. :param nodeids: of its clients."""
         if function == "pkg.install":
             self.install()
+        if function == "file.write":
+            self.drop_in = "\n".join(kwarg["args"])
         program = kwarg.get("cmd", [""])[0]
         clients = self.clients + "".join(map(CLIENT.format, nodeids))
+        if kwarg.get("cmd") == ["corosync-qnetd-tool", "-s"]:
+            clients = TLS.format(self.tls)
         output = {"certutil": self.authority, "corosync-qnetd-tool": clients}.get(program, "")
         error = "Can't connect to QNetd socket" * (program == "corosync-qnetd-tool" and not self.is_running)
         values = {

@@ -37,6 +37,22 @@ def text(backend):
     return found.replace("    knet_ping_precision: 64\n", "")
 
 
+@pytest.mark.parametrize("is_installed", [False, True])
+def test_only_an_arbiter_that_the_run_installs_is_made_to_require_tls(is_installed):
+    backend = cluster()
+    backend.arbiter["installed"] = is_installed
+    assert carry_out(backend)["result"] == "done"
+    assert (backend.arbiter.get("tls"), "drop-in" in backend.arbiter) == (
+        (None, False) if is_installed else ("Required", True)
+    )
+
+
+def test_the_run_stops_if_its_new_arbiter_serves_clients_without_tls_all_the_same():
+    backend = cluster()
+    backend.arbiter["tls"] = "Supported"
+    assert carry_out(backend)["result"] == "failed" and backend.did == [("install", "arbiter")]
+
+
 def test_a_qdevice_is_added_without_a_loss_of_quorum_and_a_repeat_does_nothing():
     backend = cluster()
     outcome = carry_out(backend, test=True)
