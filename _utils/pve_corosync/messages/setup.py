@@ -136,7 +136,10 @@ setup-in-use/others | this master also manages {clusters:and}
     -> name the nodes of all clusters
 setup-link-stays | link {link} stays on {network}, without this project's firewall rules
     -> in your own firewall, allow its UDP port (by default 5405 + {link}) between the nodes, and for nobody else
-setup-link-stays/public | link {link} stays on the PUBLIC network {network}, and this project's firewall rules no longer shield it
+setup-link-stays/public | link {link} stays on the PUBLIC network {network}, and only this project's firewall rules protect it on {minions:and}
+    -> close its UDP port in your own firewall; or delete the link from the pillar's layout, then: {salt-run:corosync.apply cluster={cluster}}
+setup-link-stays/public-first | link 0 stays on the PUBLIC network {network}, and only this project's firewall rules protect it on {minions:and}
+    -> close its UDP port in your own firewall; or give the link a private network in the pillar's layout, then: {salt-run:corosync.apply cluster={cluster}}
 setup-kept | the pillar is kept, because setup does not edit your {path}
     -> first delete the pillar's entry in that file, and only then the pillar's own file
 setup-kept/edited | {path} stays, because you have edited it

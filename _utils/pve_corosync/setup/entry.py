@@ -8,7 +8,7 @@ from typing import Any
 
 from pve_corosync.adapters.base import ignore_hangup
 from pve_corosync.api import exit_codes
-from pve_corosync.api.arguments import Flag, Line
+from pve_corosync.api.arguments import Flag, Line, SomeNames
 from pve_corosync.api.errors import RunError
 from pve_corosync.api.public_function import PublicFunction
 from pve_corosync.findings import found
@@ -26,9 +26,11 @@ from pve_corosync.setup.salt_cli import SaltCli
 def run_command(name: str, folder: str, arguments: dict[str, Any]) -> Report:
     """Run ``setup`` or ``remove`` for the master whose configuration is in a folder."""
 
-    def prepare(tgt: Line, test: Flag = False, protect: Flag = False) -> MasterChange:
+    def prepare(
+        tgt: Line, test: Flag = False, protect: Flag = False, force: SomeNames | None = None
+    ) -> MasterChange:
         cli = SaltCli(folder)
-        return Setup(cli, tgt, test, protect) if name == "setup" else Removal(cli, tgt, test)
+        return Setup(cli, tgt, test, protect) if name == "setup" else Removal(cli, tgt, test, force or [])
 
     report: Report = {"do": f"master_{name}", "done": [], "findings": [], "retcode": exit_codes.OK}
     result: Result

@@ -12,13 +12,13 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from pve_corosync import addresses
+from pve_corosync import addresses, commands
 from pve_corosync.adapters import salt_config
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.pinned_layout import find_pin
 from pve_corosync.cluster.node import Node
-from pve_corosync.findings import Finding, errors, found
+from pve_corosync.findings import Finding, check_force, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import lossy_links
 from pve_corosync.pillar.config import load_config
@@ -27,11 +27,18 @@ from pve_corosync.setup.deployment import Deployment
 from pve_corosync.setup.master_change import MasterChange, list_clusters
 from pve_corosync.setup.nodes import NodeSurvey
 from pve_corosync.setup.plan import STATES
+from pve_corosync.setup.salt_cli import SaltCli
 from pve_corosync.setup.site_files import FILE_ROOTS, PILLAR_ROOTS
 
 
 class Removal(MasterChange):
     """Takes this project off a master and its nodes."""
+
+    def __init__(self, cli: SaltCli, target: str, test: bool, force: list[str]):
+        if unknown := check_force(force):
+            raise RunError(*unknown)
+        super().__init__(cli, target, test)
+        self.force = force
 
     def _change(self) -> list[str]:
         if not self.disk.link.exists() and not self.disk.drop_in.exists():
@@ -67,6 +74,7 @@ class Removal(MasterChange):
             self.call_nodes(dict, "saltutil.sync_all")
             return [format_message("setup/uninstall")]
         command = f"salt-call --local corosync_master.remove {shlex.quote(self.target)}"
+        command += f" {commands.argument('force', *self.force)}" if self.force else ""
         return [format_message("setup/do-it", command=command)]
 
     def _check_clusters(self, survey: list[NodeSurvey], answers: dict[str, dict]) -> list[str]:
@@ -75,6 +83,7 @@ class Removal(MasterChange):
         :returns: The minions of the clusters from which the strict ping settings must be removed first.
         """
         timed: list[str] = []
+        links: list[Finding] = []
         names = set()
         for config, cluster in list_clusters((answer["pillar"] for answer in answers.values()), answers):
             name = cluster.layout.cluster_name
@@ -91,14 +100,40 @@ class Removal(MasterChange):
                 minions = {cluster.get_minion(node) for node in cluster.answered}
                 _require_no_edit(cluster, [node for node in survey if node.minion in minions])
                 timed += sorted(minions)
-            self.findings += _check_ports(cluster)
+            links += self._check_ports(cluster)
         for minion, answer in answers.items():
             if not answer["pillar"] and Node(minion, answer["facts"]).slow_links:
                 raise RunError(found("setup-in-use", "timers", minion=minion))
         managed = {row["cluster"] for row in self.cli.run("corosync.about")["nodes"].values()}
         if others := sorted(managed - names):
             raise RunError(found("setup-in-use", "others", clusters=others))
+        if refusals := errors(links):
+            raise RunError(refusals)
+        self.findings += links
         return timed
+
+    def _check_ports(self, cluster: Cluster) -> Iterator[Finding]:
+        """Yield a finding for each link that stays, but loses this project's firewall rules.
+
+        It is an error if the port of a link on a public network may then be open to everyone.
+        """
+        for number, link in cluster.links.items():
+            nodes = [
+                node for node in cluster.answered.values() if node.manages_firewall and number in node.running
+            ]
+            exposed = []
+            if nodes and not all(map(addresses.private, link.addresses.values())):
+                minions = [cluster.get_minion(node.name) for node in nodes]
+                states = self.call_nodes(dict, "pve_firewall.state", minions=minions)
+                exposed = [minion for minion, state in states.items() if not state.get("has_other_firewall")]
+            data: dict[str, Any] = {"link": number, "network": link.network}
+            if exposed:
+                severity = "warning" if "setup-link-stays" in self.force else "error"
+                words = {"minions": sorted(exposed), "cluster": cluster.layout.cluster_name}
+                case = "public" if number else "public-first"
+                yield found("setup-link-stays", case, severity=severity, words=words, **data)
+            elif nodes and number:  # Proxmox VE's own firewall rules open only the port of link 0
+                yield found("setup-link-stays", **data)
 
     def _choose_pillar_files(self, state_tops: list[Path]) -> list[Path]:
         """Return the pillar files to delete, the top files first, and report the files that stay.
@@ -174,19 +209,3 @@ def _list_down_timed_links(cluster: Cluster) -> list[int]:
         if not node.seen(peer.name, number)
     }
     return sorted(down)
-
-
-def _check_ports(cluster: Cluster) -> Iterator[Finding]:
-    """Yield a warning for each link that stays after the removal, but loses this project's firewall rules.
-
-    Link 0 on a private network gets no warning.
-    """
-    running = {
-        number for node in cluster.answered.values() if node.manages_firewall for number in node.running
-    }
-    for number, link in cluster.links.items():
-        is_public = not all(map(addresses.private, link.addresses.values()))
-        # Link 0 on a private network needs no warning, because Proxmox VE's own firewall rules open its port.
-        # They open no other link.
-        if number in running and (number or is_public):
-            yield found("setup-link-stays", "public" if is_public else "", link=number, network=link.network)

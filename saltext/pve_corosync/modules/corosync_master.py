@@ -53,19 +53,23 @@ def setup(tgt: str | None = None, protect: bool = False, test: bool = False) -> 
     return _run("setup", tgt=tgt, protect=protect, test=test)
 
 
-def remove(tgt: str | None = None, test: bool = False) -> "Report":
+def remove(tgt: str | None = None, test: bool = False, force: str | None = None) -> "Report":
     """
     Undo the setup, and remove the watch, the strict ping settings of ``leave_lossy_links``, the firewall
     rules and the metrics from the nodes. The links stay, and so does each file that you have edited.
 
     It is refused while a node is offline, a cluster is failed over, a link with the strict ping settings is
     down, removing these settings would apply an edit of the pillar, or your own top file names the states.
+    It is also refused if only these firewall rules protect a link on a public network.
 
     tgt
         The minions of all nodes that this master manages, as for ``setup``.
 
     test
         Show what would be done, and change nothing.
+
+    force
+        ``setup-link-stays`` removes the rules of such a link too, and leaves its port open to everyone.
 
     Exit code: 0 if the setup is removed, 1 if not.
 
@@ -75,7 +79,7 @@ def remove(tgt: str | None = None, test: bool = False) -> "Report":
 
         salt-call --local corosync_master.remove 'pve*'
     """
-    return _run("remove", tgt=tgt, test=test)
+    return _run("remove", tgt=tgt, test=test, force=force)
 
 
 def _run(name: str, **arguments: Any) -> "Report":

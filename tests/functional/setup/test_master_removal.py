@@ -66,14 +66,46 @@ def list_applied(master):
 def test_the_removal_lifts_the_timers_once_the_watch_cannot_set_them_again(master, is_key_off):
     master.facts = observe_with_timers()
     master.type(protect=True)
-    for facts in master.facts.values():
-        facts["manages_firewall"] = True
     if is_key_off:
         edit_pillar(master, "corosync", lambda pillar: pillar.pop(lossy_links.KEY))
-    report = master.type("remove")
+    master.type("remove")
     unwatch, lift = list_applied(master)
     assert "corosync.watch" in unwatch[2] and lift == (master.minions, *LIFT)
-    assert [item["data"]["link"] for item in report["findings"] if item["code"] == "setup-link-stays"] == [1]
+
+
+def install_rules(master, links):
+    master.facts = observe_cluster("prod", [1, 2], links)
+    master.type(protect=False)
+    for facts in master.facts.values():
+        facts["manages_firewall"] = True
+
+
+def list_staying_links(report):
+    assert report["result"] == "done"
+    return [item["data"]["link"] for item in report["findings"] if item["code"] == "setup-link-stays"]
+
+
+@pytest.mark.parametrize(("links", "number"), [(TWO_LINKS, 1), ({0: "public"}, 0)])
+def test_the_removal_is_refused_beside_a_public_link_that_only_our_rules_protect(master, links, number):
+    install_rules(master, links)
+    master.other_firewalls = {master.minions[0]}
+    error = master.refuse("remove")
+    assert (error["code"], error["data"]["link"], error["forceable"]) == ("setup-link-stays", number, True)
+    assert master.refuse("remove", force="setup-link-stay")["code"] == "force-unknown"
+    assert "pve_firewall.remove" not in [call[1] for call in master.calls]
+    assert "force=setup-link-stays" in master.type("remove", test=True, force=error["code"])["next"][0]
+    assert list_staying_links(master.type("remove", force=error["code"])) == [number]
+
+
+def test_the_removal_goes_on_once_the_public_link_is_gone(master):
+    install_rules(master, {0: "vrack"})
+    assert list_staying_links(master.type("remove")) == []
+
+
+def test_the_removal_only_warns_if_another_firewall_closes_the_ports_on_every_node(master):
+    install_rules(master, TWO_LINKS)
+    master.other_firewalls = {*master.minions}
+    assert list_staying_links(master.type("remove")) == [1]
 
 
 @pytest.mark.parametrize("is_refreshed", [False, True])

@@ -97,6 +97,7 @@ class ImitatedMaster:
         self.folder = str(root / "etc")
         self.facts = observe_cluster("prod", [1, 2])
         self.offline = set()
+        self.other_firewalls = set()  # the minions whose Corosync ports are closed without our rules
         self.unaccepted = set()
         self.other_machines = []
         self.settings = {}  #: of the nodes' minions
@@ -215,6 +216,8 @@ class ImitatedMaster:
             self.refreshed[minion] = self.read_pillar(minion).get("corosync")
         if function == "saltutil.sync_all":
             self._sync(minion)
+        if function == "pve_firewall.state":
+            return {"has_other_firewall": minion in self.other_firewalls}
         if function == "corosync.fleet_facts":
             facts = self.facts[minion] | {"code": CODE}
             answer = {"facts": facts, "pillar": self.refreshed.get(minion)}
