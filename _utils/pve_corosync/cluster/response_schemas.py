@@ -388,7 +388,7 @@ FACT_FORMS = {
     "rolls_back disks_in_doubt lacks_qdevice reaches_arbiter guards_moves manages_firewall": flag,
     "write_refused open_subnet disks_error": text,
     "restrictions": [{"service!": text, "sources!": TEXTS}],
-    "has_open_ports has_bare_entries": flag,
+    "lacks_port_rules has_open_ports has_bare_entries": flag,
     "pve_firewall_peers": TEXTS,
     "missing_disks": MISSING_DISKS,
     "receiving_guests": [VMID],

@@ -2,22 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from pve_corosync import addresses as ip
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
-from pve_corosync.diagnosis.pillar_edit import PillarEdit, find_pillar_edit
+from pve_corosync.diagnosis.diagnosis import Conclusion, Diagnosis
 from pve_corosync.findings import Finding, found
-from pve_corosync.plan.request import Request
 from pve_corosync.tools import datacenter
 from pve_corosync.tools.firewall_effect import is_dropped
 
 APPLY_RULES = "state.apply corosync.firewall"
-APPLY_ALL = "state.apply corosync"
 
 
 class Drop(NamedTuple):
@@ -90,35 +87,6 @@ def _conclude(diagnosis: Diagnosis, kind: str, key: str, drops: list[Drop]) -> C
     else:
         command = diagnosis.node_command(nodes, APPLY_RULES)
     return diagnosis.conclude(kind, key, command, nodes=nodes, members=members)
-
-
-def find_highstate(cluster: Cluster, edit: PillarEdit, pillar_skip: Collection[str]) -> Command | None:
-    """Return the highstate command if a pillar edit adds or moves a link, and a node lacks the rules.
-
-    ``corosync.apply`` would create the link without pve-corosync's firewall rules. Return None if no
-    highstate is needed, or if a highstate cannot be used.
-
-    :param pillar_skip: The nodes that the pillar skips. A highstate cannot skip any other node.
-    """
-    lacks_rules = any(node.manages_firewall is False for node in cluster.members.values())
-    has_new_link = any(change.new for change in edit.changes)
-    skips_other_nodes = bool({*cluster.skip} - {*pillar_skip})
-    if not lacks_rules or not has_new_link or skips_other_nodes:
-        return None
-    return Command(commands.salt(map(cluster.get_minion, cluster.members), APPLY_ALL))
-
-
-def find_highstate_for(request: Request, observed: Cluster) -> Command | None:
-    """Return the highstate command if a pending pillar edit needs firewall rules that a node lacks.
-
-    That concerns an edit of the request's layout that adds or moves a link; see :func:`find_highstate`.
-
-    Return None if that layout has no pending edit, or if the request runs without a master.
-    """
-    edit = find_pillar_edit(request.config, observed, request.skip)
-    if request.console or not edit or edit.layout != request.layout.name:
-        return None
-    return find_highstate(observed.toward(request.layout, request.skip), edit, request.config.skip)
 
 
 def check_open_ports(cluster: Cluster) -> list[Finding]:

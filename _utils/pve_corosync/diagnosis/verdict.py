@@ -414,8 +414,6 @@ def unapplied_edit(case: Diagnosis) -> Conclusion | None:
     named = "" if edit.layout == case.wanted else edit.layout
     key = "edit/names" if edit.moves_names else "edit/layout" if named else "edit"
     command = case.layout_command(edit.layout) if edit.moves_names else case.apply_command(named)
-    if case.config and not case.on_node:
-        command = firewall_rules.find_highstate(case.topology.cluster, edit, case.config.skip) or command
     if silent := sorted(case.networks.unanswered.intersection(needed)):
         text = case.format_message("edit/untested", **about, networks=silent)
         probe = Command(commands.command("probe", edit.layout, case.skip))

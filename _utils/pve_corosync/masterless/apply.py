@@ -21,12 +21,14 @@ from pve_corosync.masterless.layout_change import change_layout
 from pve_corosync.masterless.node_run import NameScope, NodeRun
 from pve_corosync.masterless.rejoin import end_as_member, mount_etc_pve, needs_etc_pve, start_corosync
 from pve_corosync.messages import format_message
+from pve_corosync.node.firewall_facts import map_public_ports
 from pve_corosync.plan import phases, planner
 from pve_corosync.report import Report
 from pve_corosync.results import Result, is_success
 from pve_corosync.rules.nodes import describe_skipped
 from pve_corosync.run.apply import LAST
 from pve_corosync.run.layout_run import NOT_GATHERED
+from pve_corosync.run.link_ports import close_ports, list_unprotected
 from pve_corosync.run.survey import complete_facts
 from pve_corosync.run.write_guards import check_guards, find_guard, release_guards
 
@@ -68,6 +70,8 @@ def apply_on_node(run: NodeRun) -> Report:
             result = change_layout(run, findings)
         else:
             result = start_corosync(run, findings)
+        if not run.test and (is_success(result) or (run.touched and not run.has_lost_carrier)):
+            close_ports(run, _list_nodes_to_close(run))
         if run.acts and result == "already":
             result = "reached"
         if is_success(result) and not run.joined:
@@ -89,6 +93,25 @@ def apply_on_node(run: NodeRun) -> Report:
     if run.verdict:
         report["verdict"] = run.verdict
     return report
+
+
+def _list_nodes_to_close(run: NodeRun) -> list[str]:
+    """Return the nodes that may have a public link without firewall rules; none while quorum is at stake.
+
+    The peers' facts do not show their rules, and each call there has to start a Salt. So a failover asks them
+    only if this node lacks the rules too. Otherwise they check their own ports when they move their names.
+    """
+    request = run.request
+    own = list_unprotected(run.observed, [run.node_name])
+    if run.joined or run.follows_peer or not run.local_node.quorate:
+        return own
+    added = (
+        map_public_ports(run.local_node).items() - map_public_ports(run.before.node(run.node_name)).items()
+    )
+    if not own and not (run.rounds and added and run.names is not NameScope.ALL):
+        return []
+    peers = [name for name, minion in request.peers.items() if minion not in request.targets]
+    return own + [name for name in peers if name in run.observed.with_quorum]
 
 
 def _stay_out(run: NodeRun) -> Result:

@@ -243,6 +243,9 @@ class LocalBackend(base.BaseBackend):
             return self.sight.peers.salt_all(nodes, function, kwarg | {"pillar": self.pillar}, wait)
         if function == "corosync.abandon_links":
             return self.sight.peers.salt_all(nodes, function, kwarg, wait)
+        if function == "pve_firewall.close_ports":
+            answers = {own: self._here(function, kwarg)} if own in nodes else {}
+            return answers | self.sight.peers.salt_all({*nodes} - {own}, function, kwarg, wait)
         if function == "corosync.guard_writes":
             call = json.loads(bytes.fromhex(kwarg["request"]))
             return self.sight.peers.salt_all({*nodes} - {own}, function, call, wait) | {

@@ -30,7 +30,7 @@ from pve_corosync.results import Result
 from pve_corosync.rules import forced_quorum, votes
 from pve_corosync.rules.nodes import busy, not_member
 from pve_corosync.run.guest_disks import add_needs, survey_guests
-from pve_corosync.run.link_ports import open_firewall
+from pve_corosync.run.link_ports import close_ports, list_unprotected, open_firewall
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.request_commands import format_command
@@ -366,6 +366,7 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
     cluster, items, accepted = run.until(
         VERIFY_S, lambda: _run_checklist(run, node), lambda outcome: checklist.passed(outcome[1])
     )
+    close_ports(run, list_unprotected(cluster, run.request.nodes))
     run.add_findings(*accepted)
     run.report.update(describe_request(run.request) | {"checklist": items})
     if checklist.passed(items):

@@ -91,8 +91,6 @@ datacenter-network-several/node | datacenter.cfg: this node has {count} addresse
     -> choose another network in Datacenter > Options, or remove it there to use the primary network
 firewall-idle | cluster.fw has enable: 1, but pve-firewall does not run: nothing is protected
     -> systemctl start pve-firewall; or set enable: 0
-firewall-accepts-everyone | proxmox-firewall (nftables: 1 in host.fw) accepts UDP 5405-5412 from everywhere, and ssh from its management set, before any other rule
-    -> set nftables: 0 in host.fw; or block them in the provider's firewall
 firewall-local-network | cluster.fw has no alias local_network, so the whole network of each node's name may reach 8006, 3128, 5900-5999 and 60000-60050: on a public network, all neighbours
     -> in [ALIASES] of /etc/pve/firewall/cluster.fw: local_network CIDR, with the machines that may use these ports
 """  # noqa: E501

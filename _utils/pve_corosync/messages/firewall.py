@@ -2,9 +2,12 @@
 
 TEXT = """
 firewall-missing | Corosync has a link on a public network, and its ports on {nodes:and} are open to everyone
+firewall-missing/failed | Corosync has a link on a public network, and its ports on {nodes:and} could not be closed to others: {error}
+    -> on {nodes:and}, install nftables if it is missing, then type: salt-call --local pve_firewall.close_ports
+ports-closed | close Corosync's ports to all but the nodes
+task/pve_firewall.close_ports | close Corosync's ports to all but the nodes
 
 # verdicts
 firewall/links | {cluster} {quorum}: the firewall rules of pve-corosync on {nodes:and} drop Corosync's packets from {members:and}. Update them:
 firewall/ssh | {cluster} has quorum, but the firewall rules of pve-corosync on {nodes:and} drop SSH from {members:and}. Update them:
-firewall/pending | a highstate adds the links together with their firewall rules: {command}
 """  # noqa: E501

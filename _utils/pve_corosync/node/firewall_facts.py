@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import files, firewall_files, own_table, subprocesses
-from pve_corosync.tools import firewall, firewall_additions, firewall_effect
+from pve_corosync.pillar import link_options
+from pve_corosync.tools import firewall, firewall_access, firewall_additions, firewall_effect, firewall_table
+from pve_corosync.tools.firewall_additions import Rules
 
 #: timeout of each command in seconds. It is short, because facts are also gathered in an outage.
 TIMEOUT = 1.0
@@ -19,30 +22,57 @@ def report_firewall(node: Node, cluster_fw: bytes) -> dict[str, Any]:
     ``manages_firewall`` says whether this project has firewall rules here; it is None if ``/etc/pve`` is not
     mounted. ``restrictions`` lists those of the rules that can shut a member out, if there are any.
     ``pve_firewall_peers`` is present if Proxmox VE's firewall filters here, and lists the addresses for which
-    it has these rules. ``has_open_ports`` is present if this node has quorum, a link is on a public network,
-    and no firewall protects Corosync's ports.
+    it has these rules. ``lacks_port_rules`` is present if this node has quorum, and these rules do not close
+    the port of a link on a public network. ``has_open_ports`` is added if no other firewall closes it either.
     """
     has_table = own_table.has_file()
     has_rules = has_table or bool(firewall_additions.read_cluster_fw(cluster_fw))
     report: dict[str, Any] = {"manages_firewall": has_rules if node.mounted else None}
     listing = own_table.read_listing(TIMEOUT) if has_table else ""
     try:
-        is_on = firewall.options(cluster_fw)["enabled"] and firewall_files.read_host_options()["enabled"]
+        host = firewall_files.read_host_options() if firewall.options(cluster_fw)["enabled"] else {}
     except files.Failed:
-        is_on = None
-    if restrictions := firewall_effect.list_restrictions(listing, cluster_fw if is_on else b""):
+        host = None
+    in_effect = cluster_fw if host and host["enabled"] else b""
+    if restrictions := firewall_effect.list_restrictions(listing, in_effect):
         report["restrictions"] = restrictions
-    if is_on and (peers := firewall_effect.list_pve_peers(cluster_fw)) is not None:
+    if in_effect and (peers := firewall_effect.list_pve_peers(cluster_fw)) is not None:
         report["pve_firewall_peers"] = peers
-    own = [link.get(node.name, "") for link in node.running.values()]
-    is_public = any(ip.parse(address) and not ip.private(address) for address in own)
-    if is_public and node.quorate and node.mounted and is_on is False and not listing and _is_unfiltered():
-        report["has_open_ports"] = True
+    for_ports = b"" if host and host["nftables"] else in_effect
+    table = firewall_additions.read_table(firewall_table.listed(listing))
+    if node.quorate and lacks_port_rules(node, [table, firewall_additions.read_cluster_fw(for_ports)]):
+        report["lacks_port_rules"] = True
+        if node.mounted and host is not None and has_other_firewall(for_ports) is False:
+            report["has_open_ports"] = True
     return report
 
 
-def _is_unfiltered() -> bool:
-    """Return True if the administrator has no firewall rules for Corosync's ports; False if unknown."""
+def map_public_ports(node: Node) -> dict[str, int]:
+    """Return ``{address: UDP port}`` of a node's links on public networks."""
+    return {
+        ends[node.name]: link_options.port(number, node.interfaces.get(number, {}))
+        for number, ends in node.running.items()
+        if ip.parse(ends.get(node.name)) and not ip.private(ends[node.name])
+    }
+
+
+def lacks_port_rules(node: Node, in_effect: Iterable[Rules | None]) -> bool:
+    """Return whether a node has a link on a public network whose port this project's rules do not close.
+
+    :param in_effect: The rules of the table, and those of cluster.fw if they apply to Corosync's ports.
+    """
+    ports = map_public_ports(node).values()
+    unusual = {*firewall.more_ports(ports)}
+    return bool(ports) and not any(rules and unusual <= {*rules["ports"]} for rules in in_effect)
+
+
+def has_other_firewall(cluster_fw: bytes) -> bool | None:
+    """Return whether Corosync's ports would be closed without this project's rules; None if unknown.
+
+    :param cluster_fw: The content of cluster.fw if its rules apply to Corosync's ports, and otherwise empty.
+    """
+    if firewall_access.is_filtering(cluster_fw):
+        return True
     commands = {"nft": ["nft", "-j", "-t", "list", "ruleset"]}
     # Run iptables-legacy only if its filter table exists, because the command would load kernel modules.
     # Proxmox VE's firewall makes the legacy variant the default for iptables.
@@ -50,7 +80,8 @@ def _is_unfiltered() -> bool:
         commands["iptables"] = ["iptables-legacy", "-S"]
     results = subprocesses.run_all(commands, TIMEOUT)
     if any(result.rc not in (0, subprocesses.NOT_FOUND) for result in results.values()):
-        return False
+        return None
+    # Beside an active cluster.fw, iptables also has this project's rules from that file.
     if "iptables" in results and firewall_effect.has_own_iptables_rules(results["iptables"].out):
-        return False
-    return not firewall_effect.has_own_nft_rules(results["nft"].out)
+        return None if cluster_fw else True
+    return firewall_effect.has_own_nft_rules(results["nft"].out)

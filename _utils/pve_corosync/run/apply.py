@@ -28,7 +28,7 @@ from pve_corosync.run import probe, write_guards
 from pve_corosync.run.backend import MasterBackend, Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
-from pve_corosync.run.link_ports import open_link_ports
+from pve_corosync.run.link_ports import close_ports, list_unprotected, open_link_ports
 from pve_corosync.run.logins import check_logins
 from pve_corosync.run.outage_monitor import OutageMonitor, find_outage
 from pve_corosync.run.pillar_refresh import check_before_change, refresh_pillars
@@ -103,6 +103,10 @@ def apply(
                 keep_facts(evidence)
         if is_success(result) and request.backup is not BackupPolicy.KEEP and not jid.endswith(LAST):
             write_guards.release_guards(backend, run.observed)
+        # A failed change may have left a public link too. But if writes hang, the next layout must not wait.
+        if is_success(result) or (run.touched and not run.has_lost_carrier and not rollback.has_stalled):
+            has_closed = close_ports(run, list_unprotected(run.observed, run.request.nodes))
+            result = "reached" if has_closed and result == "already" else result
         run.result = result
     return run.final_report()
 

@@ -62,7 +62,8 @@ def _change_links(given: PhaseInput) -> Report:
     if report["result"] == "already":
         # The links needed no change. Move the findings to the report's ``before``, because the later phases
         # change the state that they describe. A link change that has steps moves its findings there itself.
-        return report | {"before": report["findings"], "findings": []}
+        lasting = [item for item in report["findings"] if item["code"] == "firewall-missing"]
+        return report | {"before": report["findings"], "findings": lasting}
     return report
 
 

@@ -1,8 +1,12 @@
-"""Opens the firewall for new links and new nodes, on the nodes whose firewall this project manages."""
+"""A run's part in the firewall: opening it for new links and nodes, and closing a public link to others."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.findings import found
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan
 from pve_corosync.run import probe
@@ -12,6 +16,8 @@ from pve_corosync.run.run import Run
 #: seconds to wait for a node to open its firewall. It may wait 30 s for the lock on cluster.fw, and Proxmox
 #: VE's firewall then takes up to 25 s to load the new rules.
 TIMEOUT_S = 60.0
+#: seconds to wait for a node to close its ports. The node names move only afterwards.
+CLOSE_S = 10.0
 
 
 def open_link_ports(run: LayoutRun, plan: Plan) -> None:
@@ -29,6 +35,27 @@ def open_link_ports(run: LayoutRun, plan: Plan) -> None:
     call = {"networks": networks, "ports": sorted({link.port for link in links})}
     text = format_message("ports-opened", networks=sorted(networks))
     open_firewall(run, [run.observed.node(name) for name in request.nodes], call, text)
+
+
+def list_unprotected(observed: Cluster, nodes: Sequence[str]) -> list[str]:
+    """Return those of the nodes that have quorum, and a public link without this project's rules."""
+    return [name for name in nodes if observed.node(name).lacks_port_rules]
+
+
+def close_ports(run: Run, nodes: Sequence[str]) -> bool:
+    """Have nodes close Corosync's ports to other machines; return whether any firewall has changed.
+
+    A failure is only a warning, because the cluster needs its link more than these rules.
+    """
+    if not nodes:
+        return False
+    begun = run.backend.elapsed()
+    answers, failures = run.ask(nodes, "pve_firewall.close_ports", {}, CLOSE_S)
+    for name, error in failures.items():
+        run.add_findings(found("firewall-missing", "failed", nodes=[name], words={"error": error}))
+    if closed := [name for name, answer in answers.items() if answer["changed"]]:
+        run.note_act(run.add_row(format_message("ports-closed"), closed, {}, begun, number="-"))
+    return bool(closed)
 
 
 def open_firewall(run: Run, targets: list[Node], call: dict, text: str) -> None:

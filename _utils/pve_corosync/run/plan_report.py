@@ -8,7 +8,6 @@ from pve_corosync import commands
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import ha, state_rows
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.diagnosis.firewall_rules import find_highstate_for
 from pve_corosync.findings import errors, refusal
 from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
@@ -58,8 +57,7 @@ def describe_plan(request: Request, plan: Plan, observed: Cluster, diff: bool = 
         "retcode": exit_codes.OK,
     }
     if plan.steps:
-        highstate = find_highstate_for(request, observed)
-        command = highstate.line if highstate else commands.format_apply(suggest_command(request, observed))
+        command = commands.format_apply(suggest_command(request, observed))
         report["ha"] = {"text": ha.forecast_guard(plan.expected_loss_s, observed, request.nodes)}
         report["next"] = [format_message("next-do-it", command=command)]
         if diff:

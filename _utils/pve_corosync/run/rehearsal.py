@@ -8,7 +8,7 @@ from pve_corosync.cluster.cluster import Cluster, Pair, in_order
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.networks.reach import view_networks
 from pve_corosync.cluster.response_schemas import HANDSHAKES, checked
-from pve_corosync.diagnosis import firewall_rules, next_outage, verdict
+from pve_corosync.diagnosis import next_outage, verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.history import journal
@@ -86,8 +86,6 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     if result == "done":
         tested = run.report["tested"] = _list_tested(run, links, plan)
         run.report["summary"] = _describe_tested([layout.name], tested)
-        if highstate := firewall_rules.find_highstate_for(request, observed):
-            run.report["next"] = [format_message("firewall/pending", command=highstate.line)]
     if result == "failed" and (down := _find_outage(run, observed)):
         run.backend.write_journal(journal.INCONCLUSIVE, down=sorted(down))
     elif not active and layout.name != request.config.default_layout:

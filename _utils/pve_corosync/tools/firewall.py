@@ -389,13 +389,11 @@ def check_port(port: object) -> int:
     return number
 
 
-def notes(settings: dict, running: bool, nftables: bool) -> list[Finding]:
+def notes(settings: dict, running: bool) -> list[Finding]:
     """Return findings on what PVE's firewall does by itself."""
     findings = []
     if settings["enabled"] and not running:
         findings.append(found("firewall-idle"))
-    if settings["enabled"] and nftables:
-        findings.append(found("firewall-accepts-everyone"))
     if settings["enabled"] and not settings["local_network"]:
         findings.append(found("firewall-local-network"))
     return findings

@@ -13,6 +13,9 @@ from pve_corosync.tools.firewall_access import is_filtering
 from pve_corosync.tools.firewall_additions import Rules
 
 _COROSYNC_PORT = re.compile(rf"\b{firewall.PORTS[0]}\b")
+#: how the names of nftables tables begin that are not the administrator's. proxmox-firewall's table drops by
+#: default, but first accepts Corosync's ports from everywhere (proxmox-firewall.nft, chain default-in).
+_MANAGED_TABLES = (firewall_table.TABLE, "proxmox-firewall")
 
 
 class Restriction(TypedDict):
@@ -77,27 +80,27 @@ def _parse_sources(row: Restriction) -> list[ipaddress.IPv4Network | ipaddress.I
 def has_own_nft_rules(ruleset: str) -> bool:
     """Return whether the administrator filters Corosync's ports with nftables, from ``nft -j list ruleset``.
 
-    That is assumed if an input chain drops or rejects by default, or if a rule names Corosync's first port.
+    That is assumed if an input chain drops or rejects by default, or a rule does for Corosync's first port.
     """
     rows = json.loads(ruleset or "{}").get("nftables", [])
-    chains = [row["chain"] for row in rows if "chain" in row and row["chain"].get("hook") == "input"]
-    if any(chain.get("policy") == "drop" for chain in chains):
-        return True
-    inputs = {(chain["table"], chain["name"]) for chain in chains}
-    for rule in (row["rule"] for row in rows if "rule" in row):
+    chains, rules = (
+        [row[kind] for row in rows if kind in row and not row[kind]["table"].startswith(_MANAGED_TABLES)]
+        for kind in ("chain", "rule")
+    )
+    inputs = {(chain["table"], chain["name"]): chain for chain in chains if chain.get("hook") == "input"}
+    for rule in rules:
         parts = [part for part in rule.get("expr", []) if not {"counter", "log"} & part.keys()]
-        is_final = len(parts) == 1 and bool({"drop", "reject"} & parts[0].keys())
-        if (is_final and (rule["table"], rule["chain"]) in inputs) or _COROSYNC_PORT.search(
-            json.dumps(parts)
-        ):
+        is_final = len(parts) == 1 and (rule["table"], rule["chain"]) in inputs
+        drops = any({"drop", "reject"} & part.keys() for part in parts)
+        if drops and (is_final or _COROSYNC_PORT.search(json.dumps(parts))):
             return True
-    return False
+    return any(chain.get("policy") == "drop" for chain in inputs.values())
 
 
 def has_own_iptables_rules(rules: str) -> bool:
     """Return whether the administrator filters Corosync's ports with iptables, from ``iptables -S``.
 
-    That is assumed if the chain INPUT drops or rejects by default, or if a rule names Corosync's first port.
+    That is assumed if the chain INPUT drops or rejects by default, or a rule does for Corosync's first port.
     """
-    drops_all = re.search(r"^-(P INPUT|A INPUT -j) (DROP|REJECT)", rules, re.MULTILINE)
-    return bool(drops_all or _COROSYNC_PORT.search(rules))
+    start = rf"^-P INPUT|^-A INPUT -j|{_COROSYNC_PORT.pattern}.* -j"
+    return bool(re.search(rf"({start}) (DROP|REJECT)", rules, re.MULTILINE))

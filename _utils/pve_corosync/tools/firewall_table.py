@@ -1,4 +1,4 @@
-"""The table ``inet pve_corosync``, for nodes on which Proxmox VE's firewall is off.
+"""The table ``inet pve_corosync``, for nodes on which no rule in cluster.fw closes Corosync's ports.
 
 It filters only Corosync's UDP ports and SSH. An ``accept`` in it does not overrule a ``drop`` in another
 table (nft(8), base chains). Loading the text replaces the table in one transaction.
@@ -60,6 +60,10 @@ def nft_text(wanted: dict[str, Any]) -> str:
     tcp = ", ".join(map(str, wanted["ssh_ports"]))
     if len(wanted["ssh_ports"]) > 1:
         tcp = f"{{ {tcp} }}"
+    peers = f"""\
+        tcp dport {tcp} ip saddr @peers4 counter accept
+        tcp dport {tcp} ip6 saddr @peers6 counter accept
+"""
     # Drop only the packets that open a connection. If connection tracking was not in use before, it does not
     # know the running SSH sessions, so relying on "ct state established" would cut them off (measured).
     others = f"""\
@@ -80,9 +84,7 @@ table {FAMILY} {TABLE} {{
         udp dport {{ {udp} }} ip saddr @{CONTACTED}4 counter accept
         udp dport {{ {udp} }} ip6 saddr @{CONTACTED}6 counter accept
         udp dport {{ {udp} }} counter drop comment "corosync from strangers"
-        tcp dport {tcp} ip saddr @peers4 counter accept
-        tcp dport {tcp} ip6 saddr @peers6 counter accept
-{others if wanted["ssh"] == "peers" else ""}    }}
+{peers if tcp else ""}{others if wanted["ssh"] == "peers" else ""}    }}
     chain output {{
         type filter hook output priority {PRIORITY}; policy accept;
         udp sport {{ {udp} }} udp dport {{ {udp} }} meta skuid 0 update @{CONTACTED}4 {{ ip daddr }}
@@ -132,6 +134,7 @@ def nft_wanted(
     :param management: addresses and CIDRs whose ssh stays possible.
     :param ssh: ``peers`` allows new SSH sessions only from the peers and the management networks. ``open``
         does not restrict SSH.
+    :param ssh_ports: empty for a table that has no rule for SSH.
     :raises FirewallError: an address is invalid, or there is no peer.
     """
     if ssh != "peers":

@@ -7,8 +7,9 @@ import subprocess
 import sys
 
 import pytest
-from pve_corosync.node import etc_pve_client
-from pve_corosync.tools import firewall_table
+from pve_corosync.cluster.node import Node
+from pve_corosync.node import etc_pve_client, own_pillar
+from pve_corosync.tools import firewall, firewall_table
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.fakes.firewall_node import (
@@ -71,6 +72,7 @@ def test_a_known_link_does_not_wait_for_changes_that_are_pending_for_ever(node):
     apply(node)
     node.file("etc/pve/nodes/pve1/host.fw", "[OPTIONS]\nnftables: 1\n")
     node.tool("pve-firewall", 'touch "$WORLD/root/asked"')
+    apply(node)
     assert node.salt["pve_firewall.admit"](NETWORKS, [5405]) == {"changed": False}
     assert not apply(node)["changed"]
     assert not (node.root / "asked").exists()
@@ -246,15 +248,72 @@ def test_turning_pve_firewall_on_takes_the_table_out(node):
         "firewall-local-network",
     ]
     (node.path_units / "pve-firewall").write_text("active")
-    node.file("etc/pve/nodes/pve1/host.fw", "[OPTIONS]\nnftables: 1\n")
     done = apply(node)
     assert any("was removed" in note for note in done["notes"])
-    assert "firewall-accepts-everyone" in [item["code"] for item in done["findings"]]
-    assert any("proxmox-firewall" in note for note in done["notes"])
     assert (
         node.salt["pve_firewall.state"]()["nft"] is None
         and not (node.root / "etc/pve-corosync/firewall.nft").exists()
     )
+
+
+def test_beside_proxmox_firewall_the_table_has_the_rules_too_and_follows_a_new_link(node):
+    path = turn_on(node)
+    node.file("etc/pve/nodes/pve1/host.fw", "[OPTIONS]\nnftables: 1\n")
+    assert firewall_table.NFT_FILE in apply(node, test=True)["diff"]
+    assert node.salt["pve_firewall.state"]()["nft"] is None
+    assert [apply(node)["changed"] for _ in range(2)] == [True, False]
+    now = node.salt["pve_firewall.state"]()
+    assert now["nft"] == firewall_table.nft_wanted(PEERS, MANAGEMENT) and now["persistent"]
+    assert now["cluster_fw"]["ours"] and now["has_other_firewall"] is False
+    # another node has already extended cluster.fw
+    path.write_bytes(
+        firewall.cluster_fw(path.read_bytes(), NETWORKS | {"new": NEW_LINK["vrack"]}, MANAGEMENT)
+    )
+    assert node.salt["pve_firewall.admit"](NEW_LINK, []) == {"changed": True}
+    assert "10.77.0.2" in node.salt["pve_firewall.state"]()["nft"]["peers"]
+
+
+@pytest.fixture
+def close_ports(node, monkeypatch):
+    """Return a function that closes the ports of a public link, and returns the firewall's state."""
+
+    def close(port=5405):
+        nodes = {name: {"nodeid": 1, "addresses": {0: at}} for name, at in NETWORKS["public"].items()}
+        facts = {"runtime": {"nodes": nodes, "interfaces": {0: {"mcastport": str(port)}}}}
+        monkeypatch.setattr(own_pillar, "observe_self", lambda _minion: Node("pve1", facts))
+        return node.salt["pve_firewall.close_ports"]() | node.salt["pve_firewall.state"]()
+
+    return close
+
+
+def test_a_run_loads_only_the_rules_for_corosync_and_the_state_completes_them(node, close_ports):
+    now = close_ports()
+    assert now["changed"] and now["persistent"] and not close_ports()["changed"]
+    assert now["nft"] == firewall_table.nft_wanted(NETWORKS["public"].values(), (), "open", ssh_ports=())
+    assert "tcp" not in (node.root / "etc/pve-corosync/firewall.nft").read_text()
+    assert apply(node)["seen"] == firewall_table.nft_wanted(PEERS, MANAGEMENT)
+
+
+def test_a_run_adds_a_new_port_to_the_rules_of_the_state_and_keeps_them(node, close_ports):
+    apply(node)
+    assert not close_ports()["changed"]
+    wanted = firewall_table.nft_wanted(PEERS, MANAGEMENT, ports=[5500])
+    assert close_ports(5500)["nft"] == wanted
+    assert (node.root / "etc/pve-corosync/firewall.nft").read_text() == firewall_table.nft_text(wanted)
+
+
+def test_a_run_does_not_overwrite_the_stored_rules_of_a_table_that_was_flushed(node, close_ports):
+    apply(node)
+    stored = (node.root / "etc/pve-corosync/firewall.nft").read_text()
+    subprocess.run([node.bin / "nft", "flush ruleset"], check=True)
+    assert close_ports()["nft"]["ssh"] == "open"
+    assert (node.root / "etc/pve-corosync/firewall.nft").read_text() == stored
+
+
+def test_a_run_loads_no_table_if_cluster_fw_has_the_rules(node, close_ports):
+    turn_on(node)
+    apply(node)
+    assert close_ports()["nft"] is None
 
 
 def test_the_removal_of_the_table_is_a_change_though_cluster_fw_has_the_rules(node):

@@ -7,6 +7,7 @@ import pytest
 
 from lab.runbook import commands
 from lab.story import Story
+from tests.lab.support.firewall import list_open_nodes
 from tests.lab.support.highstates import ring_id, stays
 from tests.lab.support.links import DEGRADED, NOMINAL, addresses, healthy
 from tests.lab.support.phases import (
@@ -63,6 +64,7 @@ def test_the_vrack_fails_and_the_cluster_fails_over_and_back(lab):
     code, said = story.is_well()
     assert code == 0 and said.startswith("prod is healthy on nominal"), said
     adopted(lab)
+    assert list_open_nodes(lab) == lab.nodes
 
     code, said = story.loses_the_vrack()
     assert code == 1 and said.startswith("prod has NO QUORUM"), said
@@ -75,6 +77,7 @@ def test_the_vrack_fails_and_the_cluster_fails_over_and_back(lab):
     healthy(lab)
     assert addresses(lab) == DEGRADED
     follows(lab, PUBLIC)
+    assert list_open_nodes(lab) == []
     assert story.proves("degraded")[0] == 0
 
     before = world(lab)

@@ -1,11 +1,13 @@
-"""A firewall that nobody confirms, and the probe that finds a filtered port."""
+"""The rules of a failover, a firewall that nobody confirms, and the probe that finds a filtered port."""
 
 import json
 
 import pytest
 
 from lab.cluster import wait_for
+from lab.consoles import type_in_turn
 from lab.patience import patient
+from tests.lab.support.firewall import list_open_nodes
 from tests.lab.support.phases import PUBLIC
 
 
@@ -25,6 +27,23 @@ def whole(lab):
         said = lab.exec(node, ["corosync-cfgtool", "-s"]).stdout
         assert said.count(":\tconnected") == 1 and "disconnected" not in said, said
         assert lab.quorate(node) and lab.writable(node)
+
+
+@pytest.mark.nightly
+def test_a_failover_on_the_consoles_closes_its_ports_also_for_the_next_boot(lab):
+    assert list_open_nodes(lab) == lab.nodes
+    lab.cut("vrack")
+    wait_for(lambda: not any(map(lab.quorate, lab.nodes)), 40, what="the nodes to lose quorum")
+    screens = type_in_turn(lab, ["salt-call", "--local", "corosync.apply", "degraded=True"])
+    print(*(screen for _code, screen in screens.values()), sep="\n")
+    assert [code for code, _screen in screens.values()] == [0, 0]
+    assert list_open_nodes(lab) == []
+    lab.crash("pve2")
+    lab.boot("pve2")
+    wait_for(lambda: all(map(lab.healthy, lab.nodes)), 120, what="pve2 to rejoin")
+    assert list_open_nodes(lab) == []
+    assert lab.exec("pve1", ["nft", "list", "table", "inet", "pve_corosync"]).stdout.count("drop") == 1
+    lab.wait_minions()
 
 
 @pytest.mark.nightly

@@ -13,7 +13,6 @@ from tests.support.simulator.firewall_scenes import (
 
 MINIONS = ",".join(map(simulation.minion, THREE))
 APPLY_RULES = f"salt -L {MINIONS} state.apply corosync.firewall"
-HIGHSTATE = f"salt -L {MINIONS} state.apply corosync"
 WITH_TYPO = ["10.66.0.1", "10.66.0.22", "10.66.0.33"]
 
 
@@ -76,23 +75,9 @@ def test_status_names_the_state_if_restricted_ssh_keeps_a_new_member_out(world, 
     assert world.ask_status()["kind"] == "healthy"
 
 
-@pytest.mark.parametrize("has_rules", [False, True])
-def test_a_pending_link_is_applied_by_highstate_if_a_node_lacks_the_rules(world, has_rules):
+def test_a_pending_link_needs_no_highstate_for_its_rules(world):
     world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
-    apply_state(world, THREE if has_rules else THREE[:2])
-    assert world.ask_status()["command"] == ("salt-run corosync.apply" if has_rules else HIGHSTATE)
-    for function in ("corosync.probe", "corosync.plan"):
-        report = world.run(function)
-        assert (
-            report["retcode"] == 0 and any(HIGHSTATE in line for line in report.get("next", ())) != has_rules
-        )
-
-
-def test_an_outage_comes_before_the_highstate_for_a_pending_link(world):
-    world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
-    world.sim.dead.add("vrack")
-    world.settle()
-    assert "state.apply" not in world.ask_status()["command"]
+    assert world.ask_status()["command"] == "salt-run corosync.apply"
 
 
 def test_status_warns_of_open_ports_on_a_public_network_and_keeps_its_exit_code(world):
@@ -100,7 +85,6 @@ def test_status_warns_of_open_ports_on_a_public_network_and_keeps_its_exit_code(
     assert "firewall-missing" not in list_codes(world.run("corosync.status"))
     world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
     edit_by_hand(world, {0: "vrack", 1: "public"})
-    world.run("corosync.apply")
     report = world.run("corosync.status")
     [warning] = [item for item in report["findings"] if item["code"] == "firewall-missing"]
     assert (report["retcode"], warning["severity"], warning["command"]) == (0, "warning", APPLY_RULES)

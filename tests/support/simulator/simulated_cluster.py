@@ -653,6 +653,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         self.shut -= opened
         return {"changed": True}
 
+    def pve_firewall_close_ports(self, name):
+        return {"changed": False}  # no network is exposed
+
     def pve_probe_links(self, name, txn, links, seconds=None):
         found = {}
         for key, link in links.items():

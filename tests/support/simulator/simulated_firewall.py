@@ -149,10 +149,14 @@ class Firewalls:
         """Return the facts of ``node.firewall_facts`` that a node reports only if it has them."""
         daemon = self.daemons[name]
         facts = _describe_rules(self._read_table_text(name), daemon.etc_pve.get(CLUSTER_FW) or "")
-        if self.exposed and not self.has_firewall_rules(name):
-            networks = {self.nets.get(ends.get(name)) for ends in daemon.links.values()}
-            return facts | {"has_open_ports": bool(networks & self.exposed)}
-        return facts
+        networks = {self.nets.get(ends.get(name)) for ends in daemon.links.values()}
+        if not networks & self.exposed or self.read_table(name) or not self.has_quorum(name):
+            return facts
+        cluster_fw, host_fw, _address = self._read_pve_files(name)
+        filters = "enable: 1" in cluster_fw and "nftables: 1" not in host_fw
+        if filters and self.has_cluster_fw_rules(name):
+            return facts
+        return facts | {"lacks_port_rules": True, "has_open_ports": not filters}
 
     def _read_table_text(self, name):
         disk = self.daemons[name].disk

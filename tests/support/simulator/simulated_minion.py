@@ -105,6 +105,8 @@ class Minion(Mapping):
     def is_simulated(self, function):
         if function == "pve_firewall.admit" and self.backend.sim.has_firewall_rules(self.name):
             return False
+        if function == "pve_firewall.close_ports" and self.backend.sim.exposed:
+            return False
         is_known = function.startswith("ha_manager.") or hasattr(self.backend, function.replace(".", "_"))
         return is_known and function not in NEVER_SIMULATED
 

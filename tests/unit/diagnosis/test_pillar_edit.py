@@ -23,7 +23,6 @@ APPLY = "salt-run corosync.apply"
 def edited(plain_world):
     def build(running, wanted, **more):
         world = plain_world(NODES, running, **more)
-        world.nodes.manages_firewall = True
         for number, name in enumerate(NODES, 1):
             world.pillar["nodes"][name]["addresses"]["third"] = address("third", number)
         world.pillar["layouts"]["nominal"]["links"] = {

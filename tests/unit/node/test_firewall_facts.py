@@ -5,7 +5,7 @@ import subprocess
 import pytest
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import files, firewall_facts, firewall_files, subprocesses
-from pve_corosync.tools import firewall_effect
+from pve_corosync.tools import firewall, firewall_effect
 
 from lab.patience import patient
 from tests.support.needs import need
@@ -18,6 +18,7 @@ CHAIN = "table inet mine {{ chain in {{ type filter hook input priority 0; {}; }
     [
         ("policy accept", False),
         ("tcp dport 22 ip saddr 192.0.2.66 reject", False),
+        ("udp dport 5405-5412 ip saddr 10.66.0.0/24 accept", False),
         ("policy drop", True),
         ("tcp dport 22 accept; counter reject", True),
         ("udp dport 5405-5412 ip saddr != 192.0.2.0/24 drop", True),
@@ -28,12 +29,16 @@ def test_only_nft_rules_that_cover_corosync_count_as_the_administrators_firewall
     command = ["unshare", "-n", "sh", "-ec", "nft -f -; nft -j -t list ruleset"]
     listing = subprocess.check_output(command, input=CHAIN.format(rules), text=True, timeout=patient(20))
     assert firewall_effect.has_own_nft_rules(listing) == filters
+    for table in ("pve_corosync", "proxmox-firewall"):
+        assert not firewall_effect.has_own_nft_rules(listing.replace("mine", table))
 
 
 @pytest.mark.parametrize(
     ("rules", "filters"),
     [
         ("-P INPUT ACCEPT\n-P FORWARD DROP\n-A INPUT -p tcp -j f2b-sshd\n", False),
+        ("-P INPUT ACCEPT\n-A INPUT -p udp -m udp --dport 5405 -j ACCEPT\n", False),
+        ("-P INPUT ACCEPT\n-A INPUT -p udp -m udp --dport 5405:5412 -j DROP\n", True),
         ("-P INPUT DROP\n", True),
         ("-P INPUT ACCEPT\n-A INPUT -j REJECT --reject-with icmp-port-unreachable\n", True),
     ],
@@ -42,21 +47,33 @@ def test_only_iptables_rules_that_cover_corosync_count_as_the_administrators_fir
     assert firewall_effect.has_own_iptables_rules(rules) == filters
 
 
-@pytest.mark.parametrize(
-    ("address", "cluster_fw", "nft_code", "is_open"),
-    [
-        ("198.51.100.1", b"", 0, True),
-        ("198.51.100.1", b"", subprocesses.NOT_FOUND, True),
-        ("198.51.100.1", b"", 1, False),
-        ("198.51.100.1", b"[OPTIONS]\nenable: 1\n", 0, False),
-        ("10.66.0.1", b"", 0, False),
-    ],
-    ids=["no rules", "no nft", "nft fails", "Proxmox VE's firewall", "private"],
-)
-def test_ports_are_open_only_if_that_is_known(tmp_path, monkeypatch, address, cluster_fw, nft_code, is_open):
+ON = b"[OPTIONS]\nenable: 1\n"
+WITH_RULES = firewall.cluster_fw(ON, {"public": {"pve1": "198.51.100.1"}})
+PORT_FACTS = {
+    "no rules": ({}, True, True),
+    "no nft": ({"nft_code": subprocesses.NOT_FOUND}, True, True),
+    "nft fails": ({"nft_code": 1}, True, False),
+    "Proxmox VE's firewall": ({"cluster_fw": ON}, True, False),
+    "its policy accepts": ({"cluster_fw": ON + b"policy_in: ACCEPT\n"}, True, True),
+    "it has our rules": ({"cluster_fw": WITH_RULES}, False, False),
+    "our rules lack the port": ({"cluster_fw": WITH_RULES, "port": "5500"}, True, False),
+    "proxmox-firewall": ({"cluster_fw": WITH_RULES, "nftables": True}, True, True),
+    "private": ({"address": "10.66.0.1"}, False, False),
+    "no quorum": ({"quorate": False}, False, False),
+}
+
+
+@pytest.mark.parametrize(("given", "lacks_rules", "is_open"), PORT_FACTS.values(), ids=PORT_FACTS)
+def test_ports_are_open_only_if_that_is_known(tmp_path, monkeypatch, given, lacks_rules, is_open):
+    host = {"enabled": True, "nftables": given.get("nftables", False)}
     monkeypatch.setattr(files, "root", lambda: str(tmp_path))
-    monkeypatch.setattr(firewall_files, "read_host_options", lambda: {"enabled": True})
-    monkeypatch.setattr(subprocesses, "run", lambda *_: subprocesses.Result(nft_code, "", "", 0.0))
-    runtime = {"nodes": {"pve1": {"nodeid": 1, "addresses": {0: address}}}}
-    node = Node("pve1", {"runtime": runtime, "quorum": {"quorate": True}, "pmxcfs": {"mounted": True}})
-    assert firewall_facts.report_firewall(node, cluster_fw).get("has_open_ports", False) == is_open
+    monkeypatch.setattr(firewall_files, "read_host_options", lambda: host)
+    monkeypatch.setattr(
+        subprocesses, "run", lambda *_: subprocesses.Result(given.get("nft_code", 0), "", "", 0.0)
+    )
+    runtime = {"nodes": {"pve1": {"nodeid": 1, "addresses": {0: given.get("address", "198.51.100.1")}}}}
+    runtime["interfaces"] = {0: {"mcastport": given.get("port")}}
+    quorum = {"quorate": given.get("quorate", True)}
+    node = Node("pve1", {"runtime": runtime, "quorum": quorum, "pmxcfs": {"mounted": True}})
+    node = node.with_facts(**firewall_facts.report_firewall(node, given.get("cluster_fw", b"")))
+    assert (node.lacks_port_rules, node.has_open_ports) == (lacks_rules, is_open)

@@ -143,14 +143,14 @@ def test_a_port_of_its_own_is_in_the_rules():
 
 
 def test_what_pve_does_by_itself_is_told():
-    def codes(data, running=True, nftables=False):
-        return [item["code"] for item in fw.notes(fw.options(data), running, nftables)]
+    def codes(data, running=True):
+        return [item["code"] for item in fw.notes(fw.options(data), running)]
 
     assert codes(b"") == []
     assert codes(THEIRS) == ["firewall-local-network"]
     named = THEIRS + b"[ALIASES]\n\nlocal_network 198.51.100.0/28\n"
     assert codes(named) == [] and fw.options(named)["local_network"] == "198.51.100.0/28"
-    assert codes(named, running=False, nftables=True) == ["firewall-idle", "firewall-accepts-everyone"]
+    assert codes(named, running=False) == ["firewall-idle"]
     assert fw.options(THEIRS)["ssh"] == ["IN SSH(ACCEPT) -source 192.0.2.7 -log nolog # mine"]
     assert fw.options(fw.cluster_fw(b"", NETWORKS))["ssh"] == []
 
