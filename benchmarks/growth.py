@@ -164,18 +164,18 @@ def measure_master(count, guests, is_one_cut_off):
         publish, marks = world.publish, []
 
         def publish_untimed(minions, function, *more):
-            """Note when the simulated nodes begin and end their work."""
-            marks.append((function, time.process_time()))
+            """Note when the simulated nodes begin and end their work, and end the run at its first step."""
+            if not world.is_killed:
+                marks.append(time.process_time())
+            world.is_killed |= function == "corosync.step"
             events = publish(minions, function, *more)
-            marks.append(("", time.process_time()))
+            marks.append(time.process_time())
             return events
 
         world.publish = publish_untimed
-        marks.append(("", time.process_time()))
-        assert world.run("corosync.failover")["retcode"] == 0
-    first = [function for function, _at in marks].index("corosync.step")
-    times = [at for _function, at in marks[: first + 1]]
-    return sum(times[1::2]) - sum(times[::2]), size / 1e6
+        marks.append(time.process_time())
+        assert world.run("corosync.failover")["result"] == "interrupted"
+    return sum(end - start for start, end in zip(marks[::2], marks[1::2])), size / 1e6
 
 
 @contextlib.contextmanager
