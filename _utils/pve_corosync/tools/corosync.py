@@ -5,6 +5,7 @@ Sources: ``tools/corosync-cfgtool.c``, ``corosync-cmapctl.c``, ``corosync-quorum
 
 from __future__ import annotations
 
+import functools
 import ipaddress
 import json
 import re
@@ -399,9 +400,18 @@ def check_result(rc: int | None, stdout: str, stderr: str) -> dict:
     return {"ok": False, "errors": errors, "warnings": warnings}
 
 
-def ip_rows(text: str) -> list[dict]:
-    """Return the rows that ``ip -j`` prints; it leaves empty ones where it filters."""
-    return [row for row in json.loads(text.strip() or "[]") if row]
+@functools.lru_cache(maxsize=1)  # one gather asks ten times
+def ip_rows(text: str) -> tuple[dict, ...]:
+    """Return the rows that ``ip -j`` prints; it leaves empty ones where it filters.
+
+    A node can have thousands of its guests' interfaces. They are left out, unless it has an address on one.
+    """
+    return tuple(row for row in json.loads(text.strip() or "[]") if row and not _is_only_for_guest(row))
+
+
+def _is_only_for_guest(row: dict) -> bool:
+    has_address = any(entry.get("scope") != "link" for entry in row.get("addr_info", ()))
+    return bool(GUESTS.match(row.get("ifname", ""))) and not has_address
 
 
 def ip_addresses(text: str) -> dict:

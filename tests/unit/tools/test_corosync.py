@@ -323,7 +323,7 @@ def test_ip_cards_are_found_below_bridges_bonds_and_vlans():
     ]
     found = corosync.ip_cards(json.dumps(rows))
     assert found["vmbr0"] == found["vrack"] == ["eno1", "eno2"]
-    assert (found["vmbr9"], found["veth0"], found["fwbr100i0"]) == (["vmbr9"], ["veth0"], ["fwbr100i0"])
+    assert (found["vmbr9"], found["veth0"], found.get("fwbr100i0")) == (["vmbr9"], ["veth0"], None)
     assert corosync.ip_cards("") == {}
 
 
@@ -353,6 +353,16 @@ def test_ip_cards_guests_taps_and_veths_are_none():
     ]
     found = corosync.ip_cards(json.dumps(rows))
     assert (found["vmbr0"], found["vmbr1"]) == (["eno1"], ["vmbr1"])
+
+
+def test_a_guests_interface_is_no_fact_unless_the_node_has_an_address_on_it():
+    rows = [
+        {"ifname": "tap0"},
+        {"ifname": "fwbr100i0"},
+        {"ifname": "tap100i0", "addr_info": [{"local": "fe80::1", "prefixlen": 64, "scope": "link"}]},
+        {"ifname": "tap101i0", "addr_info": [{"local": "192.0.2.1", "prefixlen": 32, "scope": "global"}]},
+    ]
+    assert corosync.ip_addresses(json.dumps(rows)) == {"tap0": [], "tap101i0": ["192.0.2.1/32"]}
 
 
 @pytest.mark.parametrize(
