@@ -46,7 +46,7 @@ THREAD = "pve-corosync-look"
 LOCAL_CONF = "/etc/corosync/corosync.conf"
 PID_FILE = "/run/corosync.pid"
 HISTORY = "corosync.link_history"
-VERSION = re.compile(rb"^\s*config_version\s*:\s*(\d+)\s*$", re.MULTILINE)
+VERSION = re.compile(rb"^[ \t]*config_version\s*:\s*(\d+)\s*$", re.MULTILINE)
 
 _STATE: dict[str, Any] = {"holder": None, "last": None}
 
@@ -332,7 +332,7 @@ class Holder:
             mark = (stat.st_mtime_ns, stat.st_ino, stat.st_size)
             if mark != self.local[0]:
                 with open(path, "rb") as file:
-                    match = VERSION.search(file.read())
+                    match = VERSION.search(file.read(2**20))  # pmxcfs takes no larger one
                 self.local = (mark, int(match[1]) if match else None)
         except OSError:
             self.local = (None, None)

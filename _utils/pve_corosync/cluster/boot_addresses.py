@@ -122,8 +122,8 @@ def predict_cards(links: Iterable[NetDevice], link_files: Iterable[str]) -> dict
     names = {}
     pinned: dict[str, str] = {}
     for text in link_files:
-        name = re.search(r"^\s*Name\s*=\s*(\S+)", text, re.MULTILINE)
-        mac = re.search(r"^\s*(?:Permanent)?MACAddress\s*=\s*(\S+)\s*$", text, re.MULTILINE)
+        name = re.search(r"^[ \t]*Name\s*=\s*(\S+)", text, re.MULTILINE)
+        mac = re.search(r"^[ \t]*(?:Permanent)?MACAddress\s*=\s*(\S+)\s*$", text, re.MULTILINE)
         if name and mac:
             pinned.setdefault(mac[1].lower(), name[1])
         elif name:
@@ -181,11 +181,20 @@ class _Boot:
         started = {name for top in roots for name in _walk(top, lambda name: config.graph.get(name, []))}
         self.started = {name: row for name, row in config.interfaces.items() if name in started}
         self.has_vlan_script = any(row.has_vlan_script for row in self.started.values())
+        #: ``{address: the interfaces that get it at the boot}``
+        self.holders: dict[str, list[str]] = {}
+        for name, row in self.started.items():
+            for host in row.addresses:
+                self.holders.setdefault(host, []).append(name)
+        #: ``{bridge or bond: its ports now}``, without those of guests.
+        self.ports: dict[str, list[NetDevice]] = {}
+        for link in links:
+            if not GUESTS.match(link.name):
+                self.ports.setdefault(link.master, []).append(link)
 
     def predict_fate(self, address: Address, link: NetDevice) -> Fate:
         """Return what the reboot does to an address that is now on the interface ``link``."""
-        holders = [name for name, row in self.started.items() if address.host in row.addresses]
-        if holders:
+        if holders := self.holders.get(address.host):
             losses = [self._find_loss(name, address, link) for name in holders]
             # The file may give the address to several interfaces. It is lost only if it works on none of
             # them.
@@ -301,11 +310,8 @@ class _Boot:
             return self._find_present_tags(parent, (*tags, link.tag)) if parent and link.tag else set()
         if link.kind not in CONFIGURED_KINDS:
             return {tags}
-        found: set[Tags] = set()
-        for port in self.links.values():
-            if port.master == link.name and not GUESTS.match(port.name):
-                found |= self._find_present_tags(port, tags)
-        return found
+        ports = self.ports.get(link.name, ())
+        return {found for port in ports for found in self._find_present_tags(port, tags)}
 
     def _will_exist(self, name: str) -> bool:
         interface = self.config.interfaces.get(name)

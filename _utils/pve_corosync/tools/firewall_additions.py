@@ -15,9 +15,9 @@ from pve_corosync.tools import firewall
 Rules = dict[str, Any]
 
 _MAX_MERGED = 64
-_PEER = re.compile(rf"^\s*(\S+)\s*{firewall.MARK}: (\S+) on (\S+)\s*$", re.MULTILINE)
-_ADMIN = re.compile(rf"^\s*(\S+)\s*{firewall.MARK}: management\s*$", re.MULTILINE)
-_RULE = re.compile(rf"^\s*IN (ACCEPT|DROP)\b(.*){firewall.MARK}\s*$", re.MULTILINE)
+_PEER = re.compile(rf"^[ \t]*(\S+)[ \t]*{firewall.MARK}: (\S+) on (\S+)\s*$", re.MULTILINE)
+_ADMIN = re.compile(rf"^[ \t]*(\S+)[ \t]*{firewall.MARK}: management\s*$", re.MULTILINE)
+_RULE = re.compile(rf"^[ \t]*IN (ACCEPT|DROP)\b(.*){firewall.MARK}\s*$", re.MULTILINE)
 
 
 def read_cluster_fw(data: bytes) -> Rules | None:

@@ -7,6 +7,7 @@ real nodes).
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Iterable
 
@@ -14,6 +15,7 @@ from pve_corosync import addresses as ip
 
 _NAME = re.compile(r"[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?\Z")
 _BLANK = " \t\r\v\f"
+_WORD = re.compile(rf"[^{_BLANK}]+")
 #: what turns a line into a comment while a name is away from its address.
 _DISABLED = "# pve-corosync: disabled until {name} is {address} again: "
 #: the end of a line that stands in for disabled ones, in memory and in the files of 0.10.0 and older.
@@ -36,7 +38,7 @@ class _Line:
     def __init__(self, raw: str) -> None:
         body, hash_sign, comment = raw.rstrip("\r\n").partition("#")
         self.eol = raw[len(raw.rstrip("\r\n")) :]
-        words: list[tuple[str, str]] = re.findall(rf"([{_BLANK}]*)([^{_BLANK}]+)", body)
+        words: list[tuple[str, str]] = re.findall(rf"([{_BLANK}]*)({_WORD.pattern})", body.rstrip(_BLANK))
         self.lead, self.address = words[0] if words else ("", "")
         self.names = words[1:]
         used = sum(len(gap) + len(word) for gap, word in words)
@@ -80,11 +82,22 @@ def names(data: bytes | str, wanted: Iterable[str]) -> dict[str, list[str]]:
     :param wanted: names; only the very name counts, as for the resolver (``pve1`` is not
         ``pve1.example.com``).
     """
-    rows = [(line.keys(), ip.canonical(line.address)) for line in _lines(data)]
-    return {
-        name: list(dict.fromkeys(address for names, address in rows if name.lower() in names))
-        for name in wanted
+    index = _index_names(data if isinstance(data, str) else data.decode("latin-1"))
+    listed = {
+        name: [at for at in index.get(name.lower(), ()) if ip.parse(at.split("%")[0])] for name in wanted
     }
+    return {name: list(dict.fromkeys(map(ip.canonical, listed[name]))) for name in listed}
+
+
+@functools.lru_cache(maxsize=1)  # one gather asks for the nodes, and for each storage
+def _index_names(text: str) -> dict[str, list[str]]:
+    """Return ``{name in lower case: the first words of its lines}``."""
+    index: dict[str, list[str]] = {}
+    for line in text.split("\n"):
+        words = _WORD.findall(line.partition("#")[0])
+        for name in words[1:]:
+            index.setdefault(name.lower(), []).append(words[0])
+    return index
 
 
 def checked(addresses: dict) -> dict[str, str]:
