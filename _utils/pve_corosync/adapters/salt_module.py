@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextvars
 import json
 import logging
+import math
 import os
 import re
 import sys
@@ -146,7 +147,9 @@ def together(parts: Mapping[str, Callable[[], Any]]) -> tuple[dict[str, Any], di
     """Read parts of an answer at once; return them, None for one that could not be read, and why."""
     from concurrent.futures import ThreadPoolExecutor  # few jobs need it
 
-    with ThreadPoolExecutor(max_workers=4) as pool:
+    # Few at a time, as most parts start a program. But each login to a silent peer waits for its timeout, and
+    # these waits must not add up with the number of nodes.
+    with ThreadPoolExecutor(max_workers=max(4, math.ceil(len(parts) / 3))) as pool:
         # the loader's dunders live in the context of the thread that Salt runs this in
         started = {
             name: pool.submit(contextvars.copy_context().run, _read, part) for name, part in parts.items()
