@@ -1,4 +1,4 @@
-# After the links, move the node names to the primary network, and update the certificate and the host key.
+# After the links, move the node names to the primary network, and check the certificate and the host key.
 # The node that is the last to do so removes the backup link.
 include:
   - corosync.links
