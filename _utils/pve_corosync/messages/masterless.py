@@ -111,7 +111,7 @@ name-is | {node} is {seen}, not {wanted}
 name-is/missing | {node} is missing, not {wanted}
 names-wanted | primary network {network} in /etc/hosts
 names-wanted/members | primary network {network} in .members
-certificate-wanted | covers name and address, host keys are known
+certificate-wanted | is valid, and the host keys are known
 certificate-unread | not known ({error}); over salt-ssh, this check needs python3-cryptography on the node
 as-wanted | ok
 """  # noqa: E501
