@@ -80,7 +80,7 @@ watch-same-network | {cause}; layout {layout} needs the same network
     -> {salt-run:corosync.status}
 watch-same-network/unstable | {cause}; layout {layout} prefers {network}, which is no better
     -> {salt-run:corosync.status}
-watch-too-many | {cause}; {used} failovers in 24 hours, at most {most} are allowed
+watch-too-many | {cause}; {used} failovers in 24 hours, and beyond {most} the watch fails over only if writes stop
 watch-between | no layout of the pillar is active
     -> {salt-run:corosync.plan}
 watch-between/names | the links of layout {layout} are active, but some node names are on {networks:and}, which the watch cannot test
@@ -147,8 +147,8 @@ master-disk-low/inodes | the Salt master has only {percent} % of the inodes free
     -> find and delete many small files on the master: df -i {folder}
 
 # the watch itself
-watch | report only: {used} of {most} failovers in 24 hours
 watch/armed | armed: {used} of {most} failovers in 24 hours
+watch/limit | armed: {used} of {most} failovers in 24 hours, so it fails over only if writes stop
 watch/blocked | BLOCKED: {why}
 watch/boot-grace | After a boot, the watch waits {time} more for switches and nodes. {verdict}, if you cannot wait:
 watch/holds | The watch fails over by itself in {time}. {verdict}, if you do not want to wait:

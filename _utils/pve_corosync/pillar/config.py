@@ -26,7 +26,7 @@ class WatchPolicy:
     #: failed. If the watch chooses the layout, any network of node names, migration or replication counts.
     primary_hold: int
     healthy_for: int  #: seconds that the network must be stable before the failback
-    at_most: int  #: how many failovers the watch may start in 24 hours
+    at_most: int  #: after so many failovers in 24 hours, the watch fails over only if writes stop
     boot_grace: int  #: seconds after a node's boot in which the watch waits for networks and nodes to come up
     mail: bool = True  #: whether root gets mails
 

@@ -73,7 +73,7 @@ home | choice | ask auto | `ask` | with `auto`, the watch fails back after the r
 hold | number | 1 to 40 s | 5 | how long the watch waits before it fails over, if a fault stops writes
 primary_hold | number | 5 to 3600 s | 30 | the same, if writes work, but the network of the node names, migration or replication has failed
 healthy_for | number | 10 to 604800 s | 600 | how long the network must be stable before the failback
-at_most | number | 1 to 100 | 3 | how many failovers the watch may start in 24 hours
+at_most | number | 1 to 100 | 3 | after so many failovers in 24 hours, the watch fails over only if writes stop
 boot_grace | number | 0 to 3600 s | 300 | how long after a node's boot the watch waits for networks and nodes that are not up yet
 mail | flag | | true | `false`: neither the watch nor the nodes send [mail to root](watch.md#mails)
 

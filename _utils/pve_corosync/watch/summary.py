@@ -120,7 +120,7 @@ def build_watch_status(
     # A state from an earlier release lacks the result of the last check (``checked``). Use the last event
     # that the watch sent (``said``) instead.
     check = state.checked or state.said
-    armed = bool(policy and policy.failover and not paused and used < policy.at_most)
+    armed = bool(policy and policy.failover and not paused)
     kind = "armed" if armed else "reports"
     if policy is None:
         kind = "off"
@@ -138,12 +138,14 @@ def build_watch_status(
         text = format_message("watch/paused", seconds=paused, time=until)
     elif not policy.failover:
         text = format_message("watch/no-failover")
-    elif armed and state.blocked:
+    elif state.blocked:
         kind = "blocked"
         armed = False
         text = format_message("watch/blocked", why=state.blocked.blocker.text)
     else:
-        text = format_message("watch/armed" if armed else "watch", used=used, most=policy.at_most)
+        text = format_message(
+            "watch/armed" if used < policy.at_most else "watch/limit", used=used, most=policy.at_most
+        )
     last_check = ""
     if check and kind not in ("off", "silent", "paused"):
         remedy = format_message("watch/remedy", remedy=check["remedy"]) if check.get("remedy") else ""

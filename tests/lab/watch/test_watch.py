@@ -122,7 +122,7 @@ def test_a_lost_card_with_ha_armed_moves_all_once_and_home_is_asked_for(watched)
     lab.lose_card("pve2", "vrack")
     in_force(lab, DEGRADED, 180)
     told = acted(lab, "failover")
-    assert told["failovers"] == 1 and not told["armed"]
+    assert told["failovers"] == 1 and told["armed"]
     healthy(lab)
     assert len(runs(lab, "degraded")) == runs_before + 1, "both nodes tell of one thing: one run"
     assert ha_touched(lab) == ha_before and watchdog_open(lab), "HA is left alone"

@@ -91,15 +91,14 @@ def test_the_watch_does_not_act_if_no_network_is_left(watched):
     assert world.watch_runs == []
 
 
-@pytest.mark.parametrize(("at_most", "result"), [(1, "watch-too-many"), (2, "watch-failover")])
-def test_a_second_failure_is_a_second_failover(watched, at_most, result):
+@pytest.mark.parametrize("at_most", [1, 2])
+def test_a_second_failure_is_a_second_failover(watched, at_most):
     world = watched("one ring", at_most=at_most)
     for failed in ({"ring0"}, {"ring0", "lan"}):
         world.sim.dead = failed
         report = look(world)
-    assert report["result"] == result
-    assert has_quorum(world) == (at_most == 2)
-    assert world.run("corosync.watch")["watch"]["failovers"] == at_most
+    assert report["result"] == "watch-failover" and has_quorum(world)
+    assert world.run("corosync.watch")["watch"]["failovers"] == 2
 
 
 @pytest.mark.parametrize(

@@ -2,9 +2,10 @@
 
 import pytest
 from pve_corosync.findings import found
-from pve_corosync.watch.store import REPEAT_AFTER_S
+from pve_corosync.watch.state import State
+from pve_corosync.watch.store import REPEAT_AFTER_S, WatchStore
 
-from tests.support.incidents.world import open_plain_world
+from tests.support.incidents.world import Master, open_plain_world
 from tests.support.simulator.importer import VOLUME, Importer
 
 pytestmark = pytest.mark.slow
@@ -30,6 +31,13 @@ def test_an_armed_watch_ends_an_orphan_and_counts_no_failover(node, is_replicati
     assert not node.world.nodes.mails
     assert "ended" not in events and not node.world.watch_runs and "steps" not in report
     assert node.check()[0]["result"] == "watch-healthy"
+
+
+def test_the_daily_limit_withholds_the_ending_of_no_import(node):
+    store = WatchStore(Master(node.world, ""), "prod")
+    store.save(State(failovers=[node.world.now] * 3))
+    assert node.check()[0]["result"] == "watch-import-ended" and not node.imports
+    assert len(store.load().failovers) == 3
 
 
 def test_the_watch_ends_a_receive_under_a_guest_on_a_node_of_the_previous_release(node):

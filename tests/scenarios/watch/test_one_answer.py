@@ -66,20 +66,18 @@ def test_an_outage_that_no_failover_ends_blocks_the_watch_and_sends_one_mail(pro
         assert not lacks_quorum(take_mail(line, is_on_move=True)) and read_mode(line) == "armed"
 
 
-def test_each_outage_beyond_at_most_sends_the_command_that_ends_it():
+def test_each_outage_beyond_at_most_is_ended_and_has_its_mail():
     with open_watched_cluster("guide/2", at_most=1, home="auto", healthy_for=60) as line:
         line.cut_network("private")
         check_after(line, 0)
         for _ in range(2):
             line.bring_up("private")
-            check_after(line, 0, 100)
+            check_after(line, 0, 100, 200)
             line.world.nodes.mails.clear()
             line.cut_network("private")
             check_after(line, 0, 200)
-            message = take_mail(line)
-            assert lacks_quorum(message) and "  salt-run corosync.failover\n" in message.get_content()
-        line.world.run("corosync.failover")
-        assert not line.outsiders
+            assert not line.outsiders and not lacks_quorum(take_mail(line, is_on_move=True))
+            assert read_mode(line) == "armed"
 
 
 @nightly

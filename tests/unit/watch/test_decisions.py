@@ -1,6 +1,7 @@
 """When the watch fails over: the second look, each "no" with its code, and HA's watchdog."""
 
 import pathlib
+from dataclasses import replace
 
 import pytest
 from pve_corosync.findings import CODES
@@ -224,11 +225,12 @@ def test_two_ends_that_disagree_are_looked_at_again():
 
 def test_a_failover_to_type_leads_to_a_layout_that_the_pillar_has():
     """`orch.failover` alone goes to `degraded`."""
-    made = Watch(failover="double", at_most=0)
-    made.look(seen(**CUT))
-    told = made.look(seen(**CUT), 5)
+    made = Watch(home="double", failover="other", at_most=0)
+    made.layouts["other"] = replace(made.layouts["degraded"], name="other")
+    made.look(seen(layout="double", **CUT))
+    told = made.look(seen(layout="double", **CUT), 30)
     assert told["code"] == "watch-too-many"
-    assert told["remedy"] == "salt-run corosync.failover double"
+    assert told["remedy"] == "salt-run corosync.failover other"
 
 
 def test_a_layout_on_the_dead_network_is_no_help():

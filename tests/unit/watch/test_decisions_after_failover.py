@@ -8,17 +8,27 @@ from pve_corosync.watch.state import State
 from tests.support.builders.clusters import with_link
 from tests.support.builders.watch_world import CUT, Watch, failed_over, failing_over, seen
 
+#: the network of the node names is down, and the second link keeps quorum.
+NAMES_DOWN = {"layout": "double", "dead": ["vrack"]}
 
-def test_the_failovers_of_one_day_are_limited():
-    made = Watch(at_most=2)
-    for _ in range(2):
-        failed_over(made)
-        made.now += 3600
-    made.look(seen(**CUT))
-    assert made.code(seen(**CUT), 5) == "watch-too-many"
+
+def test_the_failovers_of_one_day_are_limited_while_writes_work():
+    made = Watch(home="double", at_most=2)
+    made.state["failovers"] = [made.now - 3600, made.now]
+    made.look(seen(**NAMES_DOWN))
+    assert made.code(seen(**NAMES_DOWN), 30) == "watch-too-many"
     made.now += 86400
-    made.look(seen(**CUT))
-    assert made.look(seen(**CUT), 5)["do"] == "failover"
+    made.look(seen(**NAMES_DOWN))
+    made.look(seen(**NAMES_DOWN), 15)
+    assert made.look(seen(**NAMES_DOWN), 15)["do"] == "failover"
+
+
+def test_no_limit_withholds_a_failover_in_an_outage():
+    made = Watch(at_most=1)
+    for _ in range(3):
+        failed_over(made)
+        made.look(seen(), 3600)
+    assert len(made.state["failovers"]) == 3
 
 
 def test_an_automatic_failback_needs_a_time_without_a_flap():
@@ -51,12 +61,12 @@ def test_a_brief_obstacle_does_not_end_the_failback(why):
 
 
 def test_if_no_action_is_allowed_the_watch_checks_rarely_and_repeats_its_decision():
-    made = Watch(at_most=0)
-    made.look(seen(**CUT))
-    entries = [made.look(seen(**CUT), 5)]
+    made = Watch(home="double", at_most=0)
+    made.look(seen(**NAMES_DOWN))
+    entries = [made.look(seen(**NAMES_DOWN), 30)]
     for _ in range(3):
         assert made.due() == 15
-        entries.append(made.look(seen(**CUT), 25))
+        entries.append(made.look(seen(**NAMES_DOWN), 25))
     assert {decision["code"] for decision in entries} == {"watch-too-many"}, "one event in 5 minutes"
 
 
@@ -164,7 +174,7 @@ def test_a_refused_failover_is_forgotten_when_the_network_is_back():
 
 
 def test_a_failover_without_effect_is_not_counted():
-    """Three that HA refused, each healed by itself, must not take the night's last one."""
+    """Three that HA refused, each healed by itself, must not use up the limit."""
     made = Watch(at_most=1)
     for _ in range(3):
         made.look(seen(**CUT), 60)
@@ -174,8 +184,6 @@ def test_a_failover_without_effect_is_not_counted():
         assert made.code(seen()) == "watch-healthy" and made.state["failovers"] == []
     failed_over(made)
     assert len(made.state["failovers"]) == 1
-    made.look(seen(**CUT), 60)
-    assert made.code(seen(**CUT), 5) == "watch-too-many"
 
 
 def test_a_failover_that_brought_the_links_stays_counted():
