@@ -3,7 +3,7 @@
 A line of ``datacenter.cfg`` that has ``insecure`` and no network sends guests' data unencrypted to the
 addresses of the node names. The administrator chose that for the network that the names were on. So a
 failover makes such a line secure before it moves the names, and the line is restored once all names are back.
-Any other move from private to public addresses counts as a failover here, whatever its layout is called.
+Any other move to public addresses counts as a failover here, whatever its layout is called.
 
 The original line is kept as a row in the JSON file in ``/etc/pve`` that records which values of
 datacenter.cfg a failover has replaced (``datacenter.RECORD``). Such a row has no subnet, and its
@@ -56,15 +56,16 @@ class NamePlaces:
     def _needs_encryption(self, old: str, new: str) -> bool:
         """Return whether the move of one name counts as a failover.
 
-        A move from a private to a public address does, and so does any move to the layout ``degraded``. A
-        move off ``degraded`` to a private address does not: it is a failback, although the pillar still
-        names ``degraded``. Any other move counts if the layout leaves the name's network (``left``).
+        A move to a public address does, even from another one, because an internal network may have public
+        addresses too. So does any move to the layout ``degraded``. A move off ``degraded`` to a private
+        address does not: it is a failback, although the pillar still names ``degraded``. Any other move
+        counts if the layout leaves the name's network (``left``).
         """
-        if self.layout == FAILOVER or (_is_private(old) and not _is_private(new)):
+        if self.layout == FAILOVER or not _is_private(new):
             return True
         # A derived layout starts from what runs, and the cluster may not have reached ``degraded`` yet.
         may_leave_another = self.layout.startswith(PREFIX) and _is_private(old)
-        is_failback = self.home == FAILOVER and _is_private(new) and not may_leave_another
+        is_failback = self.home == FAILOVER and not may_leave_another
         return old in self.left and not is_failback
 
     def leads_back(self, row: dict) -> bool:

@@ -4,6 +4,7 @@ import pytest
 from pve_corosync.tools import datacenter
 
 from tests.support.incidents.watch_duty import WATCH
+from tests.support.simulator.network_designs import ADDRESSES
 
 INSECURE = "migration: insecure\n"
 SECURE = "migration: secure\n"
@@ -111,8 +112,12 @@ def test_the_line_stays_secure_with_a_warning_if_the_names_stay(open_cluster):
     assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (SECURE, {})
 
 
+@pytest.mark.parametrize("internal", ["10.66.0.{}", "203.0.113.{}"])
 @pytest.mark.parametrize("name", ["degraded", "backup"])
-def test_the_name_of_the_pillars_layout_does_not_decide(open_cluster, name):
+def test_neither_the_layouts_name_nor_a_public_internal_network_decides(
+    open_cluster, monkeypatch, name, internal
+):
+    monkeypatch.setitem(ADDRESSES, "private", internal)
     world = open_cluster()
     world.nodes.sleep(600)
     world.pillar["layouts"][name] = world.pillar["layouts"].pop("degraded")

@@ -57,7 +57,7 @@ def test_a_line_that_sends_nothing_unencrypted_to_the_names_stays(text):
         (VRACK, PUBLIC, "nominal", "degraded", False, True),
         (VRACK, BULK | {"pve2": PUBLIC["pve2"]}, "nominal", "nominal", False, True),
         (VRACK, BULK, "nominal", "nominal", False, False),
-        (CAMPUS, PUBLIC, "nominal", "nominal", False, False),
+        (CAMPUS, PUBLIC, "nominal", "nominal", False, True),
         (VRACK, BULK, "degraded", "degraded", False, True),
         (VRACK, BULK, "spare", "nominal", True, True),
         (PUBLIC, VRACK, "nominal", "degraded", True, False),
