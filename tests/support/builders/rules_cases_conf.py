@@ -262,6 +262,12 @@ def encryption_that_only_one_has_by_itself(goal, world):
     newer(world, "pve2")
 
 
+@breaks("error crypto-off", data={"networks": ["public"]})
+def a_new_public_link_without_encryption(goal, world):
+    rewrite(world, edit(conf(), "secauth: on", "secauth: off"))
+    goal["links"][1] = goal["links"][0] | {"network": "public", "addresses": two(PUBLIC)}
+
+
 def open_links(world, *nodes):
     rewrite(world, edit(conf(), "secauth: on", "secauth: off"))
     newer(world, *nodes)
