@@ -232,6 +232,8 @@ away/unproven | {cluster} has quorum{place}, and {networks:and} {networks:is|are
 away/uncounted | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up again. The wait of {time} ({rule}) has not begun, because only a highstate starts it. If you trust the repair, you can fail back to {layout} yourself:
 away/some | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between {between:and}{time}. Fail back to {layout}:
 away/unseen | {cluster} has quorum{place}. It is not known whether {networks:and} {networks:is|are} repaired. Test it: {probe}; if it passes, fail back to {layout}:
+firewall-rewritten | {cluster} has quorum, but cluster.fw has lost the entries for the moved node names. The nodes may lack SSH to each other, and their neighbours may have it. Restore the entries:
+firewall-rewritten/cause | another program manages /etc/pve/firewall/cluster.fw, and will delete the entries again unless you add them there: see docs/firewall.md
 hosts-rewritten | {cluster} has quorum, but /etc/hosts of {nodes:and} was rewritten since the failover. Point the names to {network} again:
 hosts-rewritten/cause | another formula or cloud-init manages that file, and will do it again: see docs/master.md
 away/missed | {cluster} has quorum, and {networks:and} {networks:is|are} up between all nodes; {nodes:and} missed the failover. Fail back to {layout}:
