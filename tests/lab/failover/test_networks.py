@@ -87,9 +87,9 @@ def test_a_second_ring_is_added_by_following_the_screen(site):
         r"add a second link: `(\d): \{network: (\w+)\}`", show_status(site)[1]
     ).groups()
     edit_nominal(site, links={number: {"network": network}})
-    assert follow_status(site)[0].endswith(" state.apply corosync"), "the nodes lack the firewall's rules"
+    assert follow_status(site)[0] == "salt-run corosync.apply"
     for node in site.nodes:
-        assert "pve_corosync" in site.exec(node, ["nft", "list", "tables"]).stdout
+        assert ("pve_corosync" in site.exec(node, ["nft", "list", "tables"]).stdout) == (network == "public")
         assert f"ring{number}_addr" in site.read(node, "/etc/corosync/corosync.conf") and site.connected(node)
     assert show_status(site)[0] == 0
 

@@ -31,6 +31,7 @@ def whole(lab):
 
 @pytest.mark.nightly
 def test_a_failover_on_the_consoles_closes_its_ports_also_for_the_next_boot(lab):
+    lab.salt_run("corosync.status", check=True)  # leaves the pillar on the nodes
     assert list_open_nodes(lab) == lab.nodes
     lab.cut("vrack")
     wait_for(lambda: not any(map(lab.quorate, lab.nodes)), 40, what="the nodes to lose quorum")

@@ -53,9 +53,7 @@ def test_the_plan_leads_to_a_layout_of_the_pillar(site):
     site.pillar["layouts"]["nominal"]["links"][2] = {"network": "public"}
     report = site.refuse(DEVICE, "device-not-whole")
     plan = site.succeed(read_command(report, "device-not-whole"))
-    assert plan["next"][0].endswith("state.apply corosync")
-    for name in site.members:
-        site.world.highstate(name)
+    site.succeed(plan["next"][0][plan["next"][0].index("salt-run") :])
     arrive(site)
 
 
