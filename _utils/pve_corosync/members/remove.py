@@ -48,6 +48,7 @@ from pve_corosync.plan.writer import choose_writer
 from pve_corosync.results import Result
 from pve_corosync.rules.all_rules import yielding
 from pve_corosync.rules.nodes import busy, describe_skipped
+from pve_corosync.run.link_ports import dismiss_node
 from pve_corosync.run.ssh_ports import ask_ssh_ports
 
 #: how long an address may take to answer on the port of ssh, in seconds.
@@ -195,6 +196,7 @@ def _name_what_is_left(
             qdevice.remove_leftovers(run, others, cluster)
     run.add_findings(*revoke_old_keys(run, node, member, joined=False))
     if node in run.request.layout.nodes and not _is_reinstalled(node, cluster):
+        dismiss_node(run, node, [*map(cluster.node, others)])
         run.add_findings(found("remove-in-pillar", node=node))
     key = "take-out/no-member" if result == "already" else "take-out/done"
     return run.ends(result, format_message(key, node=node, others=others))

@@ -4,6 +4,9 @@ TEXT = """
 firewall-missing | Corosync has a link on a public network, and its ports on {nodes:and} are open to everyone
 firewall-missing/failed | Corosync has a link on a public network, and its ports on {nodes:and} could not be closed to others: {error}
     -> on {nodes:and}, install nftables if it is missing, then type: salt-call --local pve_firewall.close_ports
+firewall-missing/removed | the firewall on {nodes:and} may still admit the addresses of {removed}: {error}
+    -> delete {removed} from the pillar, then: salt {minion} state.apply corosync.firewall
+node-dismissed | close the firewall to the addresses of {node}
 ports-closed | close Corosync's ports to all but the nodes
 task/pve_firewall.close_ports | close Corosync's ports to all but the nodes
 

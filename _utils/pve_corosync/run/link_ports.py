@@ -58,6 +58,21 @@ def close_ports(run: Run, nodes: Sequence[str]) -> bool:
     return bool(closed)
 
 
+def dismiss_node(run: Run, node: str, members: list[Node]) -> None:
+    """Close the members' firewalls to a removed node, whose addresses the hoster may give to others."""
+    nodes = [member.name for member in members if member.manages_firewall]
+    peers = [row[node] for row in run.request.config.networks.values() if node in row]
+    if not nodes or not peers:
+        return
+    begun = run.backend.elapsed()
+    answers, failures = run.ask(nodes, "pve_firewall.dismiss", {"peers": peers}, TIMEOUT_S)
+    for name, error in failures.items():
+        words = {"error": error, "removed": node, "minion": run.request.minions[name]}
+        run.add_findings(found("firewall-missing", "removed", nodes=[name], words=words))
+    if closed := [name for name, answer in answers.items() if answer["changed"]]:
+        run.note_act(run.add_row(format_message("node-dismissed", node=node), closed, {}, begun))
+
+
 def open_firewall(run: Run, targets: list[Node], call: dict, text: str) -> None:
     """Call ``pve_firewall.admit`` on nodes, and add a row to the report if any firewall has changed.
 

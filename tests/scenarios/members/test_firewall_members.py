@@ -64,6 +64,34 @@ def test_the_rules_admit_the_members_and_no_stranger(world, cluster_fw):
 
 
 @BACKENDS
+@pytest.mark.slow
+def test_a_removal_closes_the_firewall_to_the_addresses_of_the_node(design_world, cluster_fw):
+    world = design_world("guide/3/generated")
+    world.nodes.cluster_fw = cluster_fw
+    world.pillar["firewall"] = {"management": []}
+    apply_state(world)
+    world.power_off("pve3")
+    world.settle()
+
+    def list_admitted(name):
+        own = world.pillar["nodes"][name]["addresses"].values()
+        return {world.sim.admits_ssh(address, member) for address in own for member in THREE[:2]}
+
+    assert world.type("salt-run corosync.remove pve3 test=True")[0]["retcode"] == 0
+    assert list_admitted("pve3") == {True}
+    assert world.type("salt-run corosync.remove pve3")[0]["retcode"] == 0
+    assert [*map(list_admitted, THREE)] == [{True}, {True}, {False}]
+
+
+@BACKENDS
+def test_the_address_of_a_member_is_never_dismissed(world, cluster_fw):
+    world.nodes.cluster_fw = cluster_fw
+    apply_state(world)
+    world._get_minion("pve1").call("pve_firewall.dismiss", ["10.66.0.2"])
+    assert is_whole(world)
+
+
+@BACKENDS
 @pytest.mark.parametrize("has_rules", [False, True], ids=["first rules", "later"])
 @pytest.mark.parametrize("mistake", MISTAKES)
 def test_a_wrong_pillar_shuts_no_member_out(world, cluster_fw, mistake, has_rules):
