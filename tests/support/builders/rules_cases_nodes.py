@@ -422,13 +422,8 @@ def node_of_the_nodelist_that_is_gone(goal, world):
 
 @breaks("info migration-clear", name="degraded", data={"users": ["migration", "replication"]})
 def guests_that_would_go_in_clear(goal, world):
-    goal |= {"name": "moved", "home": "moved", "abandoned_addresses": []}  # a failover would encrypt them
-    old = {"pve1": "198.51.100.1", "pve2": "198.51.100.2"}  # and so would a move off a private network
-    for own, row in world["nodes"].items():
-        row["addresses"]["eno3"] = [f"{old[own]}/24"]
-        row["names"] = {name: [address] for name, address in old.items()}
-        for name, entry in row["pmxcfs"]["members"]["nodelist"].items():
-            entry["ip"] = old[name]
+    for row in world["nodes"].values():
+        row["secures_migration"] = False  # any other node would encrypt them
         row["datacenter"] = datacenter.settings("migration: insecure\nreplication: insecure")
 
 
