@@ -31,9 +31,7 @@ def test_an_outage_with_the_watch_is_three_sentences(world):
     world.run("corosync.watch_look")
     began, quorum, ended = sentences(world)
     assert began.endswith("failing over to degraded")
-    outcome, certificates = ended.split("; ")
-    assert (quorum, outcome) == ("the cluster has quorum on layout degraded", "failover to degraded: done")
-    assert certificates.endswith("pvenode cert info")
+    assert (quorum, ended) == ("the cluster has quorum on layout degraded", "failover to degraded: done")
 
 
 def test_a_typed_failover_is_three_sentences(world):

@@ -43,7 +43,7 @@ def test_the_failback_ends_without_the_old_subnet_and_names_the_new_line(design,
         assert (world.nodes.datacenter_cfg, world.nodes.replaced) == ("migration: secure\n", {})
         (item,) = [item for item in report["findings"] if item["code"] == "datacenter-network-none"]
         assert item["data"]["network"] == MIGRATION[design][1] and NEW_LINE in item["remedy"]
-        assert world.nodes.certified == world.nodes.published()
+        assert not world.nodes.certified_earlier
         states = world.highstate("pve1")
         assert all(state["result"] for state in states.values())
         assert [name for name, state in states.items() if state["changes"]] == ["pve_firewall.managed"]

@@ -43,6 +43,11 @@ def _not_joined(world):
     world.node_of[simulation.minion("pve4")] = "pve4"
 
 
+def _fail_renewal(world):
+    world.pillar["certificates"] = "renew"
+    world.nodes.returns["pve_certs.update", "pve2"] = "disk full"
+
+
 FAULTS = {name: _harmed(name) for name in simulation.FAULTS} | {
     "the network alone": lambda world: None,
     "a node is not installed yet": _not_installed,
@@ -51,7 +56,7 @@ FAULTS = {name: _harmed(name) for name in simulation.FAULTS} | {
     "a node refuses the files": lambda world: world.nodes.stage_says.update(pve1="disk full"),
     "a step fails": lambda world: world.nodes.fails.update({("pve2", 1): "corosync refused version 6"}),
     "names cannot be written": _returns("pve_node.names", "pve2", "disk full"),
-    "a certificate cannot be made": _returns("pve_certs.update", "pve2", "disk full"),
+    "a certificate cannot be made": _fail_renewal,
     "services do not start": _returns("corosync.refresh_services", "pve1", "pveproxy: failed"),
     "replication does not answer": _returns("pvesr.run_all", "pve1", "pvesr: timed out"),
 }
@@ -131,8 +136,6 @@ def after(world):
     # the check for an outage goes by the clock
     looks = ("corosync.facts", "corosync.ping", "corosync.refresh_services", "pmxcfs.wait_writable")
     work = [call for call in calls if call[0] not in looks]
-    # it also asks the nodes that have just reloaded their services; the reloads themselves are compared
-    journal = [row for row in journal if row.get("text") != format_message("reload-services")]
     return {"journal": plain(journal), "nodes": nodes, "calls": work, "reloads": world.nodes.reloads}
 
 

@@ -322,7 +322,7 @@ def test_the_same_check_leaves_a_substitute_that_fails_during_a_step(one_process
 
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_next_check_follows_a_failover_that_its_substitute_has_stopped(one_process, fault):
-    assert_next_check_ends_it(one_process, lose_substitute_before(one_process, "pve_certs.update", fault))
+    assert_next_check_ends_it(one_process, lose_substitute_before(one_process, "pve_certs.facts", fault))
 
 
 @pytest.mark.parametrize("fault", FAULTS)

@@ -103,10 +103,10 @@ def test_the_mail_omits_a_lock_that_was_removed_between_two_tries():
         nodes = line.world.nodes
         task = start_last_second(line.world)
         line.cut_network("private")
-        nodes.returns["pve_certs.update", "pve1"] = "disk full"
+        nodes.returns["corosync.refresh_services", "pve1"] = "disk full"
         first = line.check()
         assert first["retcode"] == 1 and list_locks(first)
-        del nodes.returns["pve_certs.update", "pve1"]
+        del nodes.returns["corosync.refresh_services", "pve1"]
         task.freezes = False
         check_after(line, 30, 30, 300)
         assert "qm resume" not in take_mail(line, is_on_move=True).get_content()

@@ -437,7 +437,7 @@ def play_new_addresses(operator):
         world.settle()
         operator.type(line, "reached", on=world.running)
         assert operator.read_links() == ["private"]
-        assert world.nodes.published() == world.nodes.certified == new
+        assert world.nodes.published() == new
 
 
 @situation(RUNBOOK, "Run interrupted")

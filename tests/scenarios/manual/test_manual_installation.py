@@ -11,7 +11,7 @@ from tests.support.package_layout import REPO
 
 SETUP = "recommended/3/generated"
 FAULTS = {"`ring0`": ["ring0"], "both rings": ["ring0", "ring1"], "`lan`": ["lan"], "`bulk`": ["bulk"]}
-TRAFFIC = {"names": "node names and certificates", "migration": "migration and replication"}
+TRAFFIC = {"names": "node names", "migration": "migration and replication"}
 
 
 @pytest.fixture

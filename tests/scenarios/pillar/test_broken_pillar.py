@@ -232,7 +232,7 @@ def test_apply_refreshes_the_nodes_pillar(site):
 
 
 def test_apply_refreshes_it_without_a_change_of_links_too(site):
-    site.pillar["certificates"] = "keep"
+    site.pillar["certificates"] = "renew"
     report = run(site, "apply")
     assert report["result"] == "already" and "pillar-differs" not in list_codes(report, "warning")
     assert list(site.pillars.copies.values()) == [site.pillar] * 3
@@ -241,13 +241,13 @@ def test_apply_refreshes_it_without_a_change_of_links_too(site):
 def test_a_repeated_failover_refreshes_it_although_its_links_are_active(site):
     site.sim.dead = {"private"}
     run(site, "failover", "degraded")
-    site.pillar["certificates"] = "keep"
+    site.pillar["certificates"] = "renew"
     assert run(site, "failover", "degraded")["retcode"] == 0
     assert list(site.pillars.copies.values()) == [site.pillar] * 3
 
 
 def test_no_refresh_comes_before_the_last_step_of_a_failover(site):
-    site.pillar["certificates"] = "keep"
+    site.pillar["certificates"] = "renew"
     site.sim.dead = {"private"}
     assert run(site, "failover", "degraded")["result"] == "reached"
     calls = site.world.called

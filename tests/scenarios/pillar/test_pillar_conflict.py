@@ -50,7 +50,7 @@ def test_a_key_that_highstate_applies_refuses_the_run(world, call, path, value):
     [
         ("restart", "firewall:management", ["192.0.2.7"]),
         ("apply", "nodes:pve3:addresses:public", "192.0.2.3"),
-        ("failover", "certificates", "keep"),
+        ("failover", "certificates", "renew"),
         ("failover", "failback", "ask"),
         ("failover", "layouts:nominal:links:1", {"network": "public"}),
         ("failover until=2h", "failback", "auto"),

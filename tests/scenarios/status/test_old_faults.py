@@ -149,6 +149,7 @@ def test_a_failover_that_highstate_has_completed_is_over(site):
 
 
 def test_a_run_is_not_over_while_a_certificate_is_left(site):
+    site.pillar["certificates"] = "renew"
     site.backend.returns["pve_certs.update", "pve2"] = "no space left"
     assert site.type("salt-run corosync.failover degraded")["failed"] == "certificates"
     assert site.status()["verdict"]["kind"] == "last-run"

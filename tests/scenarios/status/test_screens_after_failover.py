@@ -36,6 +36,7 @@ def test_a_node_that_is_off_comes_before_the_failback(world):
 
 
 def test_the_journal_of_a_run_whose_substitute_is_cut(world):
+    world.pillar["certificates"] = "renew"
     await_job, cut = world.nodes.await_job, []
 
     def cut_during_renewal(names, function, *more):

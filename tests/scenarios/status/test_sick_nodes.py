@@ -99,7 +99,10 @@ FAULTS = {
     "HA's resources cannot be read": (report_ha(configured=None), (STATUS, VERIFY)),
     "sshd is stopped": (report_within("ssh", pve1={"ok": False, "error": "refused"}), (STATUS, VERIFY)),
     "the name does not resolve": (report_within("resolved", pve2=[]), (STATUS, VERIFY)),
-    "the certificate is missing": (report_within("certificates", faults=["none"]), (STATUS, VERIFY)),
+    "the certificate is missing": (
+        report_within("certificates", certificate=None, faults=["none"]),
+        (STATUS, VERIFY),
+    ),
     "a host key is missing": (report_within("certificates", known_hosts=NO_HOST_KEY), (STATUS, VERIFY)),
     "a replication job fails": (report(jobs={"100-0": FAILED_JOB}), (VERIFY,)),
     "a storage is inactive": (report(storages={"local": False}), (STATUS,)),

@@ -199,7 +199,7 @@ def test_the_others_fail_over_without_a_node_that_is_off(watched):
 def test_an_unfinished_failover_is_finished(watched):
     world = watched("guide")
     world.sim.dead = {"private"}
-    world.nodes.returns["pve_certs.update", "pve1"] = "disk full"
+    world.nodes.returns["corosync.refresh_services", "pve1"] = "disk full"
     assert look(world)["retcode"] == 1
     world.nodes.returns.clear()
     report = look(world)

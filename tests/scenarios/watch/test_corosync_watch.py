@@ -75,6 +75,7 @@ def before_call(world, function, action):
 
 
 def refuse_certificates(world):
+    world.pillar["certificates"] = "renew"
     world.nodes.returns["pve_certs.update", "pve1"] = "disk full"
 
 

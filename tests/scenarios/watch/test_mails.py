@@ -109,6 +109,7 @@ def test_mail_event_and_webhook_say_if_certificates_are_new(certificates):
 def test_a_failover_that_takes_two_tries_has_one_mail_with_the_certificates_of_both():
     with open_watched_cluster("guide/3") as line:
         world = line.world
+        world.pillar["certificates"] = "renew"
         world.nodes.returns["pve_certs.update", "pve1"] = "disk full"
         line.cut_network("private")
         (first,) = [row for row in world.run("corosync.watch_look")["findings"] if "nodes" in row["data"]]
@@ -119,7 +120,7 @@ def test_a_failover_that_takes_two_tries_has_one_mail_with_the_certificates_of_b
 
 
 @pytest.mark.parametrize(
-    ("function", "kind"), [("pve_certs.update", "given-up"), ("corosync.stage", "failing")]
+    ("function", "kind"), [("corosync.refresh_services", "given-up"), ("corosync.stage", "failing")]
 )
 def test_a_failover_that_does_not_succeed_sends_one_mail(function, kind):
     with open_watched_cluster("guide/2") as line:
