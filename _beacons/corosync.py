@@ -39,10 +39,6 @@ HISTORY = "corosync.link_history"
 IMPORTS = "corosync.has_silent_import"
 #: seconds between two searches for such an import.
 IMPORTS_S = 15
-UNCHECKED = "corosync.time_since_check"
-#: a node asks for a check if none has come for so many seconds, and looks into that so often.
-OVERDUE_S = 4200
-OVERDUE_EVERY_S = 1800
 AGAIN_S = 10
 ALIVE_S = 60
 #: what Salt itself takes from the configuration of any beacon.
@@ -105,8 +101,7 @@ def beacon(config: list[dict]) -> list[dict]:
     kind, changes = _news(look, _wrong(look, now) + faults + _describe_imports(now), now, options)
     if kind is None:
         return []
-    wrong = _SEEN["wrong"] + (_describe_overdue_check(now) if kind == "alive" else [])
-    return [{"tag": kind, "changes": changes, "wrong": wrong, "look": look, "time": time.time()}]
+    return [{"tag": kind, "changes": changes, "wrong": _SEEN["wrong"], "look": look, "time": time.time()}]
 
 
 def close(config: list[dict]) -> None:
@@ -145,19 +140,6 @@ def _describe_imports(now: float) -> list[str]:
             log.debug("%s has failed", IMPORTS, exc_info=True)
         _SEEN["imports"] = (now, is_silent)
     return ["the import of a disk receives nothing"] if is_silent else []
-
-
-def _describe_overdue_check(now: float) -> list[str]:
-    """Return a text that makes the master check. Up to 0.11.0 it waits a day, and the node would mail."""
-    if now - _SEEN.get("overdue", float("-inf")) < OVERDUE_EVERY_S:
-        return []
-    _SEEN["overdue"] = now
-    try:
-        seconds = __salt__[UNCHECKED]() or 0
-    except Exception:  # as for the history
-        log.debug("%s has failed", UNCHECKED, exc_info=True)
-        return []
-    return ["the check of the watch is overdue"] if seconds > OVERDUE_S else []
 
 
 def _news(look: dict, wrong: list[str], now: float, options: dict) -> tuple[str | None, list[str]]:

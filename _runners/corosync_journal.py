@@ -168,7 +168,6 @@ def _ask_nodes(jid: str | None, last: int) -> tuple[list[PastRun], list[str]]:
     runs = [
         run_journal.summarize_run(row["lines"], row["has_ended"]) | ({"notes": row["lines"]} if jid else {})
         for event in events.values()
-        # A node with an earlier release has no journals to return.
         for row in checked(event.get("return"), node_journal.FORM)[0] or ()
         if row["lines"]
     ]

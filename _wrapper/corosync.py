@@ -101,10 +101,10 @@ def _asked(function: str, **given: Any) -> dict:
     """Call a function of the execution module on the node, and return what ``salt-call`` printed there."""
     pillar = reader.plain(__pillar__.get("corosync"))
     if pillar is not None:
-        given["pillar"] = reader.convert_durations(pillar)
+        given["pillar"] = pillar
     words = [f"{key}={json.dumps(value)}" for key, value in given.items() if value is not None]
     opts = __salt__.minion_opts
-    door = {**(opts.get("pve_corosync") or {}), "over_ssh": True}  # a node with older code reads past it
+    door = {**(opts.get("pve_corosync") or {}), "over_ssh": True}
     if function == "apply":
         door["ssh_targets"] = _list_targets()
     single = salt.client.ssh.Single(

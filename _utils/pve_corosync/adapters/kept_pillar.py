@@ -89,7 +89,7 @@ def is_outdated(kept: dict, minion: str, answer: dict, read_sent: ReadSentDigest
     """
     if not kept:
         return True
-    if not answer.get("is_good", True):
+    if not answer["is_good"]:
         return False
     digest = compute_digest(answer["pillar"])
     if digest != compute_digest(kept["pillar"]) and read_sent(minion, kept["since"]) == digest:

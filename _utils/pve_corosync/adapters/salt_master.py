@@ -213,7 +213,7 @@ class Served:
         """The files that matter here, as they are served; "" where there is none."""
         server = salt.fileserver.Fileserver(salt_pillar.without_git(self.opts))
         texts = {}
-        for path in ("top.sls", *(f"orch/{name}.sls" for name in ORCHESTRATIONS)):
+        for path in (f"orch/{name}.sls" for name in ORCHESTRATIONS):
             try:
                 data = server.serve_file({"path": path, "saltenv": "base", "loc": 0}).get("data") or ""
             except (SaltException, OSError) as exc:  # the master can serve it, this process cannot
@@ -237,17 +237,7 @@ class Served:
             command = f"salt-run state.orchestrate corosync.orch.{self.others[0]}"
             words = {"names": [f"orch.{name}" for name in self.others], "command": command}
             findings.append(found("orch-other", words=words, orchestrations=self.others))
-        if self._of_first_release() and "corosync" not in self.texts["top.sls"]:
-            findings.append(found("highstate-none"))
         return findings
-
-    def _of_first_release(self) -> bool:
-        """Tell whether the master was set up for f11903f: with two folders of the checkout in ``file_roots``,
-        and a ``top.sls`` in one of them, which is gone."""
-        folders = (self.opts.get("file_roots") or {}).get("base") or ()
-        roots = {os.path.normpath(str(path)) for path in folders}
-        both = [path for path in roots if os.path.join(path, "states") in roots]
-        return any(os.path.exists(os.path.join(path, "_modules/corosync.py")) for path in both)
 
 
 class TextReturn(dict):

@@ -50,7 +50,7 @@ def predict(cluster: Cluster, group: Iterable[str]) -> int:
 def _is_vote_presumed(cluster: Cluster, nodes: list[Node]) -> bool:
     """Return whether to assume the arbiter's vote for a majority of nodes that is now split up.
 
-    Up to 0.11.0, a node does not report whether it reaches the arbiter. A missing vote proves nothing either,
+    A console does not learn whether its peers reach the arbiter. A missing vote proves nothing either,
     because a working arbiter gives none while no membership has half of the nodes.
     """
     votes = cluster.votes()

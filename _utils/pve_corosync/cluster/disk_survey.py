@@ -31,9 +31,6 @@ class GuestSurvey:
     #: asked.
     importable: dict[str, list[str]] = field(default_factory=dict)
     now: float = 0.0
-    #: the nodes with release 0.8.0 that lack a pool or have an empty directory storage. That release does not
-    #: report whether a pool could be imported, or whether a directory is mounted.
-    outdated: list[str] = field(default_factory=list)
     #: ``{node: {path or volume group that a guest needs: whether the node has it}}``, as
     #: ``pve_guests.check_needs`` reports it.
     provided: dict[str, dict[str, bool | None]] = field(default_factory=dict)
@@ -87,7 +84,7 @@ class GuestSurvey:
             for name in others
         }
         holder = chosen or _choose_holder(copies)
-        unsure = {*self.errors, *self.outdated}
+        unsure = {*self.errors}
         unreadable = {get_storage(d) for d in missing if d in own or self._may_hide_own(node, get_storage(d))}
         return DiskLoss(
             guest=vmid,
@@ -161,7 +158,7 @@ class GuestSurvey:
         volumes = self.volumes.get(node, {}).get(storage)
         if not is_allowed(pool, node):
             return is_disabled(pool) or self._can_import(node, pool)
-        return volumes is None or (not volumes and self._may_be_unmounted(node, pool))
+        return volumes is None or (not volumes and self._may_be_unmounted(pool))
 
     def _may_hide_copy(self, vmid: str, node: str, storage: str, is_unseen: bool) -> bool:
         """Return whether another node may have copies of a guest's disks that it has not reported.
@@ -181,16 +178,15 @@ class GuestSurvey:
         if node in self.errors or storage not in self.volumes[node]:
             return True
         if (volumes := self.volumes[node][storage]) is not None:
-            return is_unseen and not volumes and self._may_be_unmounted(node, pool)
-        return pool["type"] != "zfspool" or self.is_in_job(vmid, node) or node in self.outdated
+            return is_unseen and not volumes and self._may_be_unmounted(pool)
+        return pool["type"] != "zfspool" or self.is_in_job(vmid, node)
 
-    def _may_be_unmounted(self, node: str, pool: Pool) -> bool:
+    def _may_be_unmounted(self, pool: Pool) -> bool:
         """Return whether a directory storage may look empty only because its file system is not mounted.
 
         Without ``is_mountpoint``, Proxmox VE creates the directory even if nothing is mounted there.
         """
-        is_checked = "mountpoint" in pool and node not in self.outdated
-        return pool["type"] == "dir" and pool["place"] != INSTALLED_FOLDER and not is_checked
+        return pool["type"] == "dir" and pool["place"] != INSTALLED_FOLDER and "mountpoint" not in pool
 
     def _can_import(self, node: str, pool: Pool) -> bool:
         return pool["type"] == "zfspool" and get_zpool(pool) in self.importable.get(node, ())

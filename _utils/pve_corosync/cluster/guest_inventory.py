@@ -28,21 +28,7 @@ class JobRecord(TypedDict):
     deletes_replica: bool
 
 
-# The classes with ``total=False`` hold the keys that a node with release 0.8.0 does not report.
-class _Restriction(TypedDict, total=False):
-    rule: str  #: the name of the service's node affinity rule; "" if it has none, or has an HA group
-    is_strict: bool  #: the service's group or rule allows only its preferred nodes
-    # A node with release 0.9.0 does not report the keys from ``avoided`` to ``unknown``.
-    # ``ha_rules.Affinity`` explains those that have no comment here.
-    avoided: list[str]
-    is_balanced: bool
-    partner_rules: list[str]
-    together_on: list[str]  #: the node of each active service that a rule keeps together with this service
-    separate_on: list[str]  #: the nodes of the services that a rule keeps apart from this service
-    unknown: list[str]
-
-
-class ServiceRecord(_Restriction):
+class ServiceRecord(TypedDict):
     """A guest's HA service."""
 
     name: str  #: HA's ID of the service, such as ``vm:100``
@@ -54,15 +40,18 @@ class ServiceRecord(_Restriction):
     #: ``{node: priority}`` of the nodes that the service's group or rule prefers
     priorities: dict[str, float]
     failback: bool
+    rule: str  #: the name of the service's node affinity rule; "" if it has none, or has an HA group
+    is_strict: bool  #: the service's group or rule allows only its preferred nodes
+    # ``ha_rules.Affinity`` explains the next keys that have no comment.
+    avoided: list[str]
+    is_balanced: bool
+    partner_rules: list[str]
+    together_on: list[str]  #: the node of each active service that a rule keeps together with this service
+    separate_on: list[str]  #: the nodes of the services that a rule keeps apart from this service
+    unknown: list[str]
 
 
-class _Needs(TypedDict, total=False):
-    shared: list[str]  #: the guest's volumes on shared storages
-    bridges: list[str]
-    host_paths: list[str]
-
-
-class GuestRecord(_Needs):
+class GuestRecord(TypedDict):
     """A VM or a container."""
 
     node: str
@@ -70,44 +59,44 @@ class GuestRecord(_Needs):
     disks: list[str]  #: the volumes on storages that are not shared
     jobs: dict[str, JobRecord]
     ha: ServiceRecord | None
+    shared: list[str]  #: the guest's volumes on shared storages
+    bridges: list[str]
+    host_paths: list[str]
 
 
-class _Surroundings(TypedDict, total=False):
+class Inventory(TypedDict):
+    """The answer of ``pve_guests.describe``."""
+
+    guests: dict[str, GuestRecord]
+    pools: dict[str, storage.Pool]  #: the local storages that the inventory's guests use, by name
+    is_disarmed: bool  #: HA is disarmed, and so carries out no request
     shared_pools: dict[str, storage.Pool]
     in_maintenance: list[str]  #: the nodes in HA's maintenance mode, to which HA moves nothing
     is_balancing: bool  #: HA moves running services by load
     balances_on_start: bool
 
 
-class Inventory(_Surroundings):
-    """The answer of ``pve_guests.describe``."""
-
-    guests: dict[str, GuestRecord]
-    pools: dict[str, storage.Pool]  #: the local storages that the inventory's guests use, by name
-    is_disarmed: bool  #: HA is disarmed, and so carries out no request
-
-
 SERVICE_SCHEMA = {
     "name! requested! state! origin! group!": text,
     "priorities!": {text: number},
-    "failback! is_strict is_balanced": flag,
-    "avoided partner_rules together_on separate_on unknown": TEXTS,
-    "rule": text,
+    "failback! is_strict! is_balanced!": flag,
+    "avoided! partner_rules! together_on! separate_on! unknown!": TEXTS,
+    "rule!": text,
 }
 GUEST_SCHEMA = {
     "node!": text,
     "folder!": one_of(*guests.KINDS),
-    "disks! shared bridges host_paths": TEXTS,
+    "disks! shared! bridges! host_paths!": TEXTS,
     "jobs!": {text: {"nodes!": TEXTS, "deletes_replica!": flag}},
     "ha!": maybe(SERVICE_SCHEMA),
 }
 SCHEMA = {
     "guests!": {VMID: GUEST_SCHEMA},
-    "pools! shared_pools": {
+    "pools! shared_pools!": {
         text: {"type! place! mountpoint images": text, "nodes!": maybe(TEXTS), "has_base": flag}
     },
-    "in_maintenance": TEXTS,
-    "is_disarmed! is_balancing balances_on_start": flag,
+    "in_maintenance!": TEXTS,
+    "is_disarmed! is_balancing! balances_on_start!": flag,
 }
 
 
@@ -150,13 +139,6 @@ def build_inventory(configs: Mapping[tuple[str, str, str], str], texts: Mapping[
         is_balancing=scheduler.is_balancing,
         balances_on_start=scheduler.balances_on_start,
     )
-
-
-def count_gaps(inventory: Inventory) -> int:
-    """Return how many guest and HA records lack keys, because a node with an older release made them."""
-    rows = inventory["guests"].values()
-    without_needs = sum(row.get("host_paths") is None for row in rows)
-    return without_needs + sum(row["ha"].get("unknown") is None for row in rows if row["ha"])
 
 
 def get_storage(volume: str) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from pve_corosync.cluster.guest_inventory import Inventory, get_storage
-from pve_corosync.messages import format_message
 from pve_corosync.tools.storage import MOUNTS, SELF_CONNECTING_TYPES, Pool
 
 #: a node gets the content of these folders only when it joins the cluster, so paths there are not checked.
@@ -17,12 +16,9 @@ def list_needs(inventory: Inventory, vmid: str) -> dict[str, str]:
         "" if the need cannot be checked.
     """
     guest = inventory["guests"][vmid]
-    paths = guest.get("host_paths")
-    if paths is None:
-        return {format_message("obstacle/not-reported"): ""}
-    needs = {path: path if path.startswith("/") else "" for path in paths}
-    for volume in guest.get("shared") or ():
-        pool = (inventory.get("shared_pools") or {}).get(get_storage(volume))
+    needs = {path: path if path.startswith("/") else "" for path in guest["host_paths"]}
+    for volume in guest["shared"]:
+        pool = inventory["shared_pools"].get(get_storage(volume))
         if pool and pool["type"] not in SELF_CONNECTING_TYPES:
             needs[get_storage(volume)] = _locate_volume(volume, pool)
     return {name: "" if place.startswith(_CLUSTER_FOLDERS) else place for name, place in needs.items()}

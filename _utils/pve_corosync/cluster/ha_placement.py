@@ -75,9 +75,9 @@ def predict_moves(
         return []
     priorities = {name: _get_priority(service, name) for name in online if not _is_outside(service, name)}
     top = max(priorities.values(), default=UNLISTED)
-    barred = service.get("separate_on") or ()
+    barred = service["separate_on"]
     best = [name for name, priority in priorities.items() if priority == top and name not in barred]
-    together = sorted(name for name in service.get("together_on") or () if name in best)
+    together = sorted(name for name in service["together_on"] if name in best)
     if not service["failback"] and source in priorities and not _is_separated(service, source):
         targets = []
     elif together:
@@ -95,21 +95,15 @@ def predict_moves(
     ]
 
 
-def list_unknown(service: ServiceRecord) -> list[str]:
-    """Return a service's HA options and rules that are not understood, and may make a prediction wrong."""
-    unknown = service.get("unknown")
-    return [format_message("ha-unknown/older")] if unknown is None else [*unknown]
-
-
 def describe_certainty(service: ServiceRecord) -> str:
     """Return a message's verb for a predicted move: certain, or only possible if HA has unknown rules."""
-    return format_message("ha-move/possible" if list_unknown(service) else "ha-move/certain")
+    return format_message("ha-move/possible" if service["unknown"] else "ha-move/certain")
 
 
 def _inspect_target(survey: GuestSurvey, source: Node, target: Node, vmid: str, is_for_load: bool) -> HaMove:
     guest = survey.inventory["guests"][vmid]
-    known = survey.inventory.get("shared_pools") or {}
-    shared = {name: known[name] for name in map(get_storage, guest.get("shared") or ()) if name in known}
+    known = survey.inventory["shared_pools"]
+    shared = {name: known[name] for name in map(get_storage, guest["shared"]) if name in known}
     storages = survey.list_lacking_pools(vmid, target.name)
     storages += [name for name, pool in shared.items() if not is_allowed(pool, target.name)]
     interfaces = {*target.cards, *(interface for interface, _address in target.own.values())}
@@ -123,7 +117,7 @@ def _inspect_target(survey: GuestSurvey, source: Node, target: Node, vmid: str, 
         target=target.name,
         is_for_load=is_for_load,
         storages=storages,
-        bridges=[name for name in guest.get("bridges") or () if interfaces and name not in interfaces],
+        bridges=[name for name in guest["bridges"] if interfaces and name not in interfaces],
         subnets=_list_lacking_subnets(source, target, shared),
         absent=[name for name, is_there in needs.items() if is_there is False],
         unchecked=[name for name, is_there in needs.items() if is_there is None],
@@ -159,9 +153,9 @@ def format_hold(inventory: Inventory, service: ServiceRecord, source: str) -> tu
     ``ignored`` instead. The same is done if a rule is not understood, or if the service has no group and no
     rule: in Proxmox VE 8, only a group has the failback option.
     """
-    has_option = service["priorities"] or service.get("rule") or service.get("partner_rules")
+    has_option = service["priorities"] or service["rule"] or service["partner_rules"]
     is_forbidden = _is_outside(service, source) or _is_separated(service, source)
-    if not has_option or is_forbidden or _is_balanced(inventory, service) or list_unknown(service):
+    if not has_option or is_forbidden or _is_balanced(inventory, service) or service["unknown"]:
         return format_request(service, "ignored"), format_request(service, "started")
     return _format_failback(service, False), _format_failback(service, True)
 
@@ -179,7 +173,7 @@ def plan_start(service: ServiceRecord, holder: str, recover: str, start: str) ->
     :param recover: The command that recovers the guest.
     :param start: The command that starts the guest without HA. It is used if an HA rule is not understood.
     """
-    if list_unknown(service):
+    if service["unknown"]:
         commands = [format_request(service, "disabled"), recover, format_request(service, "ignored"), start]
         return commands, ["--state started"]
     hold = _format_failback(service, False)
@@ -191,32 +185,32 @@ def plan_start(service: ServiceRecord, holder: str, recover: str, start: str) ->
     commands = []
     undo = ["--failback 1"]
     if is_outside:
-        commands.append(_format_rule_change("node-affinity", service.get("rule", ""), "--strict", "0"))
+        commands.append(_format_rule_change("node-affinity", service["rule"], "--strict", "0"))
         undo.append("--strict 1")
     # If a start on the node with the disks (``holder``) would break the guest's resource affinity rules,
     # disable the rules. Merely tying this guest to ``holder`` would make HA move the rules' other guests to
     # satisfy them.
-    if holder in service.get("separate_on", ()) or {*service.get("together_on", ())} - {holder}:
-        for rule in service.get("partner_rules", ()):
+    if holder in service["separate_on"] or {*service["together_on"]} - {holder}:
+        for rule in service["partner_rules"]:
             commands.append(_format_rule_change("resource-affinity", rule, "--disable", "1"))
         undo.append("--delete disable")
     return [*commands, f"{hold} --state disabled", recover, format_request(service, "started")], undo
 
 
 def _get_priority(service: ServiceRecord, node: str) -> float:
-    return get_priority(service["priorities"], service.get("avoided"), node)
+    return get_priority(service["priorities"], service["avoided"], node)
 
 
 def _is_outside(service: ServiceRecord, node: str) -> bool:
-    return bool(service.get("is_strict")) and _get_priority(service, node) == UNLISTED
+    return service["is_strict"] and _get_priority(service, node) == UNLISTED
 
 
 def _is_separated(service: ServiceRecord, node: str) -> bool:
-    return node in (service.get("separate_on") or ()) and node not in (service.get("together_on") or ())
+    return node in service["separate_on"] and node not in service["together_on"]
 
 
 def _is_balanced(inventory: Inventory, service: ServiceRecord) -> bool:
-    return bool(inventory.get("is_balancing")) and service.get("is_balanced") is not False
+    return inventory["is_balancing"] and service["is_balanced"]
 
 
 def _format_rule_change(kind: str, rule: str, *options: str) -> str:

@@ -76,7 +76,7 @@ def _check_storages(diagnosis: Diagnosis) -> Objections:
     cluster = diagnosis.topology.cluster
     for_disks: set[str] = set()
     for node in cluster.members.values():
-        # An earlier release does not report which storages hold guest disks, so assume that all do.
+        # If the node could not read which storages hold guest disks, assume that all do.
         reported = node.servers.get("for_disks")
         for_disks.update(node.storages if reported is None else reported)
     for item in check_storages(cluster):

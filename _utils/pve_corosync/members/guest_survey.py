@@ -9,17 +9,14 @@ from pve_corosync.members.procedure import WAIT, Procedure, Stopped
 
 
 def read_inventory(run: Procedure, *members: str, **selection: str) -> Inventory:
-    """Return the inventory of the guests in ``/etc/pve``, from the member with the most complete answer.
-
-    A member with an older release omits some fields.
+    """Return the inventory of the guests in ``/etc/pve``.
 
     :param members: Nodes that share one ``/etc/pve``. The first is asked first. The others are asked only if
-        its answer is missing, invalid or incomplete.
+        its answer is missing or invalid.
     :param selection: The arguments of ``pve_guests.describe``.
     :raises Stopped: No member gave a valid answer.
     """
     errors: dict[str, str] = {}
-    inventories: list[Inventory] = []
     for names in filter(None, (members[:1], members[1:])):
         answers, failures = run.ask(names, "pve_guests.describe", selection, WAIT)
         errors |= failures
@@ -27,10 +24,6 @@ def read_inventory(run: Procedure, *members: str, **selection: str) -> Inventory
             inventory, problem = checked(answer, guest_inventory.SCHEMA)
             if problem:
                 errors[name] = problem
-            elif guest_inventory.count_gaps(inventory):
-                inventories.append(inventory)
             else:
                 return inventory
-    if inventories:
-        return min(inventories, key=guest_inventory.count_gaps)
     raise Stopped("; ".join(f"{name}: {error}" for name, error in errors.items()))

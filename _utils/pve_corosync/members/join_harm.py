@@ -18,7 +18,6 @@ from pve_corosync.cluster.ha_placement import (
     HaMove,
     describe_certainty,
     format_hold,
-    list_unknown,
     predict_moves,
 )
 from pve_corosync.cluster.node import Node
@@ -88,7 +87,7 @@ def check_failback(survey: GuestSurvey, cluster: Cluster, node: str, online: lis
         moves = predict_moves(survey, cluster, vmid, source, available)
         move = next((move for move in moves if move.target == node), None)
         is_container = guest["folder"] == "lxc"
-        if is_container and (unknown := list_unknown(service)):
+        if is_container and (unknown := service["unknown"]):
             unpredictable.setdefault(tuple(unknown), []).append(vmid)
         if not move or not (is_container or move.is_blocked):
             continue

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.findings import found
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.messages import format_message
 from pve_corosync.results import Result
@@ -30,9 +29,6 @@ def end_receives(run: Procedure, cluster: Cluster, nodes: Iterable[str], vmids: 
         has_ended, error = guest_disks.end_receives(run.backend, node, vmids)
         if error:
             errors.append(f"{node}: {error}")
-        elif has_ended is None:
-            words = {"holder": node, "minion": cluster.get_minion(node)}
-            run.add_findings(found("recover-receive-unknown", guest=",".join(vmids), words=words))
         elif has_ended:
             text = format_message("recover/end-receives", guests=vmids)
             run.backend.report_progress(text)

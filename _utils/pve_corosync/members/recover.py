@@ -21,7 +21,6 @@ from pve_corosync.cluster.guest_inventory import GuestRecord, Inventory, Service
 from pve_corosync.cluster.ha_placement import (
     describe_certainty,
     format_request,
-    list_unknown,
     plan_start,
     predict_moves,
 )
@@ -254,7 +253,7 @@ def _check_failback(
 def _check_prediction(inventory: Inventory, vmid: str) -> list[Finding]:
     """Return a warning if it is not known where HA will start a guest."""
     service = inventory["guests"][vmid]["ha"]
-    causes = list_unknown(service) if service else []
+    causes = service["unknown"] if service else []
     if inventory.get("balances_on_start"):
         causes.append(format_message("ha-unknown/on-start"))
     return [found("ha-unpredictable", guests=[vmid], causes=causes)] if causes else []

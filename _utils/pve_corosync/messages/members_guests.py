@@ -63,7 +63,6 @@ ha-move/possible | may
 ha-unknown/option | the unknown option {option} in {place}
 ha-unknown/type | the unknown type of {place}
 ha-unknown/conflict | a conflict of the rules {rules:and}
-ha-unknown/older | an older release on all members, which does not read all rules
 ha-unknown/on-start | ha-rebalance-on-start in datacenter.cfg
 ha-unpredictable | where HA moves {guests:guest|guests} {guests:and} cannot be predicted, because of {causes:and}
     -> see where it starts, on a node with quorum: ha-manager status
@@ -79,7 +78,6 @@ obstacle/bridges | lacks the {names:bridge|bridges} {names:and}
 obstacle/subnets | has no address in {names:or}, where the guest's storage is
 obstacle/absent | lacks {names:and}
 obstacle/unchecked | may lack {names:and}
-obstacle/not-reported | the guest's bridges or mounts, which a member with an older release does not report
 obstacle/unreplicated | needs a whole copy of {names:and}
 release-guest | release the guest: {command}
 after-replication | replicate the running guest, on {node}: pvesr run --id {job}; then {step}
@@ -147,8 +145,6 @@ recover-unfinished | no replication of {unfinished:and} to {holder} was complete
     -> {restore}. To see whether that snapshot is newer, on {holder}: zfs list -t snapshot -o name,creation
 recover-stale | the best copy of guest {guest} is {copy}. The guest would lose whatever that copy lacks
     -> if you have a newer backup, {restore}
-recover-receive-unknown | {holder} has an older release, and cannot say whether a replication of guest {guest} was cut off. If so, Proxmox VE rolls its disks back within two hours
-    -> {sync:{minion}}; then: salt {minion} pvesr.end_receives {guest}
 recover-failback | HA {would} move guest {guest} on to {target} before it starts it, and it would stay stopped: {target} {obstacles}
     -> to start it on {holder}, type in turn (ha-manager on a node with quorum): {commands:;}. Once {target} is ready, undo that with {undo:and}
 recover-failback/slow | HA moves guest {guest} on to {target} before it starts it, which can take long: {target} {obstacles}

@@ -62,8 +62,7 @@ class ClusterConfig:
     firewall: FirewallPolicy
     watch: WatchPolicy | None  #: None if the cluster is not watched
     device: QuorumDevice | Literal[False] | None  #: None leaves the device unchanged, False means no device
-    #: the unparsed pillar with its durations converted to seconds. It is sent to nodes, which parse it
-    #: themselves, whatever their release.
+    #: the unparsed pillar. It is sent to nodes, which parse it themselves.
     raw_pillar: dict[str, Any] = field(compare=False, repr=False)
     warnings: list[Finding] = field(compare=False, repr=False)  #: warnings about the pillar's values
 
@@ -120,7 +119,7 @@ def parse_pillar(pillar: Any) -> ParsedPillar:
     findings, values = reader.check(reader.plain(pillar))
     if refused := errors(findings):
         return ParsedPillar(None, refused)
-    return ParsedPillar(_build_config(values, reader.convert_durations(pillar), findings), [])
+    return ParsedPillar(_build_config(values, pillar, findings), [])
 
 
 def load_config(pillar: Any) -> ClusterConfig:

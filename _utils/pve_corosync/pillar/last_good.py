@@ -109,11 +109,9 @@ def is_intact(compiled: Any, copies: Iterable[dict]) -> bool:
     It is unaffected if it is valid, and equals all good copies on the nodes. A copy is good if it comes from
     a pillar that compiled without errors. Without any good copy, the result is False.
 
-    :param copies: The nodes' answers from ``cached_pillar.describe_pillar``. Up to 0.5.0 they lack
-        ``is_good``, and only a pillar with ``since``, the time when the node cached it, is known to have
-        compiled.
+    :param copies: The nodes' answers from ``cached_pillar.describe_pillar``.
     """
-    good = [row["pillar"] for row in copies if row["pillar"] and row.get("is_good", row["since"] is not None)]
+    good = [row["pillar"] for row in copies if row["pillar"] and row["is_good"]]
     digests = {compute_digest(pillar) for pillar in good}
     return digests == {compute_digest(compiled)} and not parse_pillar(compiled).errors
 

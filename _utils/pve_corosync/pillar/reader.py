@@ -11,7 +11,6 @@ from typing import Any
 from pve_corosync import addresses
 from pve_corosync.findings import Finding, ordered
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.keys import TABLE, TOP
 from pve_corosync.pillar.validation import Reading
 
 #: the maximum number of reported problems, and the maximum nesting depth of a pillar.
@@ -69,20 +68,6 @@ def plain(obj: Any, depth: int = 0) -> Any:
         if isinstance(obj, kind) and type(obj) not in (kind, bool):
             return str.__str__(obj) if kind is str else kind(obj)  # type: ignore[arg-type]
     return obj
-
-
-def convert_durations(pillar: Any, section: str = TOP) -> Any:
-    """Return a pillar with seconds for its valid durations: nodes up to 0.7.0 know no others."""
-    if not isinstance(pillar, dict):
-        return pillar
-    converted = dict(pillar)
-    for name in TABLE[section].keys() & pillar.keys():
-        key = TABLE[section][name]
-        if f"{section}:{name}" in TABLE:
-            converted[name] = convert_durations(pillar[name], f"{section}:{name}")
-        elif key.is_in_seconds and (seconds := key.parse_number(pillar[name])) is not None:
-            converted[name] = seconds
-    return converted
 
 
 def list_networks(pillar: Any) -> list[dict[str, str]]:

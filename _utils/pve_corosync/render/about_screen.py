@@ -17,7 +17,7 @@ TASKS = {
     "Past runs": "journal report",
 }
 #: the labels for the reasons why a node reported no version.
-PROBLEM_LABELS = {"unreachable": "unreachable", "old": "older than 0.4.0, or not synced", "error": "error"}
+PROBLEM_LABELS = {"unreachable": "unreachable", "old": "not synced", "error": "error"}
 INDENT = 21
 
 

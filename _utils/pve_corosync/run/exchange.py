@@ -141,7 +141,7 @@ def record_exchange(cluster: Cluster, addresses: Mapping[str, str], results: Map
         peers = result.get("peers") or {}
         interface = {"interface_mtu": result.get("interface_mtu")}
         rows = {addresses[peer]: row | interface for peer, row in peers.items() if peer in addresses}
-        bursts = {at: burst for at, row in rows.items() if (burst := read_burst(row, node.bursts.get(at)))}
+        bursts = {at: burst for at, row in rows.items() if (burst := read_burst(row))}
         # "out": the peer has answered this node's packets. "in": the peer's packets have arrived here.
         filtered = [at for at, row in rows.items() if row.get("out") is False]
         trips = node.round_trips | {at: _read_round_trip(row) for at, row in rows.items() if row.get("in")}
@@ -151,30 +151,21 @@ def record_exchange(cluster: Cluster, addresses: Mapping[str, str], results: Map
 
 
 def _read_round_trip(row: Mapping[str, Any]) -> float | None:
-    """Return the fastest round trip to a peer in ms, or None if there were too few answers.
-
-    Releases before 0.13.0 report only the median, which is then used instead.
-    """
-    fastest_us = row.get("fastest_us") or row.get("latency_us")
+    """Return the fastest round trip to a peer in ms, or None if there were too few answers."""
+    fastest_us = row.get("fastest_us")
     return fastest_us / 1000 if fastest_us and (row.get("answers") or 0) >= MIN_ANSWERS else None
 
 
-def read_burst(row: Mapping[str, Any], earlier: Burst | None = None) -> Burst | None:
+def read_burst(row: Mapping[str, Any]) -> Burst | None:
     """Return the packet loss and size limit from a node's UDP test of one peer.
 
-    The result is None if too few packets were sent, or if the node's release reports no counts.
+    The result is None if too few packets were sent.
 
     :param row: The node's result of ``pve_probe.links`` for that peer.
-    :param earlier: The previous burst on this path. It gives the result's ``mtu`` for a node with release
-        0.6.0, which does not report the route's MTU. That release's pings respect the route's MTU, so if
-        ``earlier`` has found a size limit, its ``mtu`` is used. Otherwise ``LOW_MTU`` is.
     """
     if (row.get("sent") or 0) < packets.BURST // 2:
         return None
-    presumed_mtu = LOW_MTU
-    if earlier and earlier["limit"]:
-        presumed_mtu = earlier.get("mtu", packets.SIZES[0])
     burst: Burst = {"sent": row["sent"], "lost": row.get("lost") or 0, "limit": row.get("limit")}
-    mtu = row.get("route_mtu") or presumed_mtu
+    mtu = row.get("route_mtu") or LOW_MTU
     tried = [size for size in (row.get("interface_mtu"), *packets.SIZES) if size and size <= mtu]
     return burst | {"udp": True, "mtu": max(tried, default=mtu)}

@@ -14,7 +14,6 @@ from pve_corosync.cluster.disk_survey import VOLUMES_SCHEMA, GuestSurvey, NodeVo
 from pve_corosync.cluster.guest_inventory import GuestRecord, Inventory, get_storage
 from pve_corosync.cluster.guest_needs import list_needs
 from pve_corosync.cluster.node import Node
-from pve_corosync.cluster.responses import decode_error
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.run.backend import MasterBackend
@@ -43,9 +42,6 @@ class _Query:
                 self.errors[name] = problem
             else:
                 self.values[name] = checked
-        failures = {name: decode_error(answers[name]) for name in self.errors if name in answers}
-        #: the nodes that lack the queried Salt function, because they have an earlier release.
-        self.outdated = [name for name, error in failures.items() if error and error.code == "no-code"]
 
 
 def survey_guests(backend: MasterBackend, cluster: Cluster, inventory: Inventory) -> GuestSurvey:
@@ -60,33 +56,25 @@ def survey_guests(backend: MasterBackend, cluster: Cluster, inventory: Inventory
     unasked = [name for name in cluster.nodelist if name and name not in cluster.answered]
     errors = volumes.errors | dict.fromkeys(unasked, format_message("disks/not-in-pillar"))
     errors |= dict.fromkeys(cluster.without_facts, format_message("answer/late"))
-    replicas = _Query(backend, volumes.outdated, "pve_guests.replicas", response_schemas.REPLICAS)
-    importable, outdated = _find_importable(backend, pools, volumes.values)
-    now = time.time()
-    partial = {name: _convert_replicas(ages, now) for name, ages in replicas.values.items()}
-    return GuestSurvey(inventory, volumes.values | partial, errors, importable, now, outdated)
+    importable = _find_importable(backend, pools, volumes.values)
+    return GuestSurvey(inventory, volumes.values, errors, importable, time.time())
 
 
 def _find_importable(
     backend: MasterBackend, pools: Mapping[str, Pool], volumes: Mapping[str, NodeVolumes]
-) -> tuple[dict[str, list[str]], list[str]]:
-    """Return ``{node: ZFS pools that it could import}``, and the nodes whose release cannot report that.
+) -> dict[str, list[str]]:
+    """Return ``{node: ZFS pools that it could import}``.
 
     A node that lacks a ZFS storage is asked. If the call fails, all its missing pools count as importable,
-    because their disks may be attached. A node that reports no volume on a storage with a mount point is
-    called too, but for no pool. That call only shows whether its release is too old to check that such a
-    storage is mounted.
+    because their disks may be attached.
     """
     lacking: dict[str, list[str]] = {}
     for node, storages in volumes.items():
         for name, pool in pools.items():
             if pool["type"] == "zfspool" and storages.get(name) is None:
                 lacking.setdefault(node, []).append(get_zpool(pool))
-            elif "mountpoint" in pool and storages.get(name) == {}:
-                lacking.setdefault(node, [])
     query = _Query(backend, lacking, "pve_guests.importable_pools", response_schemas.TEXTS)
-    unknown = {name: lacking[name] for name in query.errors if name not in query.outdated}
-    return query.values | unknown, query.outdated
+    return query.values | {name: lacking[name] for name in query.errors}
 
 
 def add_needs(backend: MasterBackend, survey: GuestSurvey, nodes: Iterable[str]) -> GuestSurvey:
@@ -105,17 +93,15 @@ def add_needs(backend: MasterBackend, survey: GuestSurvey, nodes: Iterable[str])
     )
 
 
-def end_receives(backend: MasterBackend, node: str, vmids: list[str]) -> tuple[bool | None, str]:
+def end_receives(backend: MasterBackend, node: str, vmids: list[str]) -> tuple[bool, str]:
     """Have a node end the replications that it is receiving for guests, without rolling the disks back.
 
-    :returns: ``(ended, error)``. ``ended`` says whether there was any such replication, and is None if the
-        call failed. ``error`` is "" on success, and also if the node's release merely lacks the function.
+    :returns: ``(ended, error)``. ``ended`` says whether there was any such replication. ``error`` is "" on
+        success.
     """
     query = _Query(backend, [node], "pvesr.end_receives", {"ended!": [response_schemas.plain]}, guests=vmids)
-    if query.outdated:
-        return None, ""
     if query.errors:
-        return None, query.errors[node]
+        return False, query.errors[node]
     return bool(query.values[node]["ended"]), ""
 
 
@@ -190,8 +176,8 @@ def add_missing_disks(backend: MasterBackend, cluster: Cluster) -> Cluster:
 def _find_losses(backend: MasterBackend, cluster: Cluster, node: Node) -> list[DiskLoss]:
     """Return a :class:`DiskLoss` for each guest whose disks a node has reported as missing, and still lacks.
 
-    If the node cannot describe its guests or list its volumes, as with release 0.7.0, that data is derived
-    from its fact ``missing_disks``.
+    If the node cannot describe its guests or list its volumes, that data is derived from its fact
+    ``missing_disks``.
     """
     reported, volumes = _convert_missing_disks(node)
     query = _Query(backend, [node.name], "pve_guests.describe", guest_inventory.SCHEMA, node=node.name)
@@ -204,10 +190,19 @@ def _find_losses(backend: MasterBackend, cluster: Cluster, node: Node) -> list[D
 
 def _convert_missing_disks(node: Node) -> tuple[Inventory, NodeVolumes]:
     """Return an inventory of guests and a list of volumes, derived from a node's fact ``missing_disks``."""
-    inventory = Inventory(guests={}, pools={}, is_disarmed=False)
+    inventory = guest_inventory.build_inventory({}, dict.fromkeys(guest_inventory.FILES, ""))
     present: dict[str, dict[str, Volume]] = {}
     for vmid, row in node.missing_disks.items():
-        guest = GuestRecord(node=node.name, folder=row["folder"], disks=row["disks"], jobs={}, ha=None)
+        guest = GuestRecord(
+            node=node.name,
+            folder=row["folder"],
+            disks=row["disks"],
+            jobs={},
+            ha=None,
+            shared=[],
+            bridges=[],
+            host_paths=[],
+        )
         inventory["guests"][vmid] = guest
         for disk in row["disks"]:
             name = get_storage(disk)
@@ -217,14 +212,6 @@ def _convert_missing_disks(node: Node) -> tuple[Inventory, NodeVolumes]:
             if name in present and disk not in row["missing"]:
                 present[name][disk] = Volume(synced=None, is_written=True)
     return inventory, {name: present.get(name) for name in inventory["pools"]}
-
-
-def _convert_replicas(ages: Mapping[str, float], now: float) -> NodeVolumes:
-    """Return the volumes of a node with release 0.7.0, which reports only the ages of its replicas."""
-    volumes: dict[str, dict[str, Volume]] = {}
-    for disk, age in ages.items():
-        volumes.setdefault(get_storage(disk), {})[disk] = Volume(synced=int(now - age), is_written=False)
-    return {**volumes}
 
 
 def _list_failing_guests(node: Node) -> set[str]:

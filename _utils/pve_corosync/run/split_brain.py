@@ -56,12 +56,6 @@ class Merge:
         survivor = votes.survived(saved, now) if now else votes.leader(saved, ids)
         if not survivor:
             return
-        lost = votes.lost_files(saved, survivor)
-        for node, paths in votes.list_incomparable(saved, survivor).items():
-            before = saved[node]["files"]
-            after = (current.get(node) or {}).get("files", {})  # a node's own digests compare
-            if changed := [path for path in paths if after.get(path) != before[path]]:
-                lost[node] = sorted([*lost.get(node, ()), *changed])
-        for node, paths in lost.items():
+        for node, paths in votes.lost_files(saved, survivor).items():
             data = {"node": node, "survivor": survivor, "files": paths, "folder": saved[node]["folder"]}
             yield found("halves-lost", words={"first": votes.first_ones(paths)}, **data)

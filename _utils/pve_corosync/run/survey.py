@@ -16,7 +16,6 @@ from pve_corosync.plan.gaps import Purpose
 from pve_corosync.plan.request import Request
 from pve_corosync.run import exchange
 from pve_corosync.run.backend import NodeCaller
-from pve_corosync.tools import salt_errors
 
 #: seconds to wait for the nodes' ping results; a node's pings time out much sooner. The wait for a test write
 #: is this plus ``writes.HANGING_S``.
@@ -115,10 +114,7 @@ def examine_writes(request: Request, backend: NodeCaller, observed: Cluster) -> 
 
 
 def _ask_for_writes(request: Request, backend: NodeCaller, observed: Cluster, nodes: list[str]) -> Cluster:
-    """Have these nodes time a test write, and return the cluster with their results or errors.
-
-    No error is recorded for a node whose earlier release lacks ``corosync.time_write``.
-    """
+    """Have these nodes time a test write, and return the cluster with their results or errors."""
     responses = backend.call_nodes(nodes, "corosync.time_write", {}, writes.HANGING_S + WAIT_S)
     values, errors = phases.values(nodes, responses)
     for node in map(observed.node, nodes):
@@ -127,6 +123,6 @@ def _ask_for_writes(request: Request, backend: NodeCaller, observed: Cluster, no
         if answer:
             observed = observed.with_nodes(node.with_timed_write(answer))
         # A masterless run asks only some of the nodes, so a missing answer is no error there.
-        elif salt_errors.classify_error(error) != "unavailable" and not request.console:
+        elif not request.console:
             observed = observed.with_nodes(node.with_facts(write_error=error))
     return observed

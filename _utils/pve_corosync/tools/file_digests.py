@@ -1,8 +1,7 @@
 """Digests of the files in ``/etc/pve``, by which the two sides of a split brain are compared. Pure.
 
 A digest goes to Salt's job cache, and the plain SHA-256 of a password lets a reader test guesses. So a file
-that may hold a password gets an HMAC, with a key that only the nodes have. Releases up to 0.10.0 report only
-plain digests.
+that may hold a password gets an HMAC, with a key that only the nodes have.
 """
 
 from __future__ import annotations
@@ -44,14 +43,6 @@ def compute_digests(contents: Mapping[str, bytes], spare_key: bytes) -> dict[str
         else hashlib.sha256(data).hexdigest()
         for path, data in contents.items()
     }
-
-
-def can_compare(*digests: str | None) -> bool:
-    """Return whether the digests of one file are comparable: either all are HMACs, or all are plain.
-
-    None stands for a missing file, and is comparable with any digest.
-    """
-    return len({digest.startswith(KEYED_PREFIX) for digest in digests if digest}) < 2
 
 
 def _may_hold_password(path: str, data: bytes) -> bool:

@@ -336,20 +336,6 @@ def test_a_bad_answer_leaves_the_disks_unknown(answer):
     assert rebuild_with_warning(backend)["code"] == "guest-disks-unknown"
 
 
-@pytest.mark.parametrize("outdated", [["pve1"], ["pve1", "pve2", "pve5"]])
-def test_nodes_with_0_7_0_still_get_their_replicas_named(outdated):
-    backend = lose_disks()
-    rebuild(backend)
-    for name in outdated:
-        functions = ("pve_guests.describe", "pve_guests.volumes")
-        backend.returns |= {(function, name): f"'{function}' is not available." for function in functions}
-        backend.returns["pve_guests.replicas", name] = dict.fromkeys(DISKS if name == "pve1" else (), 600)
-    cluster = add_missing_disks(backend, backend.gather()[0])
-    (item,) = check_guest_disks(backend.request.view(cluster))
-    age_s = pytest.approx(600, abs=1)
-    assert item["data"] == {"guest": "200", "node": "pve2", "disks": DISKS, "replica": "pve1", "age_s": age_s}
-
-
 @pytest.mark.parametrize(
     "sign",
     [

@@ -103,17 +103,6 @@ def test_status_reports_a_foreign_orchestration(master):
     assert found["remedy"].endswith("salt-run state.orchestrate corosync.orch.nominal")
 
 
-def test_status_warns_a_master_of_the_first_release_that_highstate_enforces_nothing(master):
-    """Its manual had both folders in file_roots, and the top.sls of this project was its own."""
-    opts = salt.config.master_config(str(master.parent / "master"))
-    assert codes(opts) == [], "whoever has no top.sls today may not want one"
-    opts["file_roots"] = {"base": [str(REPO / "states"), f"{REPO}/"]}
-    assert codes(opts) == ["highstate-none"]
-    opts["file_roots"]["base"].insert(0, str(master))
-    (master / "top.sls").write_text("base: {'pve*': [corosync]}\n")
-    assert codes(opts) == []
-
-
 def test_a_gitfs_that_does_not_work_is_one_line_and_no_traceback(master, monkeypatch):
     """So it is with pygit2 1.21, and with an address that the provider refuses."""
 

@@ -363,16 +363,6 @@ def test_a_failed_recovery_resumes_with_the_chosen_copy(function):
     assert_runs_on(cluster, "pve1")
 
 
-def test_a_node_with_an_older_release_is_synced_and_then_ends_the_receive():
-    cluster = lose_guest({"pve1": 60}, ha="error")
-    cluster.receives["pve1", disk(200)] = False
-    make_outdated(cluster, "pve1", "pvesr.end_receives")
-    type_all(cluster, find_in_recovery(cluster, "recover-receive-unknown")["remedy"])
-    cluster.expire_receives()
-    assert_runs_on(cluster, "pve1")
-    assert not cluster.rolled_back
-
-
 def test_the_maintenance_of_the_replicas_node_is_ended_and_awaited():
     cluster = lose_guest({"pve1": 60}, is_joined=False, ha="error")
     cluster.absent.add(("pve5", "tank"))
@@ -447,7 +437,6 @@ def test_a_container_under_an_unknown_rule_is_held_and_given_back_to_ha():
 )
 def test_the_node_that_cannot_check_the_guests_is_synced(function, nodes):
     cluster = lose_guest({"pve1": 60}, is_joined=False)
-    cluster.pve_guests_replicas = lambda name: {}
     for node in nodes:
         make_outdated(cluster, node, function)
     item = find_in_preview(cluster, "rebuild-unchecked")

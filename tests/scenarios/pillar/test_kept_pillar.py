@@ -188,7 +188,12 @@ def test_an_edit_counts_that_is_made_again_after_it_was_taken_back(line):
 )
 def test_whose_copy_is_newer(had, answer, is_newer):
     kept = {"since": 1000, "digests": {"pve1": compute_digest(had)}, "pillar": "edited"}
-    assert kept_pillar.is_outdated(kept, "pve1", answer | {"pillar": "same"}, lambda *_: None) is is_newer
+    assert (
+        kept_pillar.is_outdated(
+            kept, "pve1", {"is_good": True} | answer | {"pillar": "same"}, lambda *_: None
+        )
+        is is_newer
+    )
 
 
 @pytest.mark.parametrize("slip", ["name", "node", "minions", "key"])

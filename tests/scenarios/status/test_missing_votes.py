@@ -95,23 +95,6 @@ def test_a_failover_counts_on_an_arbiter_only_if_the_nodes_reach_it(design_world
     assert any(item["code"] == "qdevice-mute" for item in report["findings"]) == (state == "mute")
 
 
-def test_nodes_that_do_not_say_whether_they_reach_the_arbiter_fail_over_with_a_majority(design_world):
-    """Up to 0.11.0 they do not. Single nodes get no vote, and two out of three need it."""
-    world = design_world("guide/3/generated")
-    world.pillar["watch"] = {"failover": "auto"}
-    world.sim.add_qdevice("votes")
-    report_facts = world.nodes.report_facts
-    world.nodes.report_facts = lambda name: {
-        key: value for key, value in report_facts(name).items() if key != "reaches_arbiter"
-    }
-    world.power_off("pve3")
-    world.sim.dead = {"private"}
-    world.settle()
-    assert "failover" in world.ask_status()["command"]
-    assert world.run("corosync.watch_look")["result"] == "watch-failover"
-    assert world.sim.has_quorum("pve1")
-
-
 def test_a_node_that_is_off_does_not_hide_the_network_to_repair(design_world):
     world = design_world("guide/3/generated")
     world.power_off("pve3")

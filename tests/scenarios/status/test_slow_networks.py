@@ -267,13 +267,6 @@ def test_a_busy_node_makes_no_network_slow(busy, late):
         assert succeed(world, "status")["traffic"] == [{"link": 0, "network": "private"}]
 
 
-def test_the_median_of_an_earlier_release_shows_a_slow_network():
-    with open_cluster(protect=False) as world:
-        edit_exchanges(world, lambda _name, row: row.pop("fastest_us"))
-        delay(world, "private", 600)
-        assert find_slow(run(world, "status")) == {"private": 600}
-
-
 @vary("down, call", ("private", "failover"), ("public", "status"))
 def test_neither_a_rescue_nor_a_healthy_status_waits_for_late_answers(down, call):
     with open_cluster(protect=False) as world:

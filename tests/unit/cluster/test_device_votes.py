@@ -38,7 +38,7 @@ def test_a_connected_arbiter_votes_once_single_nodes_merge(state, group, votes):
         pytest.param(LMS_SECTION, NODES, NODES[:3], 0, id="lms votes for single nodes"),
     ],
 )
-def test_an_earlier_release_does_not_report_the_connection(section, cut, group, votes):
+def test_a_console_does_not_learn_the_connection_of_its_peers(section, cut, group, votes):
     sim = Sim({0: "vrack"}, NODES)
     sim.dead = {("vrack", name, peer) for name in cut for peer in NODES}
     sim.add_qdevice("mute", section)

@@ -109,7 +109,7 @@ def test_status_names_any_inactive_storage_and_fails_if_it_is_for_disks(section,
     assert report["retcode"] == retcode
 
 
-def test_an_inactive_storage_fails_status_if_an_earlier_release_does_not_say_what_it_is_for():
+def test_an_inactive_storage_fails_status_if_no_node_can_say_what_it_is_for():
     backend, tree = site_with("nfs: store\n\tserver 192.0.2.50\n")
     answer_with(backend, "pve2", {"storages": {"store": False}})
     observed = checks.add_exit_facts(backend.request, backend, backend.gather()[0])

@@ -1,7 +1,6 @@
 """HA's moves after a join or a recovery, and the commands that the screens print against them."""
 
 import pytest
-from pve_corosync.messages import format_message
 
 from tests.support.simulator.guest_cluster import STORAGES, GuestCluster
 from tests.support.simulator.guest_commands import list_commands, type_all, type_command
@@ -201,16 +200,6 @@ def test_one_command_holds_a_container_against_its_rule_and_the_balancer():
     (item,) = select(cluster.type("rebuild"), "rebuild-failback")
     assert type_command(cluster, *list_commands(item["remedy"])[0]) == ""
     assert cluster.type("rebuild")["result"] == "rebuilt"
-
-
-def test_a_member_with_0_8_0_does_not_vouch_for_a_quick_restart():
-    cluster = run_container(*NEEDS["a mount"])
-    inventory = cluster.pve_guests_describe("pve1", node="pve2")
-    for key in ("shared", "bridges", "host_paths"):
-        del inventory["guests"]["120"][key]
-    cluster.pve_guests_describe = lambda name, **selection: inventory
-    (item,) = select(cluster.type("rebuild"), "rebuild-failback")
-    assert item["severity"] == "warning" and format_message("obstacle/not-reported") in item["text"]
 
 
 SAN = "lvm: nas\n\tvgname san\n\tshared 1\n"

@@ -6,7 +6,7 @@ from pve_corosync.texts import lasting
 from pve_corosync.verification.repairs import describe_failed_job
 
 from tests.support.simulator.guest_cluster import GuestCluster, disk
-from tests.support.simulator.guest_commands import list_commands, type_all
+from tests.support.simulator.guest_commands import list_commands
 
 NO_BASE = f"No common base snapshot on volume(s) {disk(200)}"
 
@@ -39,15 +39,6 @@ def test_the_guest_stays_until_the_receive_is_gone(answer):
     assert cluster.type("recover", "200")["result"] == "failed" and cluster.configs["200"][0] == "pve2"
     cluster.returns.clear()
     assert cluster.type("recover", "200")["result"] == "done" and cluster.running == {("200", "pve1")}
-
-
-def test_a_node_with_0_9_0_takes_the_guest_with_a_warning():
-    cluster = cut_send(has_stream=False)
-    cluster.returns["pvesr.end_receives", "pve1"] = "'pvesr.end_receives' is not available."
-    report = cluster.type("recover", "200")
-    assert (report["result"], list_codes(report)) == ("done", ["recover-receive-unknown"])
-    type_all(cluster, report["findings"][0]["remedy"])
-    assert not cluster.receives
 
 
 @pytest.mark.parametrize("since", ["", "receiver ended", "receiver ended, files read", "job removed"])

@@ -124,28 +124,12 @@ def test_disks_on_a_storage_that_their_node_must_not_use_are_not_given_up(option
     assert list_advice(cluster) == {}
 
 
-def outdate(cluster, node):
-    """Give a node 0.8.0, to which a folder that is not mounted is empty."""
-    cluster.returns["pve_guests.importable_pools", node] = "'pve_guests.importable_pools' is not available."
-    volumes = cluster.pve_guests_volumes(node, ["tank"]) | {"bulk": {}}
-    cluster.returns["pve_guests.volumes", node] = volumes
-
-
-def test_a_node_with_0_8_0_cannot_say_that_it_has_no_pool():
-    cluster = strand_guest({"pve1": 60})
-    cluster.dormant.add(("pve5", "tank"))
-    outdate(cluster, "pve5")
-    assert list_errors(cluster.type("recover", "200")) == ["recover-unasked"]
-
-
-@pytest.mark.parametrize("storage", ["plain", "bulk"])
-def test_an_empty_folder_on_another_node_may_be_a_bare_mount_point(storage):
+def test_an_empty_folder_on_another_node_may_be_a_bare_mount_point():
+    storage = "plain"
     cluster = strand_guest({}, disks=0, more=f"scsi0: {disk(200, 0, storage)}\n")
     cluster.pools["pve1"][disk(100, 0, storage)] = cluster.pools["pve2"][disk(101, 0, storage)] = ORIGINAL
     assert list_advice(cluster)["200"]["command"]
     cluster.dormant.add(("pve5", storage))
-    if storage == "bulk":
-        outdate(cluster, "pve5")
     assert "pve5" in list_advice(cluster)["200"]["text"]
 
 
@@ -178,18 +162,3 @@ def test_a_member_that_is_not_in_the_pillar_may_have_the_newest_copy():
     gather = cluster.gather
     cluster.gather = lambda: (gather()[0].without(["pve5"]), [])
     assert list_errors(cluster.type("recover", "200")) == ["recover-unasked"]
-
-
-@pytest.mark.parametrize("outdated", ["pve1", "pve5"])
-def test_a_guest_is_recovered_while_one_node_has_0_8_0(outdated):
-    cluster = strand_guest({}, more="scsi1: nas:200/data.raw\n")
-    describe = cluster.pve_guests_describe
-
-    def describe_by_release(name, **selection):
-        inventory = describe(name, **selection)
-        if name == outdated:
-            del inventory["guests"]["200"]["shared"]
-        return inventory
-
-    cluster.pve_guests_describe = describe_by_release
-    assert cluster.type("recover", "200")["result"] == "done"

@@ -7,7 +7,7 @@ from pve_corosync import timespec
 from pve_corosync.api.arguments import Seconds, get_argument_type, up_to
 from pve_corosync.api.errors import RunError
 from pve_corosync.api.settings import SETTINGS, parse_settings
-from pve_corosync.pillar import keys, reader
+from pve_corosync.pillar import keys
 from pve_corosync.pillar.config import load_config
 
 from tests.support.builders.rules_world import problems
@@ -30,16 +30,15 @@ def test_every_key_in_seconds_takes_a_duration():
     assert load_config(pillar() | TYPED) == load_config(pillar() | SECONDS)
 
 
-def test_the_pillar_that_nodes_are_sent_has_seconds_and_the_given_one_is_unchanged():
+def test_the_pillar_that_nodes_are_sent_is_the_one_that_they_have():
     given = pillar() | copy.deepcopy(TYPED)
-    assert load_config(given).raw_pillar == pillar() | SECONDS
+    assert load_config(given).raw_pillar == pillar() | TYPED
     assert given == pillar() | TYPED
 
 
 @pytest.mark.parametrize("value", ["8d", *NO_DURATIONS])
 def test_a_bad_duration_is_named_as_it_was_typed(value):
     given = pillar() | {"failback_after": value}
-    assert reader.convert_durations(given) == given
     (item,) = problems(given)
     assert (item["data"]["place"], item["data"]["value"]) == ("corosync:failback_after", value)
     assert timespec.OR_DURATION in item["data"]["allowed"]

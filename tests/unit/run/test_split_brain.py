@@ -98,19 +98,9 @@ def add_password(monkeypatch, **digests):
         monkeypatch.setitem(INDEXES[name]["files"], "priv/storage/a.pw", digest)
 
 
-@pytest.mark.parametrize(("digest", "is_lost"), [("hmac-1", False), ("hmac-2", True), ("plain", False)])
-def test_a_password_counts_as_lost_only_if_digests_of_one_kind_differ(monkeypatch, digest, is_lost):
+@pytest.mark.parametrize(("digest", "is_lost"), [("hmac-1", False), ("hmac-2", True), ("plain", True)])
+def test_a_password_counts_as_lost_if_its_digests_differ(monkeypatch, digest, is_lost):
     add_password(monkeypatch, pve1="hmac-1", pve2=digest)
     (item,) = [item for item in run(apart())["findings"] if item["code"] == "quorate-halves"]
     assert ("priv/storage/a.pw" in item["data"]["lost"]["pve2"]) == is_lost
-    assert ("priv/storage/a.pw" in item["text"]) == (digest != "hmac-1"), "one that may differ is named"
-
-
-@pytest.mark.parametrize(("after", "is_lost"), [("plain-1", False), ("plain-2", True)])
-def test_after_the_merge_a_node_of_an_earlier_release_compares_with_itself(monkeypatch, after, is_lost):
-    add_password(monkeypatch, pve1="hmac-1", pve2="plain-1")
-    backend = apart(force=["quorate-halves"])
-    own = {"pve1": {}, "pve2": {"priv/storage/a.pw": after}}
-    backend.pmxcfs_index = lambda name: INDEXES["pve1"] | {"files": INDEXES["pve1"]["files"] | own[name]}
-    (item,) = [item for item in run(backend)["findings"] if item["code"] == "halves-lost"]
-    assert ("priv/storage/a.pw" in item["data"]["files"]) == is_lost
+    assert ("priv/storage/a.pw" in item["text"]) == (digest != "hmac-1")

@@ -410,16 +410,6 @@ def test_a_pillar_that_is_wrong_does_not_take_the_beacon_out(watch, function):
     assert list(yaml.safe_load(text)["watch of corosync"]) == [function]
 
 
-@pytest.mark.parametrize(("unchecked_s", "requests"), [(None, 0), (3600, 0), (5000, 2)])
-def test_an_overdue_check_is_asked_for_twice_an_hour(minion, unchecked_s, requests):
-    """A master of 0.11.0 checks once a day, but also for a sign of life in which something is wrong."""
-    minion.functions[beacon.UNCHECKED] = lambda: unchecked_s
-    minion.functions[beacon.HISTORY] = lambda look: {"lost_pings": {}, "flapping": {}, "is_resending": False}
-    events = minion.tick(seconds=3600)
-    assert [event["tag"] for event in events if event["wrong"]] == ["alive"] * requests
-    assert {event["tag"] for event in events} == {"begin", "alive"}
-
-
 def test_a_silent_import_is_reported_like_any_other_fault_and_searched_for_rarely(monkeypatch, tmp_path):
     minion = Minion(monkeypatch, tmp_path)
     searches = []
