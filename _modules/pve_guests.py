@@ -23,6 +23,8 @@ from pve_corosync.api.public_function import internal
 from pve_corosync.cluster import guest_inventory, ha, ha_services
 from pve_corosync.cluster.disk_survey import GuestSurvey
 from pve_corosync.node import files, guest_tasks, storages
+from pve_corosync.node.moved_disks import compare_disks, list_suspects
+from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import guests as guest_files
 from pve_corosync.tools import pve, storage, zfs
 from pve_corosync.tools.corosync import OutputError
@@ -150,6 +152,23 @@ def replicas() -> dict:
         return {}
     times = zfs.parse_sync_times(storages.read_snapshots(), storage.parse_pools(config))
     return {volume: max(0, int(time.time()) - synced) for volume, synced in times.items()}
+
+
+@internal
+@public
+def moved_disks() -> dict:
+    """Compare QEMU's disks with the VM's file, for each VM of which a disk move has failed since its start.
+
+    Returns ``{VMID: {"disks": [{"drive", "volume", "path"}], "error"}}``. ``disks`` has the drives for which
+    QEMU uses ``path``, and the file names another ``volume``. ``error`` is why that is not known, or "".
+    """
+    result: dict[str, dict] = {}
+    for vmid in list_suspects(ProcessTable()):
+        try:
+            result[vmid] = {"disks": compare_disks(vmid), "error": ""}
+        except files.Failed as exc:
+            result[vmid] = {"disks": [], "error": str(exc)}
+    return result
 
 
 @internal

@@ -270,7 +270,10 @@ STALL = {
     "guest! job! volume! task! peer! address!": text,
     "pid! seconds!": COUNT,
     "can_stop": flag,
+    "half_written": {text: text},
 }
+#: as ``pve_guests.moved_disks`` returns it.
+MOVED_DISKS = {VMID: {"disks!": [{"drive! volume! path!": text}], "error!": text}}
 #: as ``pvesr.end_stalled`` returns it.
 ENDED_STALLS = {
     "ended! left!": [STALL],
@@ -391,7 +394,7 @@ FACT_FORMS = {
     "lacks_port_rules has_open_ports has_bare_entries": flag,
     "pve_firewall_peers": TEXTS,
     "missing_disks": MISSING_DISKS,
-    "receiving_guests": [VMID],
+    "receiving_guests failed_moves": [VMID],
     "transfers": [TRANSFER],
     "stalls": [STALL],
     "interrupted_jobs partial_volumes missing_addresses": TEXTS,

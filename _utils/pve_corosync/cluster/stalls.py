@@ -42,6 +42,9 @@ class Stall(_Stall, total=False):
     """A transfer that hangs."""
 
     can_stop: bool  #: for a migration: the source node still has the guest, so stopping the task is safe
+    #: for an orphaned QEMU: ``{volume: snapshot or ""}`` of the disks that HA would boot half written if this
+    #: QEMU were ended; see ``node.incoming_vms.find_half_written``
+    half_written: dict[str, str]
 
 
 class Migration(TypedDict):

@@ -13,6 +13,7 @@ from pve_corosync.diagnosis.verdict import DIRE, WELL
 from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 from pve_corosync.report import Verdict
+from pve_corosync.verification.receives import ORPHANED, RECEIVING
 
 
 def put_receives_first(verdict: Verdict, receives: list[Finding], console: Console | None = None) -> Verdict:
@@ -37,15 +38,15 @@ def put_receives_first(verdict: Verdict, receives: list[Finding], console: Conso
         notes.append(verdict["text"])
     if consoles := result.pop("on", None):
         notes.append(format_message("receiving/consoles", nodes=consoles))
-    if verdict["command"] and all(item["command"] != verdict["command"] for item in receives):
+    if verdict["command"] and all(item.get("command") != verdict["command"] for item in receives):
         notes.append(f"  {verdict['command']}")
-    result["text"] = format_message("receiving/first", text=first["text"])
-    result["command"] = first["command"]
+    result["text"] = _introduce(first, "first")
+    result["command"] = first.get("command", "")
     result["also"] = [*notes, *verdict["also"]]
     result.pop("after_repair", None)
     if verdict["kind"] in WELL:
         result["kind"] = "wrong"
-    if console and not console.over_ssh:
+    if result["command"] and console and not console.over_ssh:
         result["on"] = [first["data"]["node"]]
     return result
 
@@ -53,5 +54,14 @@ def put_receives_first(verdict: Verdict, receives: list[Finding], console: Conso
 def _format_notes(receives: list[Finding]) -> list[str]:
     notes = []
     for item in receives:
-        notes += [format_message("receiving/next", text=item["text"]), f"  {item['command']}"]
+        notes.append(_introduce(item, "next"))
+        if "command" in item:
+            notes.append(f"  {item['command']}")
     return notes
+
+
+def _introduce(item: Finding, place: str) -> str:
+    """Return a finding's text as it leads to its command, in the ``first`` or a ``next`` place."""
+    if item["code"] in (RECEIVING, ORPHANED):
+        return format_message(f"receiving/{place}", text=item["text"])
+    return f"{item['text']}:" if "command" in item else item["text"]

@@ -22,6 +22,7 @@ from pve_corosync.node import watch_timer
 from pve_corosync.pillar import reader
 from pve_corosync.report import Report, add_failure_finding
 from pve_corosync.run.guest_tasks import add_interrupted_guests
+from pve_corosync.run.moved_disks import add_moved_disks
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.stalled_transfers import add_stalls
 from pve_corosync.run.survey import Purpose, complete_facts
@@ -47,7 +48,7 @@ def build_status(minion: LocalMinion, pillar: Any = None, skip: Collection[str] 
         observed, findings = local.gather(facts)
         request = request.with_base(observed)
         observed = complete_facts(select_active_layout(request, observed), local, observed, Purpose.VERDICT)
-        observed = add_interrupted_guests(local, observed)
+        observed = add_moved_disks(local, add_interrupted_guests(local, observed), facts["node"])
         wanted = request.layout.name
         skip = request.skip
         in_force, differences = compare_layouts(request.config.layouts, wanted, observed, skip)

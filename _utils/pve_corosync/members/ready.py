@@ -255,6 +255,7 @@ class _RebootChecks(NodeChecks):
         loss = predict_loss(self.cluster, self.node)
         guests = self.guest_checks
         replicas = ReplicaChecks(self.cluster, self.node, self.problems, self.facts.jobs)
+        storages = StorageChecks(self.cluster, self.node, self.problems)
         master_guest = guests.check_master(self.master.ids)
         checks = [
             *self._check_quorum(loss),
@@ -262,7 +263,8 @@ class _RebootChecks(NodeChecks):
             guests.check_fencing(loss),
             *guests.check_guests(),
             replicas.check_replication(),
-            *StorageChecks(self.cluster, self.node, self.problems).check_served_storages(),
+            *storages.check_served_storages(),
+            *storages.check_moved_disks(),
         ]
         if master_guest:
             checks.append(master_guest)

@@ -1,4 +1,4 @@
-"""The storages that a node serves to the other nodes, which lose them during its reboot. Pure."""
+"""The storages that a node serves to others, and the disks that its VMs would lose in its reboot. Pure."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster.node import Node
 from pve_corosync.members.ready_check import Check, NodeChecks
 from pve_corosync.messages import format_message
+from pve_corosync.verification.receives import check_moved_disks
 
 #: the storage type of Proxmox Backup Server. No guest runs on such a storage, so it does not block a reboot.
 BACKUP_TYPE = "pbs"
@@ -16,7 +17,15 @@ BACKUP_TYPE = "pbs"
 
 @dataclass(frozen=True)
 class StorageChecks(NodeChecks):
-    """The check for storages that the rebooting node serves to other nodes."""
+    """The checks of the rebooting node's storages."""
+
+    def check_moved_disks(self) -> Iterator[Check]:
+        """Check that no VM would lose its writes since a failed disk move. No force overrides such a loss."""
+        for item in check_moved_disks(self.cluster, self.node.name):
+            if "error" in item["data"]:
+                yield self._fail("disks", "reboot-unread", part="disks", error=item["text"])
+            else:
+                yield Check("disks", item["text"], item | {"severity": "error"})
 
     def check_served_storages(self) -> Iterator[Check]:
         """Check that no other node has a storage whose only server is this node.

@@ -32,6 +32,7 @@ from pve_corosync.results import Result
 from pve_corosync.rules.pillar_match import check_cluster
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.leftovers import BEGINS_S, BOOT_ID_CALL
+from pve_corosync.run.moved_disks import add_moved_disks
 from pve_corosync.run.outage_monitor import find_outage
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
@@ -150,7 +151,7 @@ def gather_readiness(
     :param maintenance: Whether the run would have HA move its guests off the node first.
     """
     request = select_active_layout(request, observed)
-    observed = complete_facts(request, backend, observed, Purpose.REBOOT)
+    observed = add_moved_disks(backend, complete_facts(request, backend, observed, Purpose.REBOOT))
     cluster = observed.toward(request.layout, skip=request.skip)
     reachable = [name for name in nodes if name in cluster.answered]
     answers = backend.call_nodes(reachable, "corosync.ready_facts", {}, ASK_S) if reachable else {}

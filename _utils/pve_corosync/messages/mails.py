@@ -16,5 +16,6 @@ mail-subject/unstable | {networks:and} {networks:is|are} unstable
 mail-subject/repaired | {networks:and} {networks:is|are} up again, and the cluster has not failed back yet
 mail-subject/ready | the cluster can fail back
 mail-subject/qemu-ended | {cluster}: the watch has ended a leftover QEMU of VM {guests:and}
+mail-subject/endangered | {cluster}: VM {guests:and} is about to LOSE DATA
 mail-subject/other | the cluster needs attention
 """

@@ -32,6 +32,7 @@ from pve_corosync.node import (
     free_space,
     hung_requests,
     mail,
+    moved_disks,
     partial_volumes,
     pong_sample,
     processes,
@@ -148,6 +149,8 @@ def gather_facts(
     table = processes.ProcessTable()
     if running := transfers.find_transfers(table):
         report["transfers"] = [*running.values()]
+    if suspects := moved_disks.list_suspects(table):
+        report["failed_moves"] = suspects
     if partial := partial_volumes.list_volumes():
         report["partial_volumes"] = partial
     if interrupted := replication_state.list_interrupted_jobs():

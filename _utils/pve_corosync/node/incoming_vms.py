@@ -7,26 +7,27 @@ and ``node.stalled_transfers`` has it judged once it receives nothing.
 
 from __future__ import annotations
 
-import json
 import logging
 import signal
-import socket
+import time
 from dataclasses import replace
 from typing import Any
 
 from pve_corosync.cluster.stalls import list_migrations
-from pve_corosync.node import etc_pve_client, files, processes
+from pve_corosync.node import etc_pve_client, files, processes, storages, subprocesses
 from pve_corosync.node.processes import Process
+from pve_corosync.node.qemu import query
 from pve_corosync.node.transfer_peers import TransferPeer, read_etc_pve
 from pve_corosync.node.wait import poll_until
-from pve_corosync.tools import guests
+from pve_corosync.tools import guests, storage, zfs
 from pve_corosync.tools.connections import Connection
+from pve_corosync.tools.qemu import DRIVE_PREFIX
 from pve_corosync.tools.transfers import MIGRATION_PORTS
 
 log = logging.getLogger(__name__)
 
-#: seconds for each answer of QEMU. It talks to one client at a time, so pvestatd may be first.
-QMP_TIMEOUT = 2.0
+#: seconds by which the source's clock, which dates the snapshots, may be ahead. HA takes longer to recover.
+CLOCK_SKEW_S = 60
 #: seconds for QEMU to exit, which includes freeing the VM's memory.
 END_TIMEOUT = 30.0
 
@@ -76,33 +77,73 @@ def is_orphan(guest: str, owner: str) -> bool:
 
 
 def _is_waiting(guest: str) -> bool:
-    """Return whether a VM's QEMU reports the state ``inmigrate``; False if it does not answer in time.
-
-    The protocol is described in QEMU's docs/interop/qmp-spec.rst.
-    """
+    """Return whether a VM's QEMU reports the state ``inmigrate``; False if it does not answer in time."""
     try:
-        with socket.socket(socket.AF_UNIX) as monitor:
-            monitor.settimeout(QMP_TIMEOUT)
-            monitor.connect(files.path(f"/run/qemu-server/{guest}.qmp"))
-            monitor.sendall(b'{"execute": "qmp_capabilities"}\n{"execute": "query-status", "id": "ours"}\n')
-            for message in map(json.loads, monitor.makefile("rb")):
-                if message.get("id") == "ours":
-                    return message["return"]["status"] == "inmigrate"
-    except (OSError, ValueError, KeyError) as exc:
-        log.info("the QEMU of VM %s has not reported its state: %r", guest, exc)
-    return False
+        return query(guest, "query-status")["status"] == "inmigrate"
+    except files.Failed as exc:
+        log.info("%s", exc)
+        return False
 
 
-def end_vm(qemu: Process, guest: str) -> None:
-    """End an orphaned QEMU with the signal that a failed migration would send, and wait until it is gone.
+def find_half_written(qemu: Process, guest: str) -> dict[str, str]:
+    """Return the disks that the migration has left half written, for a VM whose file is on this node.
 
-    ``qm stop`` is of no use. With ``--migratedfrom`` it needs the VM's file on the source, and without that
-    option it tells HA to keep the VM stopped.
+    A live migration writes a local disk through an NBD export of this QEMU. If the disk has a replica here,
+    it writes into that, in no order that the guest could recover from (``handle_replication`` in
+    PVE/QemuMigrate.pm). HA would boot it as soon as the QEMU is gone.
 
+    :returns: ``{volume: the ZFS snapshot to roll it back to, or "" if none is known}``.
+    :raises files.Failed: QEMU does not answer, or ``/etc/pve`` cannot be read.
+    """
+    drives = [row["id"].removeprefix(DRIVE_PREFIX) for row in query(guest, "query-block-exports")]
+    if not drives:
+        return {}
+    disks = guests.map_disks(read_etc_pve(f"nodes/{files.host()}/qemu-server/{guest}.conf") or "")
+    pools = storage.parse_pools(read_etc_pve("storage.cfg") or "")
+    damaged = {}
+    for volume in (disks.get(drive, drive) for drive in drives):
+        name, _, image = volume.partition(":")
+        is_zfs = name in pools and pools[name]["type"] == "zfspool"
+        snapshot = _find_rollback(f"{pools[name]['place']}/{image}", qemu) if is_zfs else ""
+        if snapshot is not None:
+            damaged[volume] = snapshot
+    return damaged
+
+
+def _find_rollback(dataset: str, qemu: Process) -> str | None:
+    """Return a replica's snapshot from before the migration; "" if none is known; None if it is unchanged.
+
+    The newest snapshot will not do, because this node replicates the VM once HA has recovered it here.
+    """
+    before = time.time() - qemu.age + CLOCK_SKEW_S
+    try:
+        if not (snapshot := zfs.find_rollback_snapshot(storages.read_snapshots(), dataset, before)):
+            return ""
+        command = ["zfs", "get", "-Hp", "-o", "value", f"written@{snapshot.partition('@')[2]}", dataset]
+        return None if subprocesses.output(command).strip() == "0" else snapshot
+    except files.Failed as exc:
+        log.warning("the state of %s is not known: %s", dataset, exc)
+        return ""
+
+
+def end_vm(qemu: Process, guest: str, owner: str) -> None:
+    """End an orphaned QEMU as a failed migration would, and wait until it is gone.
+
+    ``qm stop --migratedfrom`` also releases the VM's volumes and devices on this node, but needs the VM's
+    file on the other node. Without that option it would tell HA to keep the VM stopped. So if the file is
+    here, QEMU only gets the signal that ``qm`` would send.
+
+    :param owner: The node that has the VM's file.
     :raises files.Failed: QEMU no longer reports that it waits, or is still running after the timeout.
     """
-    if not _is_waiting(guest) and qemu.is_running():
+    is_waiting = _is_waiting(guest)
+    if not qemu.is_running():  # ``qm`` would stop the QEMU of the next migration
+        return
+    if not is_waiting:
         raise files.Failed(f"the QEMU of VM {guest} was not ended: it no longer reports the state inmigrate")
     log.info("ending the QEMU of VM %s (pid %s), whose migration has ended", guest, qemu.pid)
-    qemu.send_signal(signal.SIGTERM)
+    if owner == files.host():
+        qemu.send_signal(signal.SIGTERM)
+    else:
+        subprocesses.output(["qm", "stop", guest, "--skiplock", "--migratedfrom", owner], END_TIMEOUT)
     poll_until(lambda: processes.describe_survivors([qemu]), END_TIMEOUT)

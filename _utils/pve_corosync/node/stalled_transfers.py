@@ -11,6 +11,7 @@ nothing here starts a program or waits.
 
 from __future__ import annotations
 
+import logging
 import time
 from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
@@ -41,6 +42,8 @@ from pve_corosync.tools.transfers import (
     is_incoming_vm,
     is_migration_import,
 )
+
+log = logging.getLogger(__name__)
 
 #: a replication without traffic for this many seconds may be stalling. It is observed until either data moves
 #: again or the silence reaches ``STALL_S``, from which it can count as stalled.
@@ -103,8 +106,10 @@ def has_silent_import() -> bool:
     return any(sample.silent_s >= STALL_S for sample in _take_samples(transfers.find_imports).values())
 
 
-def end_orphans(test: bool = False) -> list[Stall]:
-    """End the imports whose sender is proven to be gone, and return them.
+def end_orphans(test: bool = False) -> tuple[list[Stall], list[Stall]]:
+    """End the imports whose sender is proven to be gone.
+
+    Return ``(ended, left)``. An orphaned QEMU is left while it keeps its VM from booting a half-written disk.
 
     A replication into a guest that now belongs to this node is ended too, even while its data still moves.
     """
@@ -119,16 +124,16 @@ def end_orphans(test: bool = False) -> list[Stall]:
     for process, stall in _examine_samples(others, transfers.find_imports).items():
         if is_orphaned_import(stall):
             orphans[process] = stall
+    ended = {process: stall for process, stall in orphans.items() if not stall.get("half_written")}
     if not test:
-        for process, stall in orphans.items():
-            _end_transfer(process, stall)
-    return [*orphans.values()]
+        _end_transfers(ended)
+    return [*ended.values()], [stall for process, stall in orphans.items() if process not in ended]
 
 
 def count_orphans() -> int | None:
-    """Return how many imports :func:`end_orphans` would end; None if that is not known."""
+    """Return how many imports :func:`end_orphans` finds; None if that is not known."""
     try:
-        return len(end_orphans(test=True))
+        return sum(map(len, end_orphans(test=True)))
     except files.Failed:
         return None
 
@@ -153,23 +158,34 @@ def end_stranded(
     ):
         time.sleep(SUSPECT_S / 2)
         samples = _take_samples(transfers.find_transfers)
-    ended = []
-    left = []
-    for process, stall in _examine_samples(samples, transfers.find_transfers).items():
-        if not _is_stranded(stall, given_up):
-            left.append(stall)
-            continue
-        if not test:
-            _end_transfer(process, stall)
-        ended.append(stall)
-    return ended, [*filter(_is_listed, left)]
+    stalls = _examine_samples(samples, transfers.find_transfers)
+    ended = {process: stall for process, stall in stalls.items() if _is_stranded(stall, given_up)}
+    if not test:
+        _end_transfers(ended)
+    left = [stall for process, stall in stalls.items() if process not in ended]
+    return [*ended.values()], [*filter(_is_listed, left)]
+
+
+def _end_transfers(stalls: dict[Process, Stall]) -> None:
+    """End transfers. The QEMUs come last, because they may take long, and endanger no disk meanwhile.
+
+    :raises files.Failed: Some could not be ended. All others have been ended by then.
+    """
+    errors = []
+    for process in sorted(stalls, key=lambda process: is_incoming_vm(stalls[process])):
+        try:
+            _end_transfer(process, stalls[process])
+        except files.Failed as exc:
+            errors.append(str(exc))
+    if errors:
+        raise files.Failed(f"{'; '.join(errors)} ({len(stalls) - len(errors)} of {len(stalls)} were ended)")
 
 
 def _end_transfer(process: Process, stall: Stall) -> None:
     if stall["kind"] == "send":
         transfers.end_send(process)
     elif is_incoming_vm(stall):
-        incoming_vms.end_vm(process, stall["guest"])
+        incoming_vms.end_vm(process, stall["guest"], stall["peer"])
     else:
         transfers.end_receive(process, stall["volume"])
 
@@ -180,7 +196,7 @@ def _is_listed(stall: Stall) -> bool:
 
 def _is_stranded(stall: Stall, given_up: Collection[str] | None) -> bool:
     if not stall["job"]:
-        return is_orphaned_import(stall)
+        return is_orphaned_import(stall) and not stall.get("half_written")
     if stall["cause"] == "orphaned" or given_up is None or stall["peer"] in given_up:
         return True
     settings = datacenter.settings(read_etc_pve("datacenter.cfg") or "")
@@ -259,10 +275,9 @@ def _examine(sample: _Sample) -> Stall | None:
     """Return why and where a transfer without traffic hangs; None if it waits for a disk, or if unknown."""
     transfer = sample.transfer
     name = _find_peer(sample)
-    cause: Cause | None
     if is_incoming_vm(transfer):
-        cause = "orphaned" if incoming_vms.is_orphan(transfer["guest"], name) else None
-    elif transfer["kind"] == "receive":
+        return _examine_vm(sample, name)
+    if transfer["kind"] == "receive":
         cause = _examine_import(sample, name)
     else:
         cause = _examine_connections(sample, TransferPeer(name, sample.address) if name else None)
@@ -272,6 +287,21 @@ def _examine(sample: _Sample) -> Stall | None:
     if transfer["kind"] == "migration" and transfer["task"]:
         is_here = find_owner(transfer["guest"]) == files.host()
         stall["can_stop"] = is_here and can_stop_migration(tasks.read_log(transfer["task"]))
+    return stall
+
+
+def _examine_vm(sample: _Sample, owner: str) -> Stall | None:
+    """Return the stall of an incoming VM if it is an orphan; None if it is not, or if that is not known."""
+    guest = sample.transfer["guest"]
+    stall = sample.describe_stall(owner, "orphaned")
+    try:
+        if not incoming_vms.is_orphan(guest, owner):
+            return None
+        if owner == files.host() and (disks := incoming_vms.find_half_written(sample.family[0], guest)):
+            stall["half_written"] = disks
+    except files.Failed as exc:  # the other transfers must still be examined
+        log.warning("the QEMU of VM %s is left alone: %s", guest, exc)
+        return None
     return stall
 
 

@@ -30,7 +30,8 @@ def list_work_ids() -> list[str]:
 
 
 def list_ended() -> list[Task]:
-    return tasks.parse_index(_read_tail(tasks.INDEX))
+    """Return the tasks that have ended, the oldest first. The index is renamed once it has 50 kB."""
+    return tasks.parse_index(_read_tail(f"{tasks.INDEX}.1") + _read_tail(tasks.INDEX))
 
 
 def read_log(upid: str) -> str:

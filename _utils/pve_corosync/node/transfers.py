@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import logging
 import os
-import re
 import signal
 from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.node import files, partial_volumes, processes, replication_state
+from pve_corosync.node import files, partial_volumes, processes, qemu, replication_state
 from pve_corosync.node.processes import Process, ProcessTable
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools import ssh, system
@@ -25,7 +24,6 @@ log = logging.getLogger(__name__)
 #: seconds to wait for a killed transfer to end: ZFS has to discard the incomplete stream, or the replication
 #: job has to delete its snapshots.
 END_TIMEOUT = 30.0
-_PID_FILE = re.compile(r"/run/qemu-server/([0-9]+)\.pid$", re.MULTILINE)
 
 
 def list_transfers() -> list[Transfer]:
@@ -81,13 +79,11 @@ def find_vms(table: ProcessTable) -> dict[Process, Transfer]:
     listeners = list_listeners()
     if not listeners:
         return {}
-    found = {}
-    for qemu in table.list_trusted("kvm", "qemu-system-"):
-        # QEMU keeps its pid file open. So a stale pid file, whose pid is in use again, misleads nobody.
-        vmid = _PID_FILE.search("\n".join(qemu.list_open_files()))
-        if vmid and listeners.intersection(qemu.list_sockets()):
-            found[qemu] = Transfer(kind="receive", pid=qemu.pid, guest=vmid[1], job="", volume="", task="")
-    return found
+    return {
+        process: Transfer(kind="receive", pid=process.pid, guest=vmid, job="", volume="", task="")
+        for process, vmid in qemu.find_vms(table).items()
+        if listeners.intersection(process.list_sockets())
+    }
 
 
 def find_tunnels(table: ProcessTable) -> dict[Process, Transfer]:

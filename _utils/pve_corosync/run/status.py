@@ -25,6 +25,7 @@ from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.guest_disks import add_missing_disks
 from pve_corosync.run.guest_tasks import add_interrupted_guests
+from pve_corosync.run.moved_disks import add_moved_disks
 from pve_corosync.run.stalled_transfers import add_stalls
 from pve_corosync.run.survey import Purpose, add_pings, complete_facts, examine_writes, time_writes
 
@@ -55,7 +56,7 @@ def examine_cluster(
     request = build_request(config, locate(observed, config.layouts).current, skip=list(skip))
     request = request.with_effective_layout(observed)
     observed = complete_facts(request, backend, observed, is_patient=True)
-    observed = add_missing_disks(backend, observed)
+    observed = add_moved_disks(backend, add_missing_disks(backend, observed))
     report = build_status(name, pillar, observed, findings, skip=skip, **history)
     # Do not gather the facts of the exit checklist if the report already has a fault, unless the fault is an
     # unfinished run: those facts may show that the run's work is complete. Do not gather them if a network is

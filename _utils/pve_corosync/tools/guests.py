@@ -24,7 +24,7 @@ _QM = re.compile(r"\s*(\d+) (.+?) +(\S+) +\d+(?:\.\d+)? +[\d.]+ \d+\s*\Z")
 #: matches a row of ``pct list``: VMID Status Lock Name. The lock is usually empty, and names contain no
 #: spaces.
 _PCT = re.compile(r"(\d+) +(\S+) +(?:\S+ +)?(\S+)\s*\Z")
-_DRIVE = re.compile(r"^(?:rootfs|(?:ide|sata|scsi|virtio|efidisk|tpmstate|mp)\d+):\s*(\S+)", re.MULTILINE)
+_DRIVE = re.compile(r"^(rootfs|(?:ide|sata|scsi|virtio|efidisk|tpmstate|mp)\d+):\s*(\S+)", re.MULTILINE)
 _VOLUME = re.compile(r"(?:^|,)(?:file=|volume=)?([A-Za-z][\w.-]*:[^,]+)")
 _HOOK = r"lxc\.hook\.(?!version)[\w-]+"
 _PROGRAM = r"/[\w./-]+(?!\S)"
@@ -105,8 +105,16 @@ def list_ids(text: str) -> list[str]:
 
 def list_disks(text: str) -> list[str]:
     """Return the volumes that a guest needs to start: no CD-ROM, unused disk or path of the host."""
-    drives = [value for value in _DRIVE.findall(_drop_snapshots(text)) if "media=cdrom" not in value]
-    return [drop_base(match[1]) for match in map(_VOLUME.search, drives) if match]
+    return [*map_disks(text).values()]
+
+
+def map_disks(text: str) -> dict[str, str]:
+    """Return the volumes of :func:`list_disks` by their drive, such as ``scsi0``."""
+    return {
+        drive: drop_base(match[1])
+        for drive, value in _DRIVE.findall(_drop_snapshots(text))
+        if "media=cdrom" not in value and (match := _VOLUME.search(value))
+    }
 
 
 def list_bridges(text: str) -> list[str]:

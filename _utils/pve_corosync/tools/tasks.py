@@ -22,7 +22,7 @@ CONSOLES = ("vncproxy", "vncshell", "spiceproxy", "spiceshell", "termproxy")
 
 _UPID = r"UPID:[^:\s/]+:([0-9A-F]{8}):\w+:([0-9A-F]+):([^:\s/]+):([^:\s/]*):[^:\s/]+:"
 _TITLE = re.compile(f"task ({_UPID})")
-_INDEX_ROW = re.compile(rf"^({_UPID}) ([0-9A-F]{{8}}) ", re.MULTILINE)
+_INDEX_ROW = re.compile(rf"^({_UPID}) ([0-9A-F]{{8}}) (.*)", re.MULTILINE)
 #: the lines of a migration's log after which the target node has the guest (``phase2`` in PVE/QemuMigrate.pm;
 #: PVE/LXC/Migrate.pm).
 _HANDOVER = re.compile(r"migration (?:status: )?completed|average migration speed|start final cleanup")
@@ -39,6 +39,7 @@ class Task:
     id: str  #: what the task works on: the VMID if that is one guest, else another name or ""
     started: int
     ended: int | None = None
+    has_failed: bool = False
 
 
 def identify_worker(pid: int, title: str) -> Task | None:
@@ -71,8 +72,8 @@ def is_work(upid: str) -> bool:
 
 def parse_index(text: str) -> list[Task]:
     return [
-        Task(upid, type=kind, id=name, started=int(started, 16), ended=int(ended, 16))
-        for upid, _pid, started, kind, name, ended in _INDEX_ROW.findall(text)
+        Task(upid, kind, name, int(started, 16), int(ended, 16), not status.startswith(("OK", "WARNINGS:")))
+        for upid, _pid, started, kind, name, ended, status in _INDEX_ROW.findall(text)
     ]
 
 

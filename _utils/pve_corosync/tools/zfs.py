@@ -54,6 +54,24 @@ def list_later_snapshots(snapshots: str) -> list[str]:
     return [name for names in later.values() for name in names]
 
 
+def find_rollback_snapshot(snapshots: str, dataset: str, before: float) -> str:
+    """Return a dataset's last replication snapshot before a time, or "".
+
+    The result is also "" if a rollback to it would destroy a snapshot that is not one of a replication.
+
+    :param snapshots: the output of :data:`LIST_SNAPSHOTS`, in the order of their creation.
+    """
+    base = ""
+    for name in split_lines(snapshots):
+        if name.startswith(f"{dataset}@"):
+            stamp = re.search(r"@__replicate_\d+-\d+_(\d+)__$", name)
+            if not stamp:
+                base = ""
+            elif int(stamp[1]) < before:
+                base = name
+    return base
+
+
 def list_base_snapshots(snapshots: str) -> list[str]:
     """Return the snapshots on which an incremental replication can be based.
 

@@ -5,6 +5,9 @@ destroys the disk that it was writing. The receiving QEMU of a live migration is
 VM from starting. The nodes decide which imports are orphans (``node.stalled_transfers``), and an armed watch
 has them ended without any cleanup. This does not count as a failover.
 
+The watch cannot repair a half-written disk, or one that a failed move has left on the wrong volume. It mails
+those.
+
 The imports are ended only after the watch's check of the cluster has released the watch's lock. To tell
 whether an import is an orphan, a node may have to wait for a peer that is offline, and that must not delay
 the next check's failover.
@@ -24,14 +27,14 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.plan import phases
 from pve_corosync.report import Report
+from pve_corosync.run.moved_disks import add_moved_disks
 from pve_corosync.run.stalled_transfers import WAIT_S
-from pve_corosync.tools import salt_errors
-from pve_corosync.verification.receives import check_receives
+from pve_corosync.verification.receives import HALF_WRITTEN, MOVE_FAILED, check_receives
 from pve_corosync.watch import mails
 from pve_corosync.watch.decisions import Decision
 from pve_corosync.watch.store import REPEAT_AFTER_S, WatchStore
 
-_ANSWER_SCHEMA = {"ended!": [response_schemas.TRANSFER]}
+_ANSWER_SCHEMA = {"ended! left": [response_schemas.STALL]}
 
 
 def outranks(decision: Decision, observed: Cluster, store: WatchStore) -> bool:
@@ -52,89 +55,83 @@ def guard_disks(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore,
         store.remove_import_note()
         return {}
     is_armed = policy.failover is not None and time.time() >= store.load().paused_until
-    if is_armed:
-        ended, left = _end_imports(managed, nodes)
-    else:
-        ended, left = [], _add_orphans(managed, nodes)
+    ended, left = _end_imports(managed, [*filter(_has_import, nodes)], is_armed)
     for item in ended:
         store.fire(item["code"], Decision("nothing", item).to_dict())
     mails.queue_ended_vms(store, ended)
-    dangers = check_receives(observed.with_nodes(*left).as_seen_by(*(node.name for node in left)))
+    dangers = check_receives(add_moved_disks(managed, observed.with_nodes(*left)))
     if not dangers:
         store.remove_import_note()
         if not ended:
             return {}
         return _conclude(store, ended[-1], was_fired=True) | {"findings": ended}
     first = dangers[0]
-    item = found("watch-import", command=first["command"], words={"what": first["text"]}, **first["data"])
-    was_fired = _report_danger(store, item)
+    advice = {"command": first.get("command", ""), "remedy": first["remedy"]}
+    item = found("watch-import", words={"what": first["text"]}, **advice, **first["data"])
+    was_fired = _report_dangers(store, item, dangers)
     return _conclude(store, item, was_fired) | {"findings": [*ended, *dangers]}
 
 
 def list_importing_nodes(observed: Cluster) -> list[Node]:
-    return [
-        node
-        for node in observed.answered.values()
-        if node.receiving_guests or any(row["kind"] == "receive" for row in node.transfers)
-    ]
+    """Return the nodes that have an import, or a VM whose disk move has failed."""
+    return [node for node in observed.answered.values() if _has_import(node) or node.failed_moves]
 
 
-def _end_imports(managed: ManagedCluster, nodes: list[Node]) -> tuple[list[Finding], list[Node]]:
-    """Have the nodes end their orphaned imports.
+def _has_import(node: Node) -> bool:
+    return bool(node.receiving_guests) or any(row["kind"] == "receive" for row in node.transfers)
 
-    :returns: A finding for each import that was ended, and the nodes that have ended no import.
+
+def _end_imports(
+    managed: ManagedCluster, nodes: list[Node], is_armed: bool
+) -> tuple[list[Finding], list[Node]]:
+    """Have the nodes end their orphaned imports if the watch is armed.
+
+    :returns: A finding for each import that was ended, and the nodes with the other orphans in ``stalls``.
     """
-    answers, errors = _call_nodes(managed, nodes, "pvesr.end_orphans", {})
-    for node in nodes:
-        if node.receiving_guests and salt_errors.classify_error(errors.get(node.name, "")) == "unavailable":
-            # The node runs an earlier release, which lacks pvesr.end_orphans.
-            call = {"guests": node.receiving_guests}
-            answers |= _call_nodes(managed, [node], "pvesr.end_receives", call)[0]
+    answers = _call_nodes(managed, nodes, {}) if is_armed else {}
+    previews = _call_nodes(managed, [node for node in nodes if node.name not in answers], {"test": True})
     ended = []
-    for name, rows in sorted(answers.items()):
-        for row in rows:
-            case = "" if row["volume"] else "vm"
-            ended.append(
-                found("watch-import-ended", case, node=name, guest=row["guest"], volume=row["volume"])
-            )
-    failed = [node for node in nodes if node.name not in answers]
-    unchanged = [node for node in nodes if answers.get(node.name) == []]
-    return ended, unchanged + (_add_orphans(managed, failed) if failed else [])
+    left = []
+    for node in nodes:
+        answer = answers.get(node.name) or previews.get(node.name) or {"ended": []}
+        orphans = answer.get("left") or []
+        if node.name not in answers:
+            left.append(node.with_facts(stalls=answer["ended"] + orphans))
+            continue
+        for row in answer["ended"]:
+            data = {"node": node.name, "guest": row["guest"], "volume": row["volume"]}
+            ended.append(found("watch-import-ended", "" if row["volume"] else "vm", **data))
+        receiving = [] if answer["ended"] else node.receiving_guests
+        left.append(node.with_facts(stalls=orphans, receiving_guests=receiving))
+    return ended, left
 
 
-def _add_orphans(managed: ManagedCluster, nodes: list[Node]) -> list[Node]:
-    """Ask the nodes for their orphaned imports, and return the nodes with the answers in ``Node.stalls``."""
-    answers = _call_nodes(managed, nodes, "pvesr.end_orphans", {"test": True})[0]
-    schema = [response_schemas.STALL]
-    return [
-        node.with_facts(stalls=response_schemas.checked(answers.get(node.name), schema)[0]) for node in nodes
-    ]
-
-
-def _call_nodes(
-    managed: ManagedCluster, nodes: list[Node], function: str, call: dict[str, Any]
-) -> tuple[dict[str, list[dict[str, Any]]], dict[str, str]]:
-    """Call a Salt function that ends disk imports (receivers of a replication or migration) on the nodes.
-
-    :returns: ``{node: the imports that it has ended, or would end with test=True}`` and ``{node: error}``.
-    """
+def _call_nodes(managed: ManagedCluster, nodes: list[Node], call: dict[str, Any]) -> dict[str, Any]:
+    """Return the valid answers of ``pvesr.end_orphans`` by node."""
     names = [node.name for node in nodes]
-    answers, errors = phases.values(names, managed.call_nodes(names, function, call, WAIT_S))
-    checked = {name: response_schemas.checked(answer, _ANSWER_SCHEMA)[0] for name, answer in answers.items()}
-    return {name: answer["ended"] for name, answer in checked.items() if answer}, errors
+    answers = managed.call_nodes(names, "pvesr.end_orphans", call, WAIT_S) if names else {}
+    values = phases.values(names, answers)[0].items()
+    return {
+        name: row for name, value in values if (row := response_schemas.checked(value, _ANSWER_SCHEMA)[0])
+    }
 
 
-def _report_danger(store: WatchStore, item: Finding) -> bool:
-    """Fire the event on an endangered disk, and return whether it was fired.
+def _report_dangers(store: WatchStore, item: Finding, dangers: list[Finding]) -> bool:
+    """Fire the event on the endangered disks, and return whether it was fired.
 
-    The same text is not sent again within :data:`REPEAT_AFTER_S`.
+    The same dangers are not sent again within :data:`REPEAT_AFTER_S`. Those that only the operator can avert
+    are also mailed, once.
     """
     now = time.time()
     note = store.read_import_note()
-    if note and note["text"] == item["text"] and 0 <= now - note["time"] < REPEAT_AFTER_S:
+    text = "\n".join(danger["text"] for danger in dangers)
+    if note and note["text"] == text and 0 <= now - note["time"] < REPEAT_AFTER_S:
         return False
+    known = note["text"] if note else ""
+    news = [row for row in dangers if row["text"] not in known and "error" not in row["data"]]
+    mails.queue_endangered_vms(store, [row for row in news if row["code"] in (HALF_WRITTEN, MOVE_FAILED)])
     store.fire(item["code"], Decision("nothing", item).to_dict())
-    store.save_import_note(item["text"], now)
+    store.save_import_note(text, now)
     return True
 
 

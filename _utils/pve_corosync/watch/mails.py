@@ -1,7 +1,7 @@
 """Composes and sends the mails of an armed watch.
 
 A mail has the first paragraph of status. It is sent after a failover or failback, or for a lasting condition
-(``watch.mail_topics``). Only the mail on an orphaned QEMU that the watch has ended goes without status.
+(``watch.mail_topics``). Only the mails on single VMs go without status.
 
 A check only queues the mails, in the cluster's folder on the master. They are handed to a node once the
 watch's lock is free and no run is due, so that no mail delays a failover. The node sends them to root
@@ -182,12 +182,21 @@ def queue_ended_vms(store: WatchStore, ended: list[Finding]) -> None:
 
     :param ended: The findings ``watch-import-ended``. The import of a disk leaves nothing to do at night.
     """
-    vms = [item for item in ended if not item["data"]["volume"]]
-    if vms and store.load().senders:
-        guests = [item["data"]["guest"] for item in vms]
-        subject = format_message("mail-subject/qemu-ended", cluster=store.name, guests=guests)
-        body = "\n\n".join(map(_format, vms))
-        store.queue_mail(Mail(subject=subject, body=body, key=" ".join(guests), seconds=SAME_NEWS_S))
+    _queue_on_vms(store, "mail-subject/qemu-ended", [item for item in ended if not item["data"]["volume"]])
+
+
+def queue_endangered_vms(store: WatchStore, dangers: list[Finding]) -> None:
+    """Queue a mail on the VMs that lose data unless the operator acts."""
+    _queue_on_vms(store, "mail-subject/endangered", dangers)
+
+
+def _queue_on_vms(store: WatchStore, subject_key: str, findings: list[Finding]) -> None:
+    if findings and store.load().senders:
+        guests = [*dict.fromkeys(item["data"]["guest"] for item in findings)]
+        subject = format_message(subject_key, cluster=store.name, guests=guests)
+        body = "\n\n".join(map(_format, findings))
+        key = " ".join([findings[0]["code"], *guests])
+        store.queue_mail(Mail(subject=subject, body=body, key=key, seconds=SAME_NEWS_S))
 
 
 def exclude_members_without_mail(managed: ManagedCluster, observed: Cluster) -> None:

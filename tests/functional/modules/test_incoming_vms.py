@@ -6,6 +6,7 @@ import os
 import shutil
 import signal
 import sys
+import time
 from pathlib import Path
 from unittest import mock
 
@@ -38,6 +39,12 @@ TCP = "   0: 0100420A:EA60 00000000:0000 0A" + _TCP_REST
 TCP6 = f"   0: {'0' * 24}01000000:EA92 {'0' * 32}:0000 0A" + _TCP_REST
 TCP_CONNECTED = "   1: 0100420A:EA60 0200420A:1A90 01" + _TCP_REST
 SPICE = "   0: 0100007F:EE48 00000000:0000 0A" + _TCP_REST
+#: ``qm stop VMID --skiplock --migratedfrom NODE`` (``vm_stop`` in PVE/QemuServer.pm).
+QM_STOP = """
+cd "$WORLD/root"
+[ -e "etc/pve/nodes/$5/qemu-server/$2.conf" ] || { echo "Configuration file does not exist" >&2; exit 2; }
+kill "$(cat "run/qemu-server/$2.pid")"
+"""
 
 
 class Target(TransferNode):
@@ -52,6 +59,7 @@ class Target(TransferNode):
         self.place_vm("pve2")
         self.run_on_peer()
         self.file("own", format_row(22, 40002))
+        self.tool("qm", QM_STOP)
 
     def place_vm(self, node, more=""):
         for path in self.pve.glob("nodes/*/qemu-server/100.conf"):
@@ -61,6 +69,7 @@ class Target(TransferNode):
 
     def start_qemu(self, states="inmigrate", table="unix", row=UNIX, login=LOGIN, name="kvm", vmid="100"):
         self.file(f"run/qemu-server/{vmid}.states", states)
+        self.file(f"run/qemu-server/{vmid}.query-block-exports", "[]")
         put(self.bin / name, f"#!{sys.executable}\n{Path(fake_qemu.__file__).read_text()}", 0o755)
         qemu = self.start([name, str(self.folder), vmid], env=os.environ | login)[0]
         self.inode = int(qemu.stdout.readline())
@@ -73,7 +82,7 @@ class Target(TransferNode):
     def spares(self, qemu):
         """Return whether no function lists the QEMU as hanging, and none ends it."""
         answers = [self.salt[f"pvesr.{name}"]() for name in ("stalled", "end_stalled", "end_orphans")]
-        return answers == [[], NOTHING, {"ended": []}] and qemu.poll() is None
+        return answers == [[], NOTHING, {"ended": [], "left": []}] and qemu.poll() is None
 
 
 @pytest.fixture
@@ -91,7 +100,7 @@ def list_transfers():
 
 
 @pytest.mark.parametrize("function", ["pvesr.end_stalled", "pvesr.end_orphans"])
-def test_a_qemu_whose_source_has_no_migration_is_ended_without_any_tool_of_proxmox(node, function):
+def test_a_qemu_whose_source_has_no_migration_is_stopped_as_a_failed_migration_would(node, function):
     qemu = node.start_qemu()
     node.run_on_peer(describe_task(guest=101), describe_task(kind="vzdump"))
     stall = {"kind": "receive", "pid": qemu.pid, "guest": "100", "job": "", "volume": "", "task": ""}
@@ -104,7 +113,8 @@ def test_a_qemu_whose_source_has_no_migration_is_ended_without_any_tool_of_proxm
     assert node.salt[function]()["ended"] == [stall]
 
     assert qemu.poll() == -signal.SIGTERM and node.config.exists()
-    assert {call.split()[0] for call in node.calls()} <= {"ss", "ssh", "stat"}
+    assert node.calls("qm") == ["qm stop 100 --skiplock --migratedfrom pve2"]
+    assert {call.split()[0] for call in node.calls()} <= {"ss", "ssh", "stat", "qm"}
 
 
 @pytest.mark.parametrize("more", ["", "\n[before]\nlock: snapshot\n"])
@@ -114,7 +124,7 @@ def test_after_has_recovery_the_qemu_is_ended_although_its_source_is_dead(node, 
     assert node.spares(qemu) and not node.was_asked()
     node.place_vm("pve1", more)
     (stall,) = node.salt["pvesr.end_orphans"]()["ended"]
-    assert stall["peer"] == "pve1" and qemu.poll() == -signal.SIGTERM
+    assert stall["peer"] == "pve1" and qemu.poll() == -signal.SIGTERM and not node.calls("qm")
 
 
 def test_after_a_recovery_onto_a_third_node_that_node_is_asked(node):
@@ -237,7 +247,7 @@ def test_without_etc_pve_the_number_of_orphans_is_not_known(node):
 @pytest.mark.parametrize("state", ["running", "paused", "prelaunch", "restore-vm", "mute", "error"])
 def test_a_qemu_that_does_not_report_inmigrate_is_spared(node, monkeypatch, state):
     if state == "mute":
-        monkeypatch.setattr(incoming_vms, "QMP_TIMEOUT", 0.05)
+        monkeypatch.setattr("pve_corosync.node.qemu.QMP_TIMEOUT", 0.05)
     node.place_vm("pve1")
     assert node.spares(node.start_qemu(state))
 
@@ -254,10 +264,84 @@ def test_the_qemu_of_the_next_migration_is_not_ended_in_the_orphans_place(node):
     process = processes.find_process(orphan.pid)
     orphan.kill()
     orphan.wait()
-    incoming_vms.end_vm(process, "100")  # it is gone, which is no error
+    incoming_vms.end_vm(process, "100", "pve2")  # it is gone, which is no error
     successor = node.start_qemu()
-    incoming_vms.end_vm(process, "100")
+    incoming_vms.end_vm(process, "100", "pve2")
     assert successor.poll() is None
+
+
+@pytest.mark.parametrize("function", ["pvesr.end_stalled", "pvesr.end_orphans"])
+@pytest.mark.parametrize("obstacle", ["another state", "qm fails"])
+def test_a_qemu_that_cannot_be_ended_keeps_no_import_alive(node, function, obstacle):
+    qemu = node.start_qemu("inmigrate paused" if obstacle == "another state" else "inmigrate")
+    node.tool("qm", "echo 'VM 100 is busy' >&2; exit 255")
+    receiver = node.receive()[0]
+    with pytest.raises(CommandExecutionError, match="VM 100"):
+        node.salt[function]()
+    assert receiver.poll() is not None and qemu.poll() is None
+
+
+def test_a_qemu_that_cannot_be_ended_keeps_no_hanging_replication_alive(node):
+    node.start_qemu("inmigrate paused")
+    job = node.send(retries=6)
+    node.file("own", (node.root / "own").read_text() + format_row(22, 40002))
+    with pytest.raises(CommandExecutionError, match="VM 100"):
+        node.salt["pvesr.end_stalled"]()
+    assert job.poll() is not None
+
+
+# ---- a disk that the migration was writing
+
+DISK = "tank:vm-100-disk-0"
+
+
+def name_snapshot(seconds_after_start):
+    return f"tank/data/vm-100-disk-0@__replicate_100-0_{int(time.time()) - AGE + seconds_after_start}__"
+
+
+def start_mirror(node, snapshots, owner="pve1", volume=DISK):
+    """Start a QEMU that exports its disk. ZFS has writes since the first snapshot, and none since another."""
+    node.place_vm(owner, f"scsi0: {volume},size=8G\nscsi1: nas:100/vm-100-disk-1.raw\n")
+    node.file("etc/pve/storage.cfg", "zfspool: tank\n\tpool tank/data\n\nlvmthin: thin\n\tvgname pve\n")
+    node.file("snapshots", "".join(f"{name}\n" for name in snapshots))
+    node.file("written", "65536\n")
+    first = "".join(snapshots[:1]).partition("@")[2]
+    written = f"written@{first} tank/data/vm-100-disk-0"
+    answers = f'list*) cat snapshots ;; *" {written}") cat written ;; *) echo 0 ;;'
+    node.tool("zfs", f'cd "$WORLD/root"; case "$*" in {answers} esac')
+    qemu = node.start_qemu()
+    export = '[{"node-name": "#block143", "shutting-down": false, "type": "nbd", "id": "drive-scsi0"}]'
+    node.file("run/qemu-server/100.query-block-exports", export)
+    return qemu
+
+
+@pytest.mark.parametrize("function", ["pvesr.end_stalled", "pvesr.end_orphans"])
+@pytest.mark.parametrize("later", [[], [900]], ids=["", "replicated since the recovery"])
+def test_the_qemu_of_a_recovered_vm_is_left_until_its_replica_is_rolled_back(node, function, later):
+    snapshots = [*map(name_snapshot, [-5, *later])]
+    qemu = start_mirror(node, snapshots)
+    answer = node.salt[function]()
+    assert not answer["ended"] and qemu.poll() is None and stalled_transfers.count_orphans() == 1
+    assert [stall["half_written"] for stall in answer["left"]] == [{DISK: snapshots[0]}]
+    node.file("written", "0\n")
+    assert node.salt[function]()["ended"] and qemu.poll() == -signal.SIGTERM
+
+
+@pytest.mark.parametrize("case", ["no replica", "not ZFS", "a snapshot of the user", "zfs fails"])
+def test_the_qemu_of_a_recovered_vm_is_left_if_no_rollback_is_known(node, case):
+    snapshots = [] if case == "no replica" else [name_snapshot(-5)]
+    snapshots += ["tank/data/vm-100-disk-0@mine"] * (case == "a snapshot of the user")
+    volume = "thin:vm-100-disk-0" if case == "not ZFS" else DISK
+    qemu = start_mirror(node, snapshots, volume=volume)
+    if case == "zfs fails":
+        node.tool("zfs", "exit 1")
+    assert [stall["half_written"] for stall in node.salt["pvesr.end_stalled"]()["left"]] == [{volume: ""}]
+    assert qemu.poll() is None
+
+
+def test_a_half_written_replica_does_not_keep_the_qemu_of_a_vm_that_runs_elsewhere(node):
+    qemu = start_mirror(node, [name_snapshot(-5)], owner="pve2")
+    assert node.salt["pvesr.end_orphans"]()["ended"] and qemu.poll() == -signal.SIGTERM
 
 
 # ---- the search

@@ -3,7 +3,8 @@
 It runs as a program named ``kvm``, with the folder of these files and the VMID as arguments. It prints its
 pid, and then the inode of that socket. The file ``VMID.states`` has its next answers to ``query-status``, of
 which the last one stays; ``mute`` is no answer, and ``error`` a refusal. Each answer is added to
-``VMID.asked``. The messages are those of QEMU 10.0.
+``VMID.asked``. The answer to any other command is in the file ``VMID.COMMAND``. The messages are those of
+QEMU 10.0.
 """
 
 import json
@@ -38,7 +39,9 @@ def serve(client, stem):
             send({"return": {}} | echo)
             send(EVENT)
             continue
-        assert request["execute"] == "query-status"
+        if request["execute"] != "query-status":
+            send({"return": json.loads(stem.with_suffix(f".{request['execute']}").read_text())} | echo)
+            continue
         state = take_state(stem)
         if state == "error" or not has_negotiated:
             send(REFUSAL | echo)

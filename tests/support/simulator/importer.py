@@ -23,9 +23,7 @@ class Importer:
         nodes.pvesr_stalled = self.list_orphans
         nodes.pvesr_end_orphans = self.end_orphans
         nodes.pvesr_end_receives = lambda name, guests: self.end_orphans(name)
-        nodes.pvesr_end_stalled = lambda name, nodes=None: (
-            self.end_orphans(name) | {"left": [], "retried": []}
-        )
+        nodes.pvesr_end_stalled = lambda name, nodes=None: self.end_orphans(name) | {"retried": []}
 
     def report_facts(self, name):
         return {"transfers": self.imports} | self.more_facts if name == "pve1" and self.imports else {}
@@ -35,9 +33,11 @@ class Importer:
 
     def end_orphans(self, name, test=False):
         ended = self.list_orphans(name)
+        if "half_written" in self.stall:
+            return {"ended": [], "left": ended}
         if ended and not test:
             self.imports = []
-        return {"ended": ended}
+        return {"ended": ended, "left": []}
 
     def recover_guest(self):
         """Make it a replication into a guest that HA has recovered onto the node."""
