@@ -132,6 +132,7 @@ def adopt(
         *(format_message("adopted-protection", **item) for item in added.findings),
         *(format_message("adopted-damage", **item) for item in damage),
         *_first_plan(goal),
+        format_message("first-highstate"),
         failover_note,
         *_down(nominal),
         *notes,

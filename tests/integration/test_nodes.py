@@ -89,7 +89,7 @@ def test_without_quorum_the_state_touches_nothing_and_names_the_command(site):
 @pytest.mark.nightly
 def test_the_pillar_of_the_cluster_is_what_its_first_plan_leaves_empty(site):
     ret = site.text("corosync.pillar", "pve*", out="txt")
-    assert ret.returncode == 0 and "# Applying it changes nothing." in ret.stdout, ret
+    assert ret.returncode == 0 and "# Applying it leaves corosync.conf as it is." in ret.stdout, ret
     (site.pillar / "corosync.sls").write_text(ret.stdout)
     plan = site.run("corosync.plan")
     assert (plan.returncode, plan.data["steps"], plan.data["layout"]) == (0, [], "nominal"), plan

@@ -44,7 +44,7 @@ adopt-edit | corosync.conf ({where}) differs from this pillar, which describes w
 adopt-cluster | {cluster}: {minions}
 adopt-correct | correct it in /etc/pve/corosync.conf, with config_version {version}; then repeat the command
 
-# protect=True
+# the protection
 protect-link | the second link is on {network}, {why}
     -> check that it shares no switch with the first; you can name another network in the pillar
 protect-why/only | the only network of all nodes that does not use the cards of {first}
@@ -97,7 +97,8 @@ adopted-failover/none | There is no layout to fail over to: no second network be
 adopted-failover/needless | If {first} fails, the link on {second} keeps quorum without a failover. `{layout}` moves Corosync's traffic there beforehand, for planned work. For other outages, status names a derived layout.
 first-plan | Applying it would: {steps:;}.
 first-plan/refused | Applying it would be refused now:
-first-plan/empty | Applying it changes nothing.
+first-plan/empty | Applying it leaves corosync.conf as it is.
+first-highstate | The first highstate also loads firewall rules, enters all nodes in /etc/hosts, and restarts the minions.
 note-no-link-0 | corosync.conf has no link 0 (ring0_addr), by which corosync counts the votes: link {link} becomes link 0
 note-down | link {link} ({network}) is down. Repair it; or, if it is connected only at times, add `optional: true` to it in each layout
 note-apart | {network} gets no link and no layout, because it does not connect all nodes now. After its repair, run corosync.pillar again

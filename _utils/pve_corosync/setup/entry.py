@@ -27,7 +27,7 @@ def run_command(name: str, folder: str, arguments: dict[str, Any]) -> Report:
     """Run ``setup`` or ``remove`` for the master whose configuration is in a folder."""
 
     def prepare(
-        tgt: Line, test: Flag = False, protect: Flag = False, force: SomeNames | None = None
+        tgt: Line, test: Flag = False, protect: Flag | None = None, force: SomeNames | None = None
     ) -> MasterChange:
         cli = SaltCli(folder)
         return Setup(cli, tgt, test, protect) if name == "setup" else Removal(cli, tgt, test, force or [])

@@ -38,8 +38,9 @@ BRIEF_OUTPUT = "--state-output=mixed_id"
 class Setup(MasterChange):
     """Installs or upgrades this project on a master and its nodes."""
 
-    def __init__(self, cli: SaltCli, target: str, test: bool, protect: bool):
+    def __init__(self, cli: SaltCli, target: str, test: bool, protect: bool | None):
         super().__init__(cli, target, test)
+        #: None protects only a new pillar. True also checks the existing ones, and False protects none.
         self.protect = protect
         self.code = files.code(__file__)["core"]
         #: ``{minion: its answer to corosync.fleet_facts}``, for the nodes that run this release
@@ -48,7 +49,7 @@ class Setup(MasterChange):
     def _change(self) -> list[str]:
         own = salt_config.MasterFiles(self.opts)
         survey = self._survey(own)
-        plan = plan_setup(survey, self.protect)
+        plan = plan_setup(survey, bool(self.protect))
         if own.is_managed() and survey.wanted.drop_in not in (b"", survey.present.drop_in):
             self.findings.append(found("setup-managed", path=str(self.disk.drop_in)))
         if plan.restarts:
@@ -66,7 +67,7 @@ class Setup(MasterChange):
             locate_master(files.boot_id(), hardware.list_machine_ids(), self._query)
         )
         generated = {minion for pillar in plan.pillars for minion in pillar.minions}
-        lacks_protection = self.protect and self._check_protection(nodes, generated)
+        lacks_protection = bool(self.protect) and self._check_protection(nodes, generated)
         for cluster in group_clusters(nodes):
             if not self.test and not cluster.list_lacking():
                 self._check_health(cluster.name)
@@ -172,7 +173,7 @@ class Setup(MasterChange):
             # nodes do not have this release's code yet.
             return ""
         facts = {minion: self.answers[minion]["facts"] for minion in minions}
-        generated = pillar_generator.adopt(facts, self.target, self.protect, self._call_minions)
+        generated = pillar_generator.adopt(facts, self.target, self.protect is not False, self._call_minions)
         self.findings += generated.findings
         return generated.format_file(salt_config.format_yaml)
 
@@ -245,12 +246,15 @@ class Setup(MasterChange):
     def _list_next_steps(self, plan: SetupPlan, nodes: list[NodeSurvey], has_edit: bool) -> list[str]:
         if self.test or has_edit:
             command = f"salt-call --local corosync_master.setup {shlex.quote(self.target)}"
-            command += " protect=True" if self.protect else ""
+            command += "" if self.protect is None else f" protect={self.protect}"
             return [format_message("setup/do-it" if self.test else "setup/again", command=command)]
         # The commands name their cluster, because the master may manage more clusters than the target
         # matches.
         clusters = [cluster.name for cluster in group_clusters(nodes)]
-        if not self.protect and all(row["facts"].get("manages_firewall") for row in self.answers.values()):
+        may_add_protection = bool(plan.pillars) if self.protect is None else self.protect
+        if not may_add_protection and all(
+            row["facts"].get("manages_firewall") for row in self.answers.values()
+        ):
             return [format_message("setup/check", cluster=name) for name in clusters]
         call = f"state.apply {','.join(STATES)}" if plan.has_other_states else "state.apply"
         command = self.format_salt(f"{call} {BRIEF_OUTPUT}")

@@ -25,7 +25,7 @@ def __virtual__() -> bool | tuple[bool, str]:
     return True
 
 
-def setup(tgt: str | None = None, protect: bool = False, test: bool = False) -> "Report":
+def setup(tgt: str | None = None, protect: bool | None = None, test: bool = False) -> "Report":
     """
     Prepare this master for a cluster. After ``salt-pip install``, it is also the upgrade.
 
@@ -37,7 +37,8 @@ def setup(tgt: str | None = None, protect: bool = False, test: bool = False) -> 
         The minions of the cluster's nodes, as in a top file: ``'pve*'`` or ``L@pve1,pve2``.
 
     protect
-        Add a second link, ``leave_lossy_links`` and an armed watch to the pillar.
+        A new pillar gets a second link, ``leave_lossy_links`` and an armed watch, unless this is False. With
+        True, setup also prints the lines that an existing pillar lacks for that.
 
     test
         Show what would be done, and change nothing.
@@ -48,7 +49,7 @@ def setup(tgt: str | None = None, protect: bool = False, test: bool = False) -> 
 
     .. code-block:: bash
 
-        salt-call --local corosync_master.setup 'pve*' protect=True
+        salt-call --local corosync_master.setup 'pve*'
     """
     return _run("setup", tgt=tgt, protect=protect, test=test)
 

@@ -112,7 +112,7 @@ def shared_top(master):
 
 
 def test_nodes_that_get_another_pillar_are_not_sent_to_highstate_before_the_edit(shared_top):
-    report = shared_top.type(tgt="pve[45]*")
+    report = shared_top.type(tgt="pve[45]*", protect=False)
     (edit,) = report["findings"]
     assert "and not pve[45]*" in edit["remedy"] and "state.apply" not in str(report["next"])
     shared_top.merge(edit["data"]["path"], edit["data"]["lines"])

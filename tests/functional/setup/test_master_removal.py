@@ -261,6 +261,6 @@ def test_the_top_files_of_0_14_0_leave_a_removed_node_out_and_are_removed_as_set
 
 def test_a_top_file_of_0_10_0_takes_a_second_cluster(stored):
     stored.facts |= observe_cluster("test", [4, 5])
-    assert list_codes(stored.type()) == []
+    assert list_codes(stored.type()) == ["protect-link", "protect-public"]
     clusters = [stored.read_pillar(minion)["corosync"]["cluster_name"] for minion in stored.minions]
     assert clusters == ["prod"] * 3 + ["test"] * 2

@@ -293,8 +293,34 @@ def test_a_further_cluster_gets_a_pillar_of_its_own(master):
     assert b"cluster_name: prod" in master.read_files()["srv/pillar/corosync-prod.sls"]
 
 
+def read_pillar(master):
+    return yaml.safe_load(master.read("srv/pillar/corosync.sls"))["corosync"]
+
+
+@pytest.mark.parametrize(("arguments", "links"), [({}, 2), ({"protect": True}, 2), ({"protect": False}, 1)])
+def test_a_new_pillar_is_protected_unless_the_command_says_no(master, arguments, links):
+    report = master.type(**arguments)
+    pillar = read_pillar(master)
+    assert len(pillar["layouts"]["nominal"]["links"]) == links and "state.apply" in " ".join(report["next"])
+    protection = pillar.get("watch"), pillar.get(lossy_links.KEY)
+    assert protection == (({"failover": "auto"}, True) if links == 2 else (None, None))
+
+
+def test_the_command_after_a_preview_keeps_the_refusal_of_the_protection(master):
+    assert "protect=False" in " ".join(master.type(protect=False, test=True)["next"])
+    assert "protect" not in " ".join(master.type(test=True)["next"])
+
+
+def test_an_upgrade_neither_protects_an_existing_pillar_nor_asks_for_that(master):
+    master.type(protect=False)
+    before = master.read_files()
+    report = master.type()
+    assert master.read_files() == before and not list_edits(report)
+    assert not [code for code in list_codes(report) if code.startswith("protect-")]
+
+
 def test_an_existing_pillar_gets_the_lines_of_the_protection_printed(master):
-    master.type()
+    master.type(protect=False)
     before = master.read_files()
     (edit,) = list_edits(master.type(protect=True))
     assert [*yaml.safe_load("\n".join(edit["lines"]))] == ["layouts", "leave_lossy_links", "watch"]
@@ -304,7 +330,7 @@ def test_an_existing_pillar_gets_the_lines_of_the_protection_printed(master):
 @pytest.mark.parametrize("has_pillar", [False, True])
 def test_a_network_whose_nodes_do_not_answer_each_other_gets_no_link(master, has_pillar):
     if has_pillar:
-        master.type()
+        master.type(protect=False)
     answer = master._answer
 
     def answer_pings(minion, function, arguments):
@@ -319,7 +345,7 @@ def test_a_network_whose_nodes_do_not_answer_each_other_gets_no_link(master, has
 
 
 def test_a_pillar_that_outlived_a_removal_is_checked_for_the_protection(master):
-    master.type()
+    master.type(protect=False)
     master.write({"srv/pillar/corosync.sls": master.read("srv/pillar/corosync.sls") + "# mine\n"})
     master.type("remove")
     (edit,) = list_edits(master.type(protect=True))
@@ -398,7 +424,7 @@ def test_a_machine_that_is_no_member_gets_nothing(master, changes):
     own_files = master.read_files()
     master.facts["pve0"] = master.facts[master.minions[0]] | {"runtime": None, "quorum": None} | changes
     for result in ("done", "already"):
-        report = master.type()
+        report = master.type(protect=False)
         assert (report["result"], list_codes(report)) == (result, ["setup-no-member"])
         assert "'pve* and not L@pve0' state.apply" in report["next"][0]
     assert master.read_pillar("pve0") == master.read_top("pve0") == {} and "pve0" not in master.synced

@@ -44,8 +44,7 @@ def check_alarm(lab):
 def test_consoles_fail_over_without_a_master_after_a_repair_and_a_reboot(boot):
     lab = boot("salt")
     type_pip(lab, PIP)
-    setup = SETUP.removesuffix(" protect=True")
-    type_line(lab, f"{setup} && {HIGHSTATE}")
+    type_line(lab, f"{SETUP} protect=False && {HIGHSTATE}")
     assert count_synced_files(lab) <= 80
     type_line(lab, "salt-run saltutil.sync_all --out=quiet")
     check_release(lab, __version__)
@@ -78,7 +77,7 @@ def test_setup_upgrades_from_single_files_and_goes_back_to_them(boot, tmp_path):
     lab = boot("salt")
     upload(lab, old.parent)
     type_pip(lab, PIP, f"/root/{old.name}")
-    type_line(lab, f"{SETUP} && {HIGHSTATE}", timeout=400)
+    type_line(lab, f"{SETUP} protect=True && {HIGHSTATE}", timeout=400)
     check_release(lab, "0.13.0")
     single_files = count_synced_files(lab)
     pip, setup = commands("Upgrade", "upgrade.md")

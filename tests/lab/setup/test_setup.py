@@ -187,7 +187,7 @@ def test_setup_keeps_the_settings_and_files_of_a_master_in_use(boot):
     type_line(lab, f"cd /srv/git && {COMMIT} && salt-run fileserver.update && systemctl restart salt-master")
     lab.wait_minions()
     type_pip(lab, PIP)
-    setup = SETUP.removesuffix(" protect=True")
+    setup = f"{SETUP} protect=False"
     own_options, own_files = read_options(lab), read_master(lab)[0]
 
     fault = "/etc/systemd/system/salt-master.service.d/fault.conf"
@@ -215,7 +215,7 @@ def test_setup_keeps_the_settings_and_files_of_a_master_in_use(boot):
     append(lab, PILLAR, "  watch: {}\n")
     type_line(lab, HIGHSTATE)
     assert has_beacon(lab) == [True, True]
-    assert "network: public0" in type_line(lab, SETUP)
+    assert "network: public0" in type_line(lab, f"{SETUP} protect=True")
 
     main = lab.read(MASTER, MAIN)
     lab.write(MASTER, MAIN, main.replace("[/srv/dev]", "[/srv/dev, /srv/more]"))
