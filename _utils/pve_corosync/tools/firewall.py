@@ -231,7 +231,7 @@ def _list_missing_entries(sections: list[FirewallSection], accepted: dict[str, s
     lines = _lines(sections, "ipset", "management")[1:]
     have = [entry for line in lines if FAILOVER_MARK not in line and (entry := parse_entry(line))]
     # a second entry with the same address is an error, also if one of them is an exclusion
-    taken = [parse_entry(line.lstrip().removeprefix("!")) for line in lines]
+    taken = {parse_entry(line.lstrip().removeprefix("!")) for line in lines}
     failovers = [entry for line in lines if FAILOVER_MARK in line and (entry := parse_entry(line))]
     have += [entry for entry in failovers if ip.written(entry) in accepted]
     return {item: accepted[item] for item in drop_covered(accepted, have) if parse_entry(item) not in taken}
@@ -435,8 +435,11 @@ def drop_covered(items: Iterable[str], have: Iterable[ip.Network] = ()) -> list[
     proxmox-firewall before 1.2.0 cannot load a set whose entries overlap (commit fce33f8).
     """
     networks = {item: ipaddress.ip_network(item) for item in items}
-    return [
-        item
-        for item, own in networks.items()
-        if not is_covered(item, [*have, *(other for other in networks.values() if other != own)])
-    ]
+    given = set(have)
+    every = given.union(networks.values())
+    lengths = {other.prefixlen for other in every}
+
+    def has_supernet(own: ip.Network) -> bool:
+        return any(own.supernet(new_prefix=length) in every for length in lengths if length < own.prefixlen)
+
+    return [item for item, own in networks.items() if own not in given and not has_supernet(own)]
