@@ -7,6 +7,11 @@ from typing import Any
 
 from pve_corosync import timespec
 
+#: the most bytes that are read of one file. A hosts file of 10,000 lines, or the network configuration of
+#: 4,094 VLANs and their bridges, has less than 1 MiB.
+MAX_FILE = 16 * 2**20
+TOO_LARGE = "it is larger than the limit of 16 MiB; find out what has filled it, and shorten it"
+
 _CONTROL = re.compile(
     r"\x1b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)?|[@-_])"
     r"|[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]"

@@ -18,6 +18,7 @@ from pve_corosync.cluster.run_locks import describe_held_lock
 from pve_corosync.history import journal
 from pve_corosync.node import etc_pve_lock, files, stored_records
 from pve_corosync.report import PastRun
+from pve_corosync.texts import MAX_FILE
 
 log = logging.getLogger(__name__)
 
@@ -138,12 +139,11 @@ def list_journals(folder: str) -> list[str]:
 def read_journal(path: str) -> list[dict]:
     """Return the lines of a journal. A damaged line, as from a full disk, is logged and skipped."""
     rows = []
-    with open(path, "rb") as file:
-        for number, line in enumerate(file, 1):
-            try:
-                rows.append(stored_records.parse(line, _LINE_FORM))
-            except stored_records.DamagedRecord as error:
-                log.warning("%s, line %d is damaged (%s) and is left out", path, number, error)
+    for number, line in enumerate((files.read(path, MAX_FILE) or b"").splitlines(), 1):
+        try:
+            rows.append(stored_records.parse(line, _LINE_FORM))
+        except stored_records.DamagedRecord as error:
+            log.warning("%s, line %d is damaged (%s) and is left out", path, number, error)
     return rows
 
 

@@ -25,6 +25,7 @@ import salt.utils.yaml
 from pve_corosync.adapters.installation import get_served_folder
 from pve_corosync.api.errors import RunError
 from pve_corosync.findings import Finding, found
+from pve_corosync.node.files import read
 from pve_corosync.texts import escape_jinja
 
 #: the file that setup writes. Its name sorts last, so the administrator's ``file_roots`` keep precedence.
@@ -71,8 +72,8 @@ def format_yaml(data: Mapping[str, Any]) -> str:
 def parse_yaml(path: Path) -> Any:
     """Return the data of a file, read as plain YAML without Jinja; None if it cannot be read or parsed."""
     try:
-        return salt.utils.yaml.safe_load(path.read_bytes())
-    except (OSError, salt.utils.yaml.YAMLError):
+        return salt.utils.yaml.safe_load(read(str(path)) or b"")
+    except (OSError, RecursionError, salt.utils.yaml.YAMLError):
         return None
 
 

@@ -20,11 +20,12 @@ from typing import Any, NamedTuple
 from pve_corosync import conf
 from pve_corosync.cluster import conf_copies, ha, ha_services, response_schemas
 from pve_corosync.cluster.layouts import layout_record
-from pve_corosync.texts import split_lines
+from pve_corosync.texts import MAX_FILE, TOO_LARGE, split_lines
 from pve_corosync.tools import bonds, boot, corosync, datacenter, hosts, pause_record, pve, system
 
 #: a file that another process of that node renames is missing once, for a moment (pmxcfs, measured).
 _TWICE = """sh -c 'cat "$0" || { sleep 0.1; cat "$0"; }' """
+_READ = f"head -c {MAX_FILE + 1}"
 #: what is read, in this order; ``/etc/pve`` comes last, since it can hang.
 COMMANDS = (
     ("time", "date +%s.%N"),
@@ -47,16 +48,16 @@ COMMANDS = (
     ("quorum", "corosync-quorumtool -siH"),
     ("addresses", "ip -d -j addr"),
     ("local", f'head -c {conf.MAX_FILE + 1} "$R/etc/corosync/corosync.conf"'),
-    ("hosts", 'cat "$R/etc/hosts"'),
+    ("hosts", f'{_READ} "$R/etc/hosts"'),
     ("key", 'sha256sum "$R/etc/corosync/authkey"'),
     ("keymode", 'stat -c "%a %U:%G" "$R/etc/corosync/authkey"'),
-    ("busy", 'cat "$R/run/pve-corosync/run.json"'),
-    ("undo", 'cat "$R/var/lib/pve-corosync/undo.json"'),
-    ("back", 'cat "$R/run/pve-corosync/back.json"'),
-    ("guard", 'cat "$R/run/pve-corosync/guard.json"'),
-    ("reached", 'cat "$R/var/lib/pve-corosync/reached.json"'),
-    ("stable", 'cat "$R/var/lib/pve-corosync/stable.json"'),
-    ("hostname", 'cat "$R/etc/hostname"'),
+    ("busy", f'{_READ} "$R/run/pve-corosync/run.json"'),
+    ("undo", f'{_READ} "$R/var/lib/pve-corosync/undo.json"'),
+    ("back", f'{_READ} "$R/run/pve-corosync/back.json"'),
+    ("guard", f'{_READ} "$R/run/pve-corosync/guard.json"'),
+    ("reached", f'{_READ} "$R/var/lib/pve-corosync/reached.json"'),
+    ("stable", f'{_READ} "$R/var/lib/pve-corosync/stable.json"'),
+    ("hostname", f'{_READ} "$R/etc/hostname"'),
     ("watchdog", 'test -d "$R/run/watchdog-mux.active"'),
     ("link", """sh -c 'exec stat --cached=never -c %f "$0" 2>&1' "$R/etc/pve/local\""""),
     ("cluster_file", _TWICE + '"$R/etc/pve/corosync.conf"'),
@@ -144,6 +145,8 @@ def parse(answer: str, minion: str = "") -> dict:
             except binascii.Error:
                 continue  # the last line of an answer that was broken off
             rows[words[0]] = Row(int(words[1]), text)
+            if len(text) > MAX_FILE:
+                rows[words[0]] = Row(1, said=f"{words[0]}: {TOO_LARGE}")
     if not rows:
         raise FactsError(f"no facts in the answer: {answer.strip()[:200] or 'it is empty'}")
     if _has_broken_off(rows):  # files that were not sent would seem to be missing, or to hang

@@ -30,9 +30,6 @@ IFUPDOWN2_FILES = (
     "/var/tmp/network/ifstatenew",
 )
 LINK_FILES = ("/etc/systemd/network/*.link", "/usr/local/lib/systemd/network/*.link")
-#: The size limit, in bytes, of a network configuration file such as ``/etc/network/interfaces``. A larger
-#: file counts as unreadable. A file with 4094 VLANs and their bridges has less than 1 MB.
-MAX_FILE = 4 * 1024 * 1024
 
 
 class Unreadable(Exception):
@@ -191,14 +188,11 @@ def _read_regular_file(path: str) -> bytes:
             return b""
         if not stat.S_ISREG(mode):
             raise Unreadable(f"{path} is not a regular file")
-        content = files.read(path, MAX_FILE + 1) or b""
+        return files.read(path) or b""
     except FileNotFoundError:
         return b""
     except OSError as error:
         raise Unreadable(files.why(error)) from None
-    if len(content) > MAX_FILE:
-        raise Unreadable(f"{path} is larger than {MAX_FILE // 1024**2} MiB")
-    return content
 
 
 def _read_link_files() -> list[str]:

@@ -11,6 +11,7 @@ nodes, and the version of a package.
 from __future__ import annotations
 
 import contextlib
+import errno
 import fcntl
 import functools
 import gzip
@@ -29,6 +30,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from pve_corosync.node import free_space, upgrade
+from pve_corosync.texts import MAX_FILE, TOO_LARGE
 
 STATE_DIR = "/var/lib/pve-corosync"
 RUN_DIR = "/run/pve-corosync"
@@ -40,6 +42,8 @@ CLUSTER_COPIES = "corosync.conf.cluster"
 #: the directories that a run writes to on a node.
 WRITTEN = (os.path.dirname(LOCAL_CONF), RUN_DIR, STATE_DIR)
 
+#: a read of megabytes from ``/proc/sys`` fails with ENOMEM, and costs more than a small file.
+_FIRST_READ = 2**16
 BACKUPS_KEPT = 20
 #: nobody writes on a temporary file any more at this age, in seconds.
 OLD_S = 600
@@ -73,16 +77,33 @@ def sha256(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()
 
 
-def read(path: str, most: int = -1) -> bytes | None:
-    """Return the bytes of a file, or None if it does not exist; other errors are raised as OSError.
+def read(path: str, most: int | None = None) -> bytes | None:
+    """Return the bytes of a file, or None if it does not exist.
 
-    :param most: return only so many.
+    :param most: return only the first so many.
+    :raises OSError: it cannot be read, or is wanted whole and has more than ``MAX_FILE`` bytes.
     """
+    size = MAX_FILE + 1 if most is None else most
     try:
         with open(path, "rb") as file:
-            return file.read(most)
+            data = file.read(min(size, _FIRST_READ))
+            if len(data) == _FIRST_READ:
+                data += file.read(size - _FIRST_READ)
     except FileNotFoundError:
         return None
+    if most is None and len(data) > MAX_FILE:
+        raise OSError(errno.EFBIG, TOO_LARGE, path)
+    return data
+
+
+def read_tail(path: str, size: int) -> str:
+    """Return the last bytes of a log with one character per byte, "" if it cannot be read."""
+    try:
+        with open(path, "rb") as file:
+            file.seek(max(0, os.fstat(file.fileno()).st_size - size))
+            return file.read(size).decode("latin-1")
+    except OSError:
+        return ""
 
 
 def read_text(path: str) -> str:
@@ -158,7 +179,7 @@ def replace(path: str, data: bytes, mode: int | None = 0o644, durable: bool = Tr
         if exc.errno is None:
             raise
         raise OSError(exc.errno, exc.strerror, path) from exc
-    if durable and read(path) != data:
+    if durable and read(path, len(data) + 1) != data:
         raise OSError(
             f"{path} does not hold the bytes that were written: another program replaced it meanwhile"
         )
@@ -265,11 +286,11 @@ def _place(entry: str) -> tuple[int, str]:
 
 
 def read_json(path: str) -> Any:
-    """Return what a JSON file holds; None if it does not exist or is not whole JSON."""
-    data = read(path)
+    """Return what a JSON file holds; None if it does not exist or is no whole JSON within the limit."""
+    data = read(path, MAX_FILE)
     try:
         return None if data is None else json.loads(data)
-    except ValueError:
+    except (ValueError, RecursionError):
         return None
 
 

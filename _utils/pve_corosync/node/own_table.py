@@ -83,7 +83,7 @@ def remove() -> None:
 
 
 def _exists(name: str) -> bool:
-    return files.read(files.path(name)) is not None
+    return files.read(files.path(name), 0) is not None
 
 
 def _run_systemctl(*arguments: str) -> None:

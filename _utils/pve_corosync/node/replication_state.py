@@ -63,12 +63,7 @@ def read_cause(job: str) -> str:
 
     The job's state file names only the command that failed.
     """
-    try:
-        with open(files.path(f"{LOG_FOLDER}/{job}"), "rb") as file:
-            file.seek(max(0, os.fstat(file.fileno()).st_size - _LOG_TAIL))
-            return ssh.find_logged_cause(file.read().decode("latin-1"))
-    except OSError:
-        return ""
+    return ssh.find_logged_cause(files.read_tail(files.path(f"{LOG_FOLDER}/{job}"), _LOG_TAIL))
 
 
 def list_interrupted_jobs() -> list[str]:

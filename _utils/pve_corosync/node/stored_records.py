@@ -10,6 +10,7 @@ from typing import Any, TypedDict
 
 from pve_corosync.cluster import response_schemas
 from pve_corosync.node import files
+from pve_corosync.texts import MAX_FILE, TOO_LARGE
 
 log = logging.getLogger(__name__)
 
@@ -33,8 +34,10 @@ def parse(data: bytes | str, schema: Any) -> Any:
     """Return a record as it was stored. Keys outside the schema are accepted: a later release wrote them.
 
     :param schema: as for :func:`.cluster.response_schemas.shaped`.
-    :raises DamagedRecord: it is not JSON, or does not match the schema.
+    :raises DamagedRecord: it is too large or not JSON, or does not match the schema.
     """
+    if len(data) > MAX_FILE:
+        raise DamagedRecord(TOO_LARGE)
     try:
         record = json.loads(data)
         response_schemas.shaped(schema, record)
@@ -49,9 +52,9 @@ def read(path: str, schema: Any) -> Any:
     """Return the record in a file, or None if it is missing or damaged.
 
     A damaged file stays in place. A backup is made, so that :func:`find_damaged` can report the damage even
-    after the file is overwritten.
+    after the file is overwritten. Of one that is too large, the backup has the beginning.
     """
-    data = files.read(path)
+    data = files.read(path, MAX_FILE + 1)
     if data is None:
         return None
     try:
@@ -78,7 +81,7 @@ def find_damaged(*folders: str) -> list[DamagedFile]:
 
 def _is_backup_of(path: str, backup: str) -> bool:
     try:
-        data = files.read(path)
+        data = files.read(path, MAX_FILE + 1)
     except OSError:
         return False
     return data is not None and _build_backup_path(path, data) == backup

@@ -145,3 +145,31 @@ def test_temporary_files_of_killed_processes_go_and_those_of_others_stay(tmp_pat
         os.utime(tmp_path / name, None if name == ".conf.abcdefgi" else (1e9, 1e9))
     files.replace(str(tmp_path / "conf"), b"x")
     assert set(os.listdir(tmp_path)) == stay | {"conf"}
+
+
+def test_a_file_is_read_up_to_the_limit_and_refused_above_it(tmp_path):
+    path = tmp_path / "hosts"
+    path.touch()
+    os.truncate(path, files.MAX_FILE)
+    assert len(files.read(str(path))) == files.MAX_FILE
+    os.truncate(path, files.MAX_FILE + 1)
+    for name in (str(path), "/dev/zero"):
+        with pytest.raises(OSError) as refusal:
+            files.read(name)
+        assert (refusal.value.errno, refusal.value.filename) == (errno.EFBIG, name)
+        assert files.read(name, 3) == bytes(3) and files.read_json(name) is None
+
+
+def test_json_that_is_nested_too_deep_is_not_whole(tmp_path):
+    (path := tmp_path / "record").write_text("[" * 1_000_000)
+    assert files.read_json(str(path)) is None
+
+
+def test_the_tail_of_a_log(tmp_path):
+    (path := tmp_path / "log").write_text("first\nlast\n")
+    assert [files.read_tail(str(path), size) for size in (5, 99)] == ["last\n", "first\nlast\n"]
+    assert files.read_tail(str(tmp_path / "none"), 5) == ""
+
+
+def test_a_setting_of_the_kernel_can_be_read():
+    assert files.read("/proc/sys/kernel/ostype") == b"Linux\n"
