@@ -133,10 +133,12 @@ def test_a_corosync_that_demands_encryption_is_reported():
     assert list_reasons(open_links(encrypts=False)) == {}, "one that is built to allow it"
 
 
-def test_without_quorum_unencrypted_links_do_not_stop_the_failover():
+def test_without_quorum_unencrypted_links_stop_only_a_failover_to_a_public_network():
     """The daemons that run take the reload; it can be cured by day."""
     made = plan_to(layout("degraded"), reported.cut(open_links()))
-    assert made.steps and "crypto-off" in [item["code"] for item in made.findings]
+    found = [(item["severity"], *item["data"]) for item in made.findings if item["code"] == "crypto-off"]
+    assert not made.steps and found == [("error", "networks"), ("warning", "places", "nodes")]
+    assert plan_to(layout("degraded"), reported.cut(open_links()), force=["crypto-off"]).steps
     assert plan_to(layout("degraded"), open_links()).steps == []
     assert plan_to(layout("degraded"), open_links(), force=["crypto-off"]).steps
     made = plan_to(layout("degraded"), reported.cut(open_links()), strategy="restart", force=["crypto-off"])

@@ -64,8 +64,9 @@ def test_a_failover_goes_through_with_what_runs(text):
     world = observed()
     rewrite(world, text)
     cut(world)
-    made = plan_to(layout("degraded"), world)
-    assert errors([*all_rules.check(as_cluster(world, layout("degraded"))), *made.findings]) == []
+    force = ["crypto-off"]  # these files need no key, so the public link would be unencrypted
+    made = plan_to(layout("degraded"), world, force=force)
+    assert errors([*all_rules.check(as_cluster(world, layout("degraded")), force), *made.findings]) == []
     assert made.path == "degraded" and made.steps and made.complete
 
 
