@@ -162,6 +162,13 @@ def none(*_words) -> int:
     return 0
 
 
+def nft(node: Node, words: list[str]) -> int:
+    """Load or list the node's firewall table."""
+    from lab.simulated_node.nft import run
+
+    return run(node.root, words)
+
+
 PROGRAMS = {
     "corosync": corosync.daemon,
     "corosync-cfgtool": corosync.cfgtool,
@@ -171,6 +178,7 @@ PROGRAMS = {
     "ha-manager": proxmox.ha_manager,
     "ip": ip,
     "journalctl": journalctl,
+    "nft": nft,
     "perl": perl,
     "pmxcfs": none,
     "pvecm": proxmox.pvecm,

@@ -6,6 +6,7 @@ import errno
 import os
 import pathlib
 import stat
+import sys
 import textwrap
 import threading
 import time
@@ -13,6 +14,7 @@ import time
 from pve_corosync.node import etc_pve
 
 from lab.patience import patient
+from lab.simulated_node import nft
 from tests.support.salt_loaders import build_minion_opts, load_minion
 
 REPO = pathlib.Path(__file__).resolve().parents[3]
@@ -63,6 +65,10 @@ class World:
             folder.mkdir(parents=True)
         monkeypatch.setenv("PATH", f"{self.bin}:{os.environ['PATH']}")
         monkeypatch.setenv("WORLD", str(path))
+        # the real nft would load a run's rules into this machine
+        put(
+            self.bin / "nft", f'#!/bin/sh\nexec {sys.executable} -IS {nft.__file__} {self.root} "$@"\n', 0o755
+        )
         self.pillar = {}
         self._mods = None
 

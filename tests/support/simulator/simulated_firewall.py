@@ -8,11 +8,11 @@ Corosync: both ends send from one port, so connection tracking takes each packet
 import dataclasses
 import functools
 import ipaddress
-import json
 import re
 
 from pve_corosync.tools import firewall_effect
 
+from lab.simulated_node.nft import Table
 from lab.standins.firewall_lib import ruleset
 
 CLUSTER_FW = "firewall/cluster.fw"
@@ -27,46 +27,6 @@ SSH_PORT = 22
 WEB_PORT = 8006
 MASTER = "203.0.113.100"
 PUBLISH_PORT = "4505"
-
-
-class Table:
-    """The table ``inet pve_corosync``, from the text for ``nft -f``."""
-
-    def __init__(self, text):
-        self.sets = {}
-        for name, body in re.findall(r"^    set (\w+) \{\n(.*?)^    \}", text, re.M | re.S):
-            elements = re.search(r"elements = \{ (.*) \}", body)
-            self.sets[name] = elements[1].split(", ") if elements else []
-        #: the sets to which the output chain adds the destinations of Corosync's packets.
-        self.dynamic_sets = re.findall(r"update @(\w+)", text)
-        self.rules = []
-        chain = re.search(r"hook input (.*?)^    \}", text, re.M | re.S)[1]
-        for protocol, ports, rest in re.findall(r"^ +(udp|tcp) dport (\{.*?\}|\d+) (.*)$", chain, re.M):
-            ranges = [[int(low), int(high or low)] for low, high in re.findall(r"(\d+)(?:-(\d+))?", ports)]
-            source = re.search(r"saddr @(\w+)", rest)
-            self.rules.append((protocol, ranges, source and source[1], re.search("accept|drop", rest)[0]))
-
-    def accepts(self, protocol, source, port, is_contacted=False):
-        """Return whether a packet passes. :param is_contacted: the node sends Corosync's packets there."""
-        for rule_protocol, ranges, name, verdict in self.rules:
-            if rule_protocol != protocol or not any(low <= port <= high for low, high in ranges):
-                continue
-            if not name or (is_contacted and name in self.dynamic_sets) or self._has(name, source):
-                return verdict == "accept"
-        return True
-
-    def _has(self, name, source):
-        return any(ipaddress.ip_address(source) in ipaddress.ip_network(item) for item in self.sets[name])
-
-    def format_json(self):
-        """Return what ``nft -j list table`` prints, without counters."""
-        rows = [{"set": {"name": name, "elem": elements}} for name, elements in self.sets.items()]
-        rows.append({"chain": {"name": "input", "hook": "input"}})
-        for protocol, ranges, _name, verdict in self.rules:
-            left = {"payload": {"protocol": protocol, "field": "dport"}}
-            match = {"left": left, "right": {"set": [{"range": ends} for ends in ranges]}}
-            rows.append({"rule": {"expr": [{"match": match}, {verdict: None}]}})
-        return json.dumps({"nftables": rows})
 
 
 @functools.lru_cache
