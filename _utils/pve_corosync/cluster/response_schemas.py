@@ -388,6 +388,7 @@ FACT_FORMS = {
     "stable": PERIOD,
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
+    "lacks_access_entries": flag,
     "rolls_back disks_in_doubt lacks_qdevice reaches_arbiter guards_moves manages_firewall": flag,
     "write_refused open_subnet disks_error": text,
     "restrictions": [{"service!": text, "sources!": TEXTS}],

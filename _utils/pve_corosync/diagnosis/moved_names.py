@@ -1,8 +1,8 @@
 """Diagnosis of problems with the node names during a failover. Pure.
 
-There are two. Another program can rewrite ``/etc/hosts``, and so undo the move of the names. And Proxmox VE's
-firewall can open SSH and the web interface to the whole subnet of the names' new addresses, which on a public
-network includes strangers.
+Another program can rewrite ``/etc/hosts``, and so undo the move of the names. It can also rewrite cluster.fw.
+Without the failover's entries there, Proxmox VE's firewall opens SSH and the web interface to the whole
+subnet of the names' new addresses, which on a public network includes strangers.
 """
 
 from __future__ import annotations
@@ -50,12 +50,22 @@ def _is_rewritten(node: Node, layout: Layout, since: float) -> bool:
     return node.published.get(node.name) == wanted or (node.hosts_changed or 0) > since
 
 
+def diagnose_rewritten_firewall(diagnosis: Diagnosis) -> Conclusion | None:
+    """Diagnose a cluster.fw from which another program has deleted the entries for the moved names."""
+    nodes = [name for name, node in diagnosis.nodes.items() if node.lacks_access_entries and node.writable]
+    if not nodes:
+        return None
+    command = diagnosis.node_command(nodes, "pve_firewall.restore_access")
+    notes = [format_message("firewall-rewritten/cause")]
+    return diagnosis.conclude("wrong", "firewall-rewritten", command, notes)
+
+
 def check_open_subnets(cluster: Cluster, layouts: dict[str, Layout], wanted: str) -> list[Finding]:
     """Return a finding if a subnet has access through Proxmox VE's firewall because of a failover.
 
     The firewall accepts SSH and the web interface from the subnet of the node names. So moving the names can
-    open their new subnet. A failover normally prevents that, but has not done so if an earlier release made
-    the failover, or if the firewall was turned on afterwards.
+    open their new subnet. A failover normally prevents that, and its entries are restored if they get lost.
+    That is not possible if release 0.16.0 or an earlier one made the failover.
     """
     usual = layouts[wanted].primary_addresses
     subnets = set()
@@ -63,6 +73,6 @@ def check_open_subnets(cluster: Cluster, layouts: dict[str, Layout], wanted: str
         is_away = (
             node.reached and node.reached.layout != wanted and node.published.get(name) != usual.get(name)
         )
-        if node.open_subnet and (is_away or wanted == commands.FAILOVER):
+        if node.open_subnet and not node.lacks_access_entries and (is_away or wanted == commands.FAILOVER):
             subnets.add(node.open_subnet)
     return [found("firewall-opened", subnets=sorted(subnets))] if subnets else []

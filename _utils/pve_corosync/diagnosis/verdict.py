@@ -577,6 +577,7 @@ RULES = (
     read_only,
     ha_released,
     diagnose_forced_quorum,
+    moved_names.diagnose_rewritten_firewall,
     network_failure.diagnose_absent_member,
     moved_names.diagnose_rewritten_hosts,
     network_failure.diagnose_stranded_traffic,

@@ -1,4 +1,4 @@
-"""The phrases from which the subject lines of the watch's mails are built."""
+"""The phrases from which the subject lines of the watch's mails are built, and its mail on cluster.fw."""
 
 TEXT = """
 mail-subject/failover | failed over to {target} at {time}
@@ -17,5 +17,8 @@ mail-subject/repaired | {networks:and} {networks:is|are} up again, and the clust
 mail-subject/ready | the cluster can fail back
 mail-subject/qemu-ended | {cluster}: the watch has ended a leftover QEMU of VM {guests:and}
 mail-subject/endangered | {cluster}: VM {guests:and} is about to LOSE DATA
+mail-subject/firewall | {cluster}: cluster.fw had lost the entries for the moved node names
+mail/firewall-restored | The watch has restored the entries that keep SSH and the web interface open to the nodes, and closed to their neighbours.
+mail/firewall-lost | The watch could not restore the entries that keep SSH and the web interface open to the nodes, and closed to their neighbours.
 mail-subject/other | the cluster needs attention
-"""
+"""  # noqa: E501

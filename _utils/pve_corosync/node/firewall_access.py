@@ -3,26 +3,49 @@
 A failover adds entries to cluster.fw (see :mod:`.tools.firewall_access`) before it moves the node's name.
 The entries are removed after the name has moved back and pve-firewall was reloaded, so that access has no
 gap. They are also added while the firewall is off, because somebody may turn it on before the failback.
+
+Another program, such as a playbook, may rewrite cluster.fw meanwhile. So each node notes the move
+(:data:`NOTED_MOVE`), and can write the entries again.
 """
 
 from __future__ import annotations
 
+import contextlib
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import commands, conf
+from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.facts import CLUSTER_FW
-from pve_corosync.node import cluster_file, etc_pve_client, files, firewall_files, last_pillar, subprocesses
+from pve_corosync.node import (
+    cluster_file,
+    etc_pve_client,
+    files,
+    firewall_files,
+    last_pillar,
+    stored_records,
+    subprocesses,
+)
 from pve_corosync.tools import firewall, firewall_access, hosts, pve
+
+if TYPE_CHECKING:
+    from pve_corosync.pillar.config import ClusterConfig
 
 #: the timeout in seconds for a write to cluster.fw, while all other nodes write to that file too.
 WRITE_TIMEOUT = 15.0
 #: the timeout in seconds for a write to cluster.fw while the firewall is off or accepts all input. It is
 #: shorter, because access does not depend on the write then, and the failover goes on without it.
 OPTIONAL_WRITE_TIMEOUT = 5.0
+#: the note on the move that needs the entries: the names' addresses before and after it, and the subnet that
+#: this node's name has left.
+NOTED_MOVE = f"{files.STATE_DIR}/moved-names.json"
+_MOVE_SCHEMA = {
+    "origin! target!": {response_schemas.text: response_schemas.text},
+    "subnet!": response_schemas.maybe(response_schemas.text),
+}
 
 log = logging.getLogger(__name__)
 
@@ -32,7 +55,7 @@ class AccessPlan:
     """The changes to cluster.fw, and to who may reach SSH and the web interface, when the names move."""
 
     #: the move of this node's name, if a failover needs entries in cluster.fw for it; otherwise None.
-    move: firewall_access.NameMove | None = None
+    new: firewall_access.NameMove | None = None
     #: addresses and subnets that get an entry in cluster.fw before the node names move, to keep their access
     kept: list[str] = field(default_factory=list)
     #: addresses and subnets whose entries, which a failover added to cluster.fw, go after the names move
@@ -45,6 +68,15 @@ class AccessPlan:
     #: False if the firewall is off or accepts all input. The node names then move even if the entries that
     #: preserve access to the nodes cannot be written to cluster.fw within OPTIONAL_WRITE_TIMEOUT.
     is_filtering: bool = True
+    #: the earlier move whose entries another program has deleted from cluster.fw, if any.
+    lost: firewall_access.NameMove | None = None
+    #: whether this node's name is about to leave its usual address.
+    is_first: bool = False
+
+    @property
+    def move(self) -> firewall_access.NameMove | None:
+        """The latest move for which :meth:`apply` writes entries; None if it writes none."""
+        return self.new or self.lost
 
     def describe(self) -> dict[str, Any]:
         """Return, for ``pve_node.names``, who keeps, loses or gains access, and the diff of cluster.fw."""
@@ -52,15 +84,64 @@ class AccessPlan:
 
     def apply(self) -> None:
         """Write the entries that cluster.fw must have before the node names move."""
-        if not (move := self.move):
+        _note_move(self.new, self.is_first)
+        if not self.move:
             return
         if self.is_filtering:
-            firewall_files.edit_cluster_fw(lambda data: firewall_access.keep(data, move), WRITE_TIMEOUT)
+            firewall_files.edit_cluster_fw(self._edit, WRITE_TIMEOUT)
             return
         try:
-            firewall_files.edit_cluster_fw(lambda data: _keep_for_all(data, move), OPTIONAL_WRITE_TIMEOUT)
+            firewall_files.edit_cluster_fw(self._edit, OPTIONAL_WRITE_TIMEOUT)
         except etc_pve_client.NoAnswer as error:
             log.warning("cluster.fw lacks this node's entries for the failover: %s", error)
+
+    def _edit(self, data: bytes) -> bytes:
+        data = firewall_access.restore(data, self.lost) if self.lost else data
+        keep = firewall_access.keep if self.is_filtering else _keep_for_all
+        return keep(data, self.new) if self.new else data
+
+
+def _note_move(move: firewall_access.NameMove | None, is_first: bool) -> None:
+    """Note the move that needs the entries. A second failover keeps the origin of the first one."""
+    path = files.path(NOTED_MOVE)
+    with contextlib.suppress(OSError):  # a full disk must not stop a failover
+        if is_first:
+            files.remove(path)
+        if move and is_first:
+            files.write_json(path, {"origin": move.current, "subnet": move.subnet, "target": move.wanted})
+        elif move and (note := stored_records.read(path, _MOVE_SCHEMA)):
+            files.write_json(path, note | {"target": move.wanted})
+
+
+def _recall_move(published: Mapping[str, str | None]) -> firewall_access.NameMove | None:
+    """Return the noted move of the names that are at its target now; None unless this node's name is."""
+    note = stored_records.read(files.path(NOTED_MOVE), _MOVE_SCHEMA) or {"origin": {}, "target": {}}
+    origin, node = note["origin"], files.host()
+    away = {
+        name: at for name, at in note["target"].items() if published.get(name) == at != origin.get(name, at)
+    }
+    return firewall_access.NameMove(node, origin, away, note["subnet"]) if node in away else None
+
+
+def _restore(data: bytes, published: Mapping[str, str | None]) -> bytes:
+    """Return cluster.fw as it would be if no other program had deleted this node's entries."""
+    move = _recall_move(published)
+    return firewall_access.restore(data, move) if move else data
+
+
+def lacks_entries(data: bytes, published: Mapping[str, str | None]) -> bool:
+    """Return whether the firewall filters without the entries that this node's moved name needs.
+
+    :param data: The content of cluster.fw.
+    :param published: ``{node: address}`` from ``.members``.
+    """
+    return _restore(data, published) != data and firewall_access.is_filtering(data)
+
+
+def restore_entries() -> bool:
+    """Write the entries again that another program has deleted; return whether this node has done that."""
+    published = _read_state()[1]
+    return firewall_files.edit_cluster_fw(lambda data: _restore(data, published), WRITE_TIMEOUT)
 
 
 def _keep_for_all(data: bytes, move: firewall_access.NameMove) -> bytes:
@@ -83,26 +164,40 @@ def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]],
     :param pillar: the pillar ``corosync`` of this node, if it has one.
     """
     node = files.host()
-    data, published = _read_state()
+    present, published = _read_state()
+    data = _restore(present, published)
+    lost = _recall_move(published) if data != present else None
     current = {name: address for name, address in published.items() if address}
     end = firewall_access.find_end(data, node)
     if node not in current or (current[node] == wanted[node] and not end):
         return AccessPlan()
     own_addresses = list_addresses()
-    if _is_lasting(wanted[node], data, pillar):
+    filters = is_filtering(data)
+    is_first = current[node] == (end or current[node]) != wanted[node]
+    usual = {name: firewall_access.find_end(data, name) or at for name, at in current.items()}
+    joins_others = not end and any(wanted.get(name) == at for name, at in usual.items())
+    if _is_lasting(wanted[node], None if joins_others else usual[node], data, pillar):
         old, new = (_find_subnet(addresses[node], own_addresses) for addresses in (current, wanted))
         plan = _plan_lasting_move(data, old, None if wanted[node] == end else new)
-        return plan if is_filtering(data) else AccessPlan(diff=plan.diff)
-    if current[node] == wanted[node]:
+        if lost:  # the nodes need the entries until the move is done
+            plan = replace(plan, kept=plan.released, diff=_diff(present, data), lost=lost)
+        return replace(plan if filters else AccessPlan(diff=plan.diff), is_first=is_first)
+    move = None
+    if current[node] != wanted[node]:
+        subnet = (_detect_local_network() if filters else None) or _find_subnet(current[node], own_addresses)
+        move = firewall_access.NameMove(node, current, wanted, subnet if subnet != current[node] else None)
+        data = firewall_access.keep(data, move)
+    elif not filters:
         return AccessPlan()
-    filters = is_filtering(data)
-    subnet = (_detect_local_network() if filters else None) or _find_subnet(current[node], own_addresses)
-    move = firewall_access.NameMove(node, current, wanted, subnet if subnet != current[node] else None)
-    changed = firewall_access.keep(data, move)
-    entries = firewall_access.read_entries(changed)
-    kept = firewall_access.list_sources(entries) if changed != data else []
-    diff = _diff(data, changed)
-    return AccessPlan(move if entries else None, kept if filters else [], diff=diff, is_filtering=filters)
+    entries = firewall_access.read_entries(data)
+    return AccessPlan(
+        move if entries else None,
+        kept=firewall_access.list_sources(entries) if filters and data != present else [],
+        diff=_diff(present, data),
+        is_filtering=filters,
+        lost=lost,
+        is_first=is_first,
+    )
 
 
 def _plan_lasting_move(data: bytes, old_subnet: str | None, new_subnet: str | None) -> AccessPlan:
@@ -127,7 +222,7 @@ def _plan_lasting_move(data: bytes, old_subnet: str | None, new_subnet: str | No
     )
 
 
-def _is_lasting(address: str, data: bytes, pillar: Any) -> bool:
+def _is_lasting(address: str, origin: str | None, data: bytes, pillar: Any) -> bool:
     """Return whether this node needs no failover entries in cluster.fw once its name resolves to an address.
 
     The node needs none if the name is back at its original address, or has moved permanently. Without a valid
@@ -137,20 +232,21 @@ def _is_lasting(address: str, data: bytes, pillar: Any) -> bool:
     layout ``degraded`` always counts as a failover. So does a layout that keeps a link on the old network or
     has a public address, as long as the pillar has another layout to return to.
 
-    As an exception, the entries stay if the pillar has no layout to return to, and the names are still on the
-    failover's spare network. The entries pin the alias ``local_network``. Without it, Proxmox VE admits the
-    subnet of the node's name, so the whole subnet of the spare network would gain access.
+    The entries pin the alias ``local_network``. Without it, Proxmox VE admits the subnet of the node's name.
+    So two permanent moves need them all the same: one from a private to a public address, whose subnet has
+    the hoster's other customers, and a failover for which the pillar has no layout to return to.
 
+    :param origin: The name's usual address, which it had before any failover. None if the name only follows
+        the other names to their usual network, whose subnet has access already.
     :param data: The content of cluster.fw.
     """
-    # Imported late, because few of the jobs that load this module need the pillar parser.
-    from pve_corosync.pillar.config import parse_pillar
-
     node = files.host()
     end = firewall_access.find_end(data, node)
     if address == end:
         return True
-    config = parse_pillar(pillar).config or parse_pillar(last_pillar.load().get("pillar")).config
+    if origin and ip.parse(origin) and ip.private(origin) and not ip.private(address):
+        return False
+    config = _parse_config(pillar)
     if not config or config.default_layout == commands.FAILOVER:
         return False
     layout = config.get_layout()
@@ -159,6 +255,14 @@ def _is_lasting(address: str, data: bytes, pillar: Any) -> bool:
     if all(other.primary_addresses.get(node) != end for other in config.layouts.values()):
         return not (end and firewall_access.is_substitute(data, layout.primary_addresses.values()))
     return ip.private(address) and all(link.addresses.get(node) != end for link in layout.links.values())
+
+
+def _parse_config(pillar: Any) -> ClusterConfig | None:
+    """Return the parsed pillar, or else the last valid one; None if there is neither."""
+    # Imported late, because few of the jobs that load this module need the pillar parser.
+    from pve_corosync.pillar.config import parse_pillar
+
+    return parse_pillar(pillar).config or parse_pillar(last_pillar.load().get("pillar")).config
 
 
 def list_expired_nodes(pillar: Any = None) -> list[str]:
@@ -170,12 +274,13 @@ def list_expired_nodes(pillar: Any = None) -> list[str]:
     """
     node = files.host()
     data, published = _read_state()
+    data = _restore(data, published)
     current = published.get(node)
     needing = {name for nodes in firewall_access.read_entries(data).values() for name in nodes}
     if not current or not needing:
         return []
     expired = sorted(needing - published.keys())
-    if node in needing and _is_lasting(current, data, pillar):
+    if node in needing and _is_lasting(current, firewall_access.find_end(data, node), data, pillar):
         listed = hosts.names(files.read(files.path("/etc/hosts")) or b"", [node])[node]
         expired += [node] if current in listed else []
     # Normally a node's failover entries stay in cluster.fw until it has reloaded pve-firewall, so that access
@@ -189,9 +294,16 @@ def list_expired_nodes(pillar: Any = None) -> list[str]:
 
 
 def release_expired_entries(pillar: Any = None) -> None:
-    """Remove the nodes that left the cluster, or whose failover ended, from cluster.fw's failover entries."""
+    """Remove the nodes that left the cluster, or whose failover ended, from cluster.fw's failover entries.
+
+    The addresses that neither a name nor the pillar has any more lose their entries too.
+    """
     if expired := list_expired_nodes(pillar):
         release_entries(expired)
+    data, published = _read_state()
+    if firewall_access.read_entries(data) and all(published.values()) and (config := _parse_config(pillar)):
+        known = [at for row in (published, *config.networks.values()) for at in row.values() if at]
+        firewall_files.edit_cluster_fw(lambda old: firewall_access.drop_strangers(old, known), WRITE_TIMEOUT)
 
 
 def release_entries(nodes: list[str]) -> None:
@@ -199,6 +311,8 @@ def release_entries(nodes: list[str]) -> None:
 
     Each entry's comment lists the nodes that need it. An entry that no node needs is deleted.
     """
+    if files.host() in nodes:
+        files.remove(files.path(NOTED_MOVE))
     firewall_files.edit_cluster_fw(lambda data: firewall_access.release(data, nodes), WRITE_TIMEOUT)
 
 

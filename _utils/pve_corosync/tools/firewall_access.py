@@ -14,7 +14,7 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from pve_corosync import addresses as ip
 from pve_corosync.tools import firewall
@@ -170,6 +170,32 @@ def keep(data: bytes, move: NameMove) -> bytes:
     return _write_entries(data, {entry: nodes | {move.node: until} for entry, nodes in entries.items()})
 
 
+def restore(data: bytes, move: NameMove) -> bytes:
+    """Return cluster.fw with the lines of a failover that another program has deleted.
+
+    A line with the same effect counts as present, with or without the failover's comment.
+
+    :param move: The move from the names' original addresses to the present ones of those that are away.
+    """
+    restored = keep(data, move)
+    if read_entries(restored).keys() == read_entries(data).keys():
+        return data
+    for node in move.wanted:  # the lines must stay until the last of these names is back
+        restored = keep(restored, replace(move, node=node, subnet=None))
+    return restored
+
+
+def drop_strangers(data: bytes, known: Collection[str]) -> bytes:
+    """Return cluster.fw without the addresses that a failover has admitted, and that no node has any more.
+
+    The hoster gives the public address of a removed or renumbered node to another customer.
+    """
+    alias = firewall.options(data)["local_network"]
+    entries = read_entries(data)
+    strangers = {entry for entry in entries if ip.parse(entry)} - {alias, *map(firewall.network, known)}
+    return _write_entries(data, {entry: nodes for entry, nodes in entries.items() if entry not in strangers})
+
+
 def release(data: bytes, nodes: Collection[str]) -> bytes:
     """Return cluster.fw with these nodes no longer listed on the lines that a failover has added.
 
@@ -223,6 +249,8 @@ def _list_needed(data: bytes, move: NameMove, is_first: bool) -> list[str]:
     if not any(line.partition("#")[0].strip() for line in _list_lasting_lines(data)):
         addresses = [*map(ip.written, local), *addresses]
     listed = [network for entry in present if (network := firewall.parse_entry(entry))]
+    written = {" ".join(line.partition("#")[0].split()) for line in data.decode("latin-1").split("\n")}
+    entries = [entry for entry in entries if entry not in written]
     return entries + firewall.drop_covered(find_uncovered(data, addresses), listed)
 
 

@@ -138,3 +138,22 @@ def test_the_older_proxmox_firewall_loads_the_rules_of_the_state(site):
     wait_for(lambda: all(map(has_rule, site.nodes)), 60, what="the rules to be loaded")
     assert (knock(site, VRACK), knock(site, PUBLIC, 1)) == ([PORTS, PORTS], [(), ()])
     assert not any(map(changes, highstate(site, "pve*", "corosync.firewall").values()))
+
+
+def test_the_command_of_status_shuts_the_neighbour_out_after_a_playbook(site):
+    site.write("pve1", CLUSTER_FW, ON)
+    wait_for(lambda: knock(site, PUBLIC, 1) == [(), ()], 60, what="pve-firewall to load its rules")
+    for node in site.nodes:
+        site.exec(node, ["lab-reset", "minion"], check=True)
+    site.wait_minions()
+    move(site, "corosync.failover avoid-vrack-via-public", PUBLIC)
+
+    site.write("pve1", CLUSTER_FW, ON)
+    wait_for(lambda: knock(site, PUBLIC, 1) == [PORTS, PORTS], 60, what="the neighbour to get in")
+    command = run(site, "corosync.status")[1]["verdict"]["command"]
+    assert "pve_firewall.restore_access" in command
+    site.exec(MASTER, shlex.split(command), timeout=120, check=True)
+    wait_for(lambda: knock(site, PUBLIC, 1) == [(), ()], 60, what="the neighbour to be shut out")
+
+    move(site, "corosync.failback", VRACK)
+    assert site.read("pve1", CLUSTER_FW) == ON

@@ -6,9 +6,11 @@ The judge is the lab's stand-in for pve-firewall, applied to the files of the si
 import contextlib
 import errno
 import itertools
+import re
 
 import pytest
 from pve_corosync.cluster.facts import CLUSTER_FW
+from pve_corosync.node.firewall_access import NOTED_MOVE
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.name_phase import describe_data_move
@@ -229,6 +231,8 @@ def test_a_move_that_the_administrators_rule_blocks_is_refused_and_leaves_no_ent
 
 def test_a_preview_that_meets_a_refusal_fails(build):
     site = build(routed="public")
+    site.configure(f"{ON}[ALIASES]\nlocal_network 10.66.0.0/24\n[IPSET management]\n198.51.100.0/24\n")
+    site.configure(f"{site.cluster_fw}[RULES]\nIN SSH(DROP) -source 198.51.100.0/24\n")
     site.pillar["layouts"]["nominal"] = {"links": {0: {"network": "public"}}, "primary": "public"}
     report = site.run("failback test=True")
     assert (report["result"], report["retcode"]) == ("refused", 1)
@@ -314,10 +318,140 @@ def test_a_new_primary_network_in_the_pillar_gets_the_access_and_preview_and_run
     assert site.cluster_fw == ON and find_opened(site.run("status")) == []
 
 
-def test_status_names_the_subnet_if_a_failover_lacks_its_entries(build):
+def move_for_good(site, network="public"):
+    site.pillar["layouts"]["nominal"] = {"links": {0: {"network": network}}, "primary": network}
+    assert site.run("failback")["retcode"] == 0
+
+
+@pytest.mark.parametrize("routed", ["", "public"])
+def test_a_lasting_move_to_public_addresses_admits_no_neighbour(build, routed):
+    site = build(routed=routed)
+    site.pillar["layouts"]["nominal"]["primary"] = "public"
+    for command in ("failback test=True", "failback", "status"):
+        report = site.run(command)
+        assert (report["retcode"], find_opened(report)) == (0, [])
+    site.highstate()
+    assert site.sim.daemons["pve1"].published == "198.51.100.1" and site.can_nodes_connect()
+    assert all(seen == site.on_all("private") for seen in [*site.visitors, site.list_visitors()])
+    site.pillar["layouts"]["nominal"]["primary"] = "private"
+    assert site.run("failback")["retcode"] == 0 and site.without_rules == ON
+
+
+def test_a_highstate_that_moves_the_names_to_public_addresses_admits_no_neighbour(build):
+    site = build()
+    site.pillar["layouts"]["nominal"]["primary"] = "public"
+    site.highstate()
+    assert site.sim.daemons["pve2"].published == "198.51.100.2" and site.can_nodes_connect()
+    assert site.list_visitors() == site.on_all("private")
+
+
+def test_one_name_that_returns_to_a_public_network_locks_nobody_out(build):
+    site = build()
+    move_for_good(site)
+    forget_move(site)
+    site.configure(ON)
+    daemon = site.sim.daemons["pve2"]
+    daemon.published, daemon.hosts = "10.66.0.2", daemon.hosts | {"pve2": "10.66.0.2"}
+    site.highstate()
+    assert daemon.published == "198.51.100.2" and site.list_visitors() == site.on_all("public")
+
+
+def test_a_public_address_that_a_node_gives_up_loses_its_access(build):
+    site = build()
+    site.configure(ON)
+    site.pillar["layouts"]["nominal"]["primary"] = "public"
+    assert site.run("failback")["retcode"] == 0
+    site.pillar["nodes"]["pve2"]["addresses"]["public"] = "198.51.100.23"
+    site.sim.renumber("public", "pve2", "198.51.100.23")
+    site.world.settle()
+    assert site.run("failback")["retcode"] == 0
+    assert site.can_nodes_connect() and site.list_visitors() == site.on_all("private")
+    assert not site.sim.admits_ssh("198.51.100.2", "pve1")
+
+
+def follow_status(site):
+    verdict = site.world.ask_status()
+    assert not verdict["ok"]
+    site.world.type(verdict["command"])
+
+
+def let_watch_check(site):
+    site.pillar["watch"] = {"failover": "auto"}
+    site.run("watch_look")
+    assert "cluster.fw" in site.world.nodes.mails[-1][1]["Subject"]
+
+
+def fail_over_again(site):
+    assert site.run("failover")["retcode"] == 0
+
+
+@pytest.mark.parametrize("mend", [follow_status, let_watch_check, fail_over_again, Site.highstate])
+@pytest.mark.parametrize("playbook", [f"{ON}[IPSET management]\n10.66.0.0/24\n192.0.2.64/28\n", ON])
+def test_the_entries_return_after_a_playbook_has_rewritten_the_file(build, playbook, mend):
+    site = build()
+    site.configure(playbook)
+    site.sim.dead.add("private")
+    site.world.settle()
+    assert site.run("failover")["retcode"] == 0
+    before = site.world.ask_status()["kind"]
+    site.configure(playbook)
+    assert site.on_all("public") <= site.list_visitors()
+    mend(site)
+    assert site.can_nodes_connect() and site.list_visitors() == site.on_all("private")
+    assert site.world.ask_status()["kind"] == before
+    site.sim.repair("private")
+    site.world.settle()
+    site.world.nodes.sleep(900)
+    assert site.run("failback")["retcode"] == 0 and site.without_rules == playbook
+    assert not [daemon for daemon in site.sim.daemons.values() if NOTED_MOVE in daemon.disk]
+
+
+def test_the_entries_of_a_lasting_move_return_too(build):
+    site = build()
+    move_for_good(site)
+    site.configure(ON)
+    follow_status(site)
+    assert site.can_nodes_connect() and site.list_visitors() == site.on_all("private")
+
+
+@pytest.mark.parametrize("policy", ["", "policy_out: DROP\n"])
+def test_entries_that_the_administrator_has_taken_over_are_not_written_twice(build, policy):
+    site = build()
+    site.configure(ON + policy)
+    move_for_good(site)
+    site.configure(taken_over := re.sub(r" *#.*", "", site.cluster_fw))
+    assert site.world.ask_status()["ok"]
+    site.highstate()
+    assert site.without_rules == taken_over
+
+
+def test_a_second_failover_after_a_playbook_keeps_the_first_spare_network_closed(build):
+    site = build("recommended")
+    assert site.run("failover avoid-lan-via-bulk")["retcode"] == 0
+    site.configure(ON)
+    assert site.run("failover avoid-lan-via-ring1")["retcode"] == 0
+    assert site.can_nodes_connect() and site.list_visitors() == site.on_all("lan")
+
+
+def test_a_failback_after_a_playbook_leaves_no_entry(build):
+    site = build()
+    site.run("failover degraded")
+    site.configure(ON)
+    assert site.run("failback")["retcode"] == 0
+    assert site.cluster_fw == ON and site.world.ask_status()["ok"]
+
+
+def forget_move(site):
+    """The names were moved by a release that did not note the move."""
+    for daemon in site.sim.daemons.values():
+        daemon.disk = {path: data for path, data in daemon.disk.items() if path != NOTED_MOVE}
+
+
+def test_status_names_the_subnet_if_the_entries_of_an_earlier_release_are_lost(build):
     site = build()
     site.configure("")
     site.run("failover degraded")
+    forget_move(site)
     assert find_opened(site.run("status")) == []
     site.configure(ON)
     assert find_opened(site.run("status")) == [["198.51.100.0/24"]]

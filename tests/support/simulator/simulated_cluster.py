@@ -18,6 +18,7 @@ import json
 
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster import compat
+from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.cluster.networks import blame, carrier
 from pve_corosync.cluster.networks.samples import collect_evidence, count_lost_pings
 from pve_corosync.cluster.node import Node
@@ -28,7 +29,7 @@ from pve_corosync.commands import Console
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
-from pve_corosync.node import data_network, files, link_block, ping, runs
+from pve_corosync.node import data_network, files, firewall_access, link_block, ping, runs
 from pve_corosync.node.trial import TRIAL_S
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
@@ -260,6 +261,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             facts["datacenter"] = datacenter.settings(text)
             facts["replaced"] = datacenter.list_replaced_subnets(text, record)
             facts["replaced_for"] = datacenter.map_replaced_subnets(text, record)
+            if firewall_access.NOTED_MOVE in self.sim.daemons[name].disk:
+                seen = (texts.get(CLUSTER_FW) or "").encode("latin-1"), self.published()
+                facts["lacks_access_entries"] = self.run_on_node(name, firewall_access.lacks_entries, *seen)
             facts["open_subnet"] = self.find_open_subnet(name)
         if name in self.sim.daemons:
             facts |= self.sim.report_firewall(name)
@@ -305,6 +309,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         patience = min(wait, takes + grace) if answers and grace else wait
         self.clock = begun + (takes if len(answers) == len(nodes) else patience)
         return answers
+
+    def pve_firewall_restore_access(self, name):
+        return self.run_on_node(name, firewall_access.restore_entries)
 
     def call(self, name, function, kwarg, args=()):
         """What a function returns on a node, ... if its answer does not arrive."""
