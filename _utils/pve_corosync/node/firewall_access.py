@@ -117,9 +117,8 @@ def _recall_move(published: Mapping[str, str | None]) -> firewall_access.NameMov
     """Return the noted move of the names that are at its target now; None unless this node's name is."""
     note = stored_records.read(files.path(NOTED_MOVE), _MOVE_SCHEMA) or {"origin": {}, "target": {}}
     origin, node = note["origin"], files.host()
-    away = {
-        name: at for name, at in note["target"].items() if published.get(name) == at != origin.get(name, at)
-    }
+    moving = {name: at for name, at in note["target"].items() if origin.get(name, at) != at}
+    away = {name: at for name, at in moving.items() if published.get(name) == at}
     return firewall_access.NameMove(node, origin, away, note["subnet"]) if node in away else None
 
 
@@ -135,7 +134,7 @@ def lacks_entries(data: bytes, published: Mapping[str, str | None]) -> bool:
     :param data: The content of cluster.fw.
     :param published: ``{node: address}`` from ``.members``.
     """
-    return _restore(data, published) != data and firewall_access.is_filtering(data)
+    return firewall_access.is_filtering(data) and _restore(data, published) != data
 
 
 def restore_entries() -> bool:

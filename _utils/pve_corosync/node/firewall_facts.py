@@ -8,6 +8,7 @@ from typing import Any
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import files, firewall_files, own_table, subprocesses
+from pve_corosync.node.firewall_access import lacks_entries
 from pve_corosync.pillar import link_options
 from pve_corosync.tools import firewall, firewall_access, firewall_additions, firewall_effect, firewall_table
 from pve_corosync.tools.firewall_additions import Rules
@@ -24,6 +25,7 @@ def report_firewall(node: Node, cluster_fw: bytes) -> dict[str, Any]:
     ``pve_firewall_peers`` is present if Proxmox VE's firewall filters here, and lists the addresses for which
     it has these rules. ``lacks_port_rules`` is present if this node has quorum, and these rules do not close
     the port of a link on a public network. ``has_open_ports`` is added if no other firewall closes it either.
+    ``lacks_access_entries`` is present if cluster.fw has lost the entries for this node's moved name.
     """
     has_table = own_table.has_file()
     has_rules = has_table or bool(firewall_additions.read_cluster_fw(cluster_fw))
@@ -38,6 +40,8 @@ def report_firewall(node: Node, cluster_fw: bytes) -> dict[str, Any]:
         report["restrictions"] = restrictions
     if in_effect and (peers := firewall_effect.list_pve_peers(cluster_fw)) is not None:
         report["pve_firewall_peers"] = peers
+    if lacks_entries(in_effect, node.published):
+        report["lacks_access_entries"] = True
     for_ports = b"" if host and host["nftables"] else in_effect
     table = firewall_additions.read_table(firewall_table.listed(listing))
     if node.quorate and lacks_port_rules(node, [table, firewall_additions.read_cluster_fw(for_ports)]):
