@@ -1,5 +1,5 @@
 """
-Follow-up work on a node after a link change: its primary address, its services and the cluster's authkey.
+Follow-up work on a node after a link change: its services and the cluster's authkey.
 
 Part of the execution module ``corosync``. Salt loads the files of one virtual name in alphabetical order
 until it finds the function. This file must sort before those that import the planner, or a call of its
@@ -20,9 +20,9 @@ renew(globals())
 
 from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
-from pve_corosync.api.arguments import Data, Flag, Path, Seconds
+from pve_corosync.api.arguments import Flag, Path
 from pve_corosync.api.public_function import internal
-from pve_corosync.node import files, primary_network
+from pve_corosync.node import files
 from salt.exceptions import CommandExecutionError
 
 if TYPE_CHECKING:
@@ -36,20 +36,6 @@ AUTHKEY_MODE = 0o400
 
 def __virtual__() -> str | tuple[bool, str]:
     return shell.virtual(__virtualname__, "corosync-cfgtool", "corosync")
-
-
-@internal
-@public
-def primary_gate(addresses: Data, timeout: Seconds = 30) -> dict:
-    """Wait until this node's ``.members`` shows these addresses and ``/etc/pve`` is writable, and return the
-    evidence.
-
-    :param addresses: ``{node name: IP address}``.
-    :param timeout: Seconds, at most 600.
-
-    Returns ``{"ok": bool, "seen": {name: ip|None}, "missing": [text], "seconds": float}``.
-    """
-    return primary_network.await_gate(addresses, timeout)
 
 
 @internal

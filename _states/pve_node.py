@@ -35,7 +35,7 @@ def primary(
     """
     Ensure that the node names, replication and migration use a layout's primary network.
 
-    The state updates ``/etc/hosts``, and restarts pve-cluster if this node's address has changed. It then
+    The state updates ``/etc/hosts``, and publishes this node's address if it has changed. It then
     reloads pve-firewall. A replication that hangs on a network which the names have left is ended.
 
     name
@@ -45,7 +45,7 @@ def primary(
         The name of a layout. Default: the same as for ``corosync.ring_layout``.
 
     wait
-        Seconds to wait for other nodes, because only one restarts pve-cluster at a time.
+        Seconds to wait for the cluster's lock, which another node's run may hold.
 
     force
         With ``primary-dead``, move them even from a network that works to one that is down.
@@ -63,7 +63,7 @@ def primary(
         parts = {
             "hosts": "/etc/hosts",
             "firewall": "the failover's entries in cluster.fw",
-            "members": "the address in /etc/pve/.members (pve-cluster restarts)",
+            "members": "the address in /etc/pve/.members",
             "datacenter": "the network of replication and migration in datacenter.cfg",
             "datacenter_record": "the record of what a failover replaced in datacenter.cfg",
             "services": "the addresses or the certificate that services hold on to",

@@ -131,6 +131,7 @@ class Lab:
                 disk.link(f"/etc/pve/{name}", shared / name)
             for name in ("proc", "var/lock"):
                 (disk.root / name).mkdir(parents=True)
+            disk.write("/proc/77/exe", "nodeip_hash_set")  # the binary of pmxcfs
         self.world.create({node: {name: address(node, name) for name in NETWORKS} for node in self.nodes})
         for node in self.nodes:
             self.exec(node, ["pvecm", "updatecerts"], check=True)

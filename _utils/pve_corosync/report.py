@@ -106,7 +106,7 @@ class Changes(TypedDict, total=False):
     """The changes of the phases after the links."""
 
     hosts: list[str]  #: the nodes whose /etc/hosts changes
-    restart: list[str]  #: the nodes on which pve-cluster restarts
+    published: list[str]  #: the nodes that publish their new address
     diffs: dict[str, str]  #: ``{node: diff of /etc/hosts}``
     datacenter: str  #: the diff of datacenter.cfg
     firewall: dict[str, str]  #: ``{node: diff of cluster.fw}``

@@ -13,6 +13,8 @@ pytestmark = pytest.mark.nightly
 
 @pytest.fixture
 def up(fresh):
+    for node in fresh.nodes:
+        node.install()
     fresh.start()
     return fresh
 
@@ -54,6 +56,7 @@ def test_without_corosync_the_call_succeeds_and_the_peer_learns_the_address_late
 
 def test_in_local_mode_the_call_succeeds_and_shows_nothing(fresh):
     node = fresh.nodes[0]
+    node.install()
     node.start_pmxcfs("-l")
     node.ok(*SET_ADDRESS, node.addresses["vrack"])
     assert addresses(node) == {}

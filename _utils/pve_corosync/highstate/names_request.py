@@ -1,20 +1,28 @@
-"""Checking with the other nodes to which layout highstate should move the node names."""
+"""What highstate asks the other nodes: where the node names belong, and whether its address has arrived."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from typing import Any
 
 from pve_corosync.cluster.layouts.active_layout import rebase_config
 from pve_corosync.findings import Finding
 from pve_corosync.highstate import enforced_layout
-from pve_corosync.masterless.backend import Sight
+from pve_corosync.masterless.backend import LocalBackend, Sight
 from pve_corosync.masterless.node_request import NodeRequest
-from pve_corosync.plan import phases
-from pve_corosync.rules.forced_quorum import check_pmxcfs_restart
 from pve_corosync.rules.nodes import in_clear
 from pve_corosync.rules.pillar_match import check_name_addresses
+from pve_corosync.run.publication import publish_addresses
+from pve_corosync.run.run import Run
+
+
+class _StateBackend(LocalBackend):
+    """The backend of a state that is no run of its own, and so has no journal."""
+
+    def write_journal(self, event: str, tag: str | int = "run", **data: Any) -> None:
+        pass
 
 
 def confirm_request(
@@ -41,6 +49,15 @@ def confirm_request(
     else:
         request = enforced_layout.select_enforced_layout(request, observed)[0]
     cluster = request.view(observed)
-    restarted = [name for name in phases.movers(cluster) if name == request.node_name]
-    quorum = check_pmxcfs_restart(cluster, restarted, request.force)
-    return request, [*check_name_addresses(cluster), *quorum, *in_clear(cluster)]
+    return request, [*check_name_addresses(cluster), *in_clear(cluster)]
+
+
+def publish_own_address(
+    request: NodeRequest, functions: Mapping[str, Callable], failures: tuple[type[Exception], ...]
+) -> list[Finding]:
+    """Publish this node's address, and return the errors if it does not reach every online node.
+
+    :param functions: Salt's ``__salt__``. :param failures: what those raise on purpose.
+    """
+    backend = _StateBackend(request, functions, failures, jid="names")
+    return publish_addresses(Run(request, backend), backend.gather()[0], [request.node_name])

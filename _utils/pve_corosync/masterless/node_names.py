@@ -1,9 +1,9 @@
 """The phases after the links in a masterless failover: node names, certificate and services.
 
-Each node runs the master's phases (``run.phase``) for itself. The cluster's lock lets only one node at a time
-restart pve-cluster. The node that has changed the links asks the other nodes over ssh to run their phases,
-because the commands typed on their consoles may have ended long ago. As with a master, all nodes finish a
-phase before the next begins.
+Each node runs the master's phases (``run.phase``) for itself. The cluster's lock keeps other changes out
+while a node moves its name. The node that has changed the links asks the other nodes over ssh to run their
+phases, because the commands typed on their consoles may have ended long ago. As with a master, all nodes
+finish a phase before the next begins.
 
 Replication is left to the scheduler of Proxmox VE.
 """
@@ -17,7 +17,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.report import Report
 from pve_corosync.results import Result
-from pve_corosync.run import certificate_phase, name_phase, service_phase
+from pve_corosync.run import certificate_phase, name_phase, publication, service_phase
 from pve_corosync.run.request_commands import format_call
 from pve_corosync.verification.acceptance import check_layout
 from pve_corosync.verification.stalls import OLD_NETWORK
@@ -78,8 +78,8 @@ def preview_names(run: NodeRun, links_result: Result) -> Result:
     if links_result == "test":
         if movers := phases.movers(run.request.view(run.observed)):
             hosts = format_message("forecast/hosts", network=run.request.layout.primary, nodes=movers)
-            restart = format_message("forecast/restart", nodes=movers)
-            run.report["changes"] = {"later": {phases.PHASES["move_primary"]: f"{hosts}; {restart}"}}
+            publish = format_message("forecast/publish", nodes=movers)
+            run.report["changes"] = {"later": {phases.PHASES["move_primary"]: f"{hosts}; {publish}"}}
         return links_result
     report = name_phase.move_primary(run.request, run.backend, test=True)
     if report["retcode"]:
@@ -142,6 +142,8 @@ class _Peers:
         self.asked: list[str] = []
         self.changed: set[str] = set()
         self.problems: dict[str, str] = {}
+        #: ``{node: finding}`` for the problems that repeating the command on that peer does not solve.
+        self.explained: dict[str, Finding] = {}
         #: ``{node: error}`` for peers that a run over salt-ssh could not ask to move their names. That is no
         #: failure, because a peer need not have Salt installed, and a script may still call salt-ssh for it.
         self.pending: dict[str, str] = {}
@@ -175,7 +177,11 @@ class _Peers:
         call = {"layout": request.layout.name, "skip": request.skip, "force": request.force, "phase": phase}
         reports, unreached = self.run.ask(nodes, "corosync.follow_phase", call, PEER_TIMEOUT_S)
         (self.pending if request.console.over_ssh else self.problems).update(unreached)
+        for name, error in unreached.items():
+            if publication.is_outdated(error):
+                self.explained[name] = publication.describe_outdated(self.run, name)
         for name, report in reports.items():
+            self.explained |= {name: item for item in report["findings"] if item["code"] == "members-stale"}
             self.run.add_findings(*(item for item in report["findings"] if item["code"] == OLD_NETWORK))
             if report["retcode"]:
                 text = next((item["text"] for item in errors(report["findings"])), report["summary"])
@@ -193,7 +199,8 @@ class _Peers:
             run.add_row(format_message("alone-names/row"), nodes, self.problems, self.started)
         variant = "ssh" if run.request.console.over_ssh else "console"
         return [
-            found("phase-failed", variant, node=name, error=error, words={"again": _format_repeat(run)})
+            self.explained.get(name)
+            or found("phase-failed", variant, node=name, error=error, words={"again": _format_repeat(run)})
             for name, error in self.problems.items()
         ]
 

@@ -21,8 +21,6 @@ datacenter-network-none/gone | datacenter.cfg: {used_by} stays on the network of
 datacenter-unread | {node}: the networks of datacenter.cfg could not be checked: {error}
 firewall-opened | the firewall accepts SSH and the web interface from all of {subnets}, because the node names are there
     -> to prevent that, add the nodes' addresses to the IP set management, and set the alias local_network in cluster.fw
-members-stale | {node}, after the restart on {restarted}: {missing}
-    -> journalctl -u pve-cluster on {restarted} and {node}
 host-key-differs | {problem}
     -> on {peer}: pvecm updatecerts; if you did not change its key, find out who did
 certificate-kept/expired | the certificate of {node} has expired, and the cluster's CA did not issue it
@@ -65,14 +63,14 @@ replication-astray | job {job} on {node}: {error}
 check-names | check names and addresses
 names-to | /etc/hosts: names point to {network}
 names-to/node | /etc/hosts: names point to {network} on {node}
-names-to/test | would point the names in /etc/hosts to {network} on {nodes}; {restarted}{data}
-names-to/done | {network}, {restarted}{data}
+names-to/test | would point the names in /etc/hosts to {network} on {nodes}; {published}{data}
+names-to/done | {network}, {published}{data}
 names-to/already | already {network}, nothing was changed
 names-to/services | {network}, but services still need a reload
 names-to/data | {network}, but the network of replication in datacenter.cfg could not be changed
 names-to/insecure | datacenter.cfg could not be set to `secure`, so the names were not moved
-names-to/failed | /etc/hosts could not be changed on every node; pve-cluster was not restarted
-names-to/stopped | stopped at {node}; the next nodes were not touched
+names-to/failed | /etc/hosts could not be changed on every node, so no address was published
+names-to/stopped | the {nodes:name|names} of {nodes:and} {nodes:has|have} not moved for all nodes
 data-network | check and update datacenter.cfg
 data-network/replaced | ; datacenter.cfg: replication and migration leave {networks}
 data-network/restored | ; datacenter.cfg: replication and migration return to {networks}
@@ -93,11 +91,7 @@ access/kept | cluster.fw: only the nodes gain access; SSH and the web interface 
 access/opened | the firewall opens SSH and the web interface to all of {sources}, unless you set the alias local_network
 access/released | cluster.fw: the failover's {sources:entry|entries} for {sources} {sources:is|are} removed
 access/closed | the firewall closes SSH and the web interface to {sources}, unless you add {sources:it|them} to the IP set management
-restart-pve-cluster | restart pve-cluster
-restarted | pve-cluster restarted on {nodes}
-restarted/test | would restart pve-cluster on {nodes}
 nobody | no node
-members-show | Proxmox VE knows {node} as {address}
 ha-stays | HA stays on
 ssh-refused/given-up | a login on {network} has failed in an earlier highstate. Highstate does not try again, because each refused login can earn a ban
     -> on the master: {command}. It moves the names if SSH is mended, and otherwise names the cause
@@ -128,7 +122,6 @@ certificates/done | new on {nodes}; API clients that pin the certificate need th
 
 # the preview of the phases after the links
 forecast/hosts | point the names in /etc/hosts to {network} on {nodes}
-forecast/restart | restart pve-cluster on {nodes}, one at a time
 forecast/datacenter | change the network of replication and migration in datacenter.cfg
 forecast/renew | renew on {nodes}, which changes the fingerprint
 forecast/restore | put an earlier certificate back on {nodes}, which changes the fingerprint

@@ -100,7 +100,6 @@ still-at-work | still working: {nodes}
 task/corosync.exit_facts | test SSH, certificates, replication and storages
 task/corosync.facts | report Corosync's state
 task/corosync.ping | ping the other nodes
-task/corosync.primary_gate | see the new address in /etc/pve
 task/corosync.ready_facts | check guests, storages and HA
 task/corosync.refresh_services | reload the Proxmox VE services
 task/corosync.stage | check the new corosync.conf
@@ -114,7 +113,7 @@ task/pve_certs.update | renew the node certificate
 task/pve_firewall.admit | open the firewall for the links
 task/pve_node.data_network | update datacenter.cfg
 task/pve_node.names | move the node names in /etc/hosts
-task/pve_node.restart_pve_cluster | restart pve-cluster
+task/pve_node.publish_address | publish the new address
 task/pve_probe.links | test the network for lost packets
 task/pvecm.add | join the cluster
 task/pvecm.updatecerts | update the SSH host keys

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import os
 import time
@@ -16,7 +17,6 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.messages import format_message
 from pve_corosync.node import (
     cluster_file,
-    etc_pve_client,
     files,
     firewall_access,
     ping,
@@ -25,27 +25,35 @@ from pve_corosync.node import (
     tasks,
     write_guard,
 )
-from pve_corosync.node.wait import poll_until
 from pve_corosync.texts import split_lines
-from pve_corosync.tools import corosync, hosts, pve
+from pve_corosync.tools import corosync, hosts
 
 log = logging.getLogger(__name__)
 
 HOSTS = "/etc/hosts"
 #: timeout in seconds for resolving a name. It is long, because the resolver is slow if a DNS server is down.
 RESOLVE_TIMEOUT = 8.0
-MAX_WAIT = 600.0
-PAUSE = 0.05
+#: seconds in which the resolver must notice a new hosts file. nscd answers from its cache for a moment.
+RESOLVER_LAG_S = 1.0
+#: the command that gives a running pmxcfs the address in its last argument: the request CFS_IPC_SET_STATUS
+#: (4) with the key ``nodeip`` (pve-cluster, status.c: cfs_status_set). It is not documented, and takes any
+#: text.
+SET_ADDRESS = (
+    "perl",
+    "-MPVE::IPCC",
+    "-e",
+    r"""$! = 0; PVE::IPCC::ipcc_send_rec(4, pack("Z[256]Z*", "nodeip", shift)) // ($! and die "$!\n")""",
+)
+#: timeout in seconds of that command, which hangs on a frozen pmxcfs. A broadcast is retried for 10 s.
+SEND_TIMEOUT = 12.0
+#: the function of pmxcfs that stores the address. Even a stripped binary has its name, for an assertion.
+SYMBOL = b"nodeip_hash_set"
 
 
 def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pillar: Any = None) -> dict:
     """Point the node names to these addresses in /etc/hosts. See ``pve_node.names`` for the result."""
     wanted = _validate_addresses(addresses)
     name = files.host()
-    if name not in wanted:
-        raise files.BadArgument(
-            f"addresses has no entry for this node, {name}; it has {', '.join(sorted(wanted))}"
-        )
     interface = _find_interface(wanted[name])
     path = os.path.realpath(files.path(HOSTS))
     old = files.read(path) or b""
@@ -79,7 +87,7 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pilla
         _write_hosts(path, new)
         log.info("%s replaced, the old one is %s", path, result["backup"])
     try:
-        result["own"]["resolved"] = _check_own_name(name, wanted[name])
+        result["own"]["resolved"] = _await_own_name(name, wanted[name])
     except files.Failed as exc:
         if new == old:
             raise
@@ -152,99 +160,50 @@ def resolve(name: str) -> list[str]:
     raise files.Failed(f"{name} resolves to no address on this node ({reason}): give it a line in {HOSTS}")
 
 
-def wait_members(addresses: dict, timeout: float) -> dict:
-    """Wait until ``/etc/pve/.members`` shows these ``{node: address}``, or until the timeout.
-
-    Return ``ok`` (all addresses match), ``seen`` (``{node: address or None}`` in the file), ``missing`` (a
-    message for each mismatch) and ``seconds`` (the time waited).
-    """
-    wanted = _validate_addresses(addresses)
-    start = time.monotonic()
-    end = start + min(timeout, MAX_WAIT)
-    while True:
-        published, missing = _compare_members(wanted)
-        if not missing or time.monotonic() >= end:
-            return {
-                "ok": not missing,
-                "seen": published,
-                "missing": missing,
-                "seconds": _seconds_since(start),
-            }
-        time.sleep(PAUSE)
-
-
-def await_gate(addresses: dict, timeout: float) -> dict:
-    """Wait until ``.members`` shows these addresses and a write passes. See ``corosync.primary_gate``."""
-    members = wait_members(addresses, timeout)
-    if not members["ok"]:
-        return members
-    try:
-        waited = cluster_file.wait_writable(max(0.0, timeout - members["seconds"]))
-    except files.Failed as exc:
-        return members | {"ok": False, "missing": [str(exc)]}
-    return members | {"seconds": round(members["seconds"] + waited, 3)}
-
-
-def restart(address: str, timeout: float, always: bool, force: Collection[str] = ()) -> dict:
-    """Restart pve-cluster, and wait until it is writable and publishes its new address.
-
-    See ``pve_node.restart_pve_cluster`` for the arguments and the result.
-
-    Nothing is restarted if ``.members`` already has the address, unless ``always`` is true.
-    """
+def publish(addresses: dict, force: Collection[str] = ()) -> dict:
+    """Have the running pmxcfs publish this node's address. See ``pve_node.publish_address`` for details."""
     name = files.host()
-    wanted = _validate_addresses({name: address})
-    _find_interface(wanted[name])
-    _check_own_name(name, wanted[name])
-    seconds: dict[str, float] = {}
-    result: dict[str, Any] = {"changed": False, "node": name, "address": wanted[name], "seconds": seconds}
-    result["seen"], missing = _compare_members(wanted)
-    if not missing and not always:
-        return result
-    if not services.read_units(["corosync"])["corosync"]["active"]:
-        raise files.Failed(
-            "corosync does not run, and a restart of pve-cluster would start it with whatever file it has:"
-            " put the current corosync.conf in place and start corosync first"
-        )
-    write_guard.check_address(wanted[name])
+    address = _validate_addresses(addresses)[name]
+    _find_interface(address)
+    _check_own_name(name, address)
+    write_guard.check_address(address)
     if reason := cluster_file.find_write_obstacle():
-        raise files.Failed(f"{reason}: that comes before a restart of pve-cluster")
+        raise files.Failed(f"{reason}: that comes before the new address")
+    members = cluster_file.read_members()
     # A writable pmxcfs that reports no cluster is in local mode, and not merely waiting for Corosync.
-    if not cluster_file.read_members()["cluster"]:
+    if not members["cluster"]:
         raise files.Failed(
-            "pmxcfs runs in local mode (pmxcfs -l), so pve-cluster is not restarted: when that work is done,"
+            "pmxcfs runs in local mode (pmxcfs -l), so it cannot publish an address: when that work is done,"
             " end that pmxcfs, then: systemctl start pve-cluster"
         )
-    if refusal := build_guard((), force).check_restart():
+    if refusal := build_guard((), force).check_publication():
         raise files.Failed(refusal)
-    start = time.monotonic()
-    timeout = min(timeout, MAX_WAIT)
+    if services.read_own_address() != address:
+        with contextlib.suppress(OSError):  # a full disk must not keep the name on a dead network
+            services.mark_due()
+    return {"error": _send_address(address), "tasks": tasks.list_work_ids()}
 
-    def find_obstacle() -> str:
-        state = etc_pve_client.look()
-        for part in ("mounted", "writable"):
-            if state[part]:
-                seconds.setdefault(part, _seconds_since(start))
-        if not state["writable"]:
-            return pve.why_not(state)
-        result["seen"], missing = _compare_members(wanted)
-        return "; ".join(missing)
 
-    running = tasks.list_work_ids()
-    try:
-        subprocesses.output(["systemctl", "restart", "pve-cluster.service"], timeout)
-        seconds["restart"] = _seconds_since(start)
-        poll_until(find_obstacle, timeout - seconds["restart"], PAUSE)
-    except files.Failed as exc:
-        command = ["journalctl", "-u", "pve-cluster", "-n", "5", "-o", "cat", "--no-pager"]
-        journal = subprocesses.run(command, timeout=5.0).out.strip().replace("\n", " | ")
-        text = f"pve-cluster is not whole again after its restart: {exc}; its journal ends with: {journal}"
-        if running:
-            text += "; " + format_message("tasks-at-restart", tasks=running)
-        raise files.Failed(text) from exc
-    seconds["members"] = _seconds_since(start)
-    log.info("pve-cluster restarted, %s is at %s in .members", name, wanted[name])
-    return result | {"changed": True, "tasks": running}
+def rehearse_publication() -> str:
+    """Return why pmxcfs may not take a new address, or "". Nothing changes: it is sent its present address.
+
+    No counter or log shows whether pmxcfs honours that call, so its running binary is searched too.
+    """
+    if not (address := services.read_own_address()):
+        return "/etc/pve/.members has no address of this node"
+    if error := _send_address(address):
+        return error
+    binary = f"/proc/{services.read_units(['pve-cluster'])['pve-cluster']['pid']}/exe"
+    if (data := files.read(files.path(binary))) is None:
+        return f"{binary} does not exist"
+    return "" if SYMBOL in data else f"its binary lacks {SYMBOL.decode()}"
+
+
+def _send_address(address: str) -> str:
+    """Send an address to pmxcfs, and return the error or "". Only ``.members`` proves its arrival."""
+    result = subprocesses.run([*SET_ADDRESS, address], timeout=SEND_TIMEOUT)
+    log.info("address %s sent to pmxcfs, exit code %s", address, result.rc)
+    return "" if result.rc == 0 else f"PVE::IPCC: {result.complaint}"
 
 
 def read_interfaces(up: bool = False) -> dict[str, list[str]]:
@@ -258,15 +217,16 @@ def read_interfaces(up: bool = False) -> dict[str, list[str]]:
     return corosync.ip_addresses(subprocesses.output(command, 5.0))
 
 
-def _seconds_since(start: float) -> float:
-    return round(time.monotonic() - start, 3)
-
-
 def _validate_addresses(addresses: dict) -> dict[str, str]:
     try:
-        return hosts.checked(addresses)
+        wanted = hosts.checked(addresses)
     except hosts.HostsError as exc:
         raise files.BadArgument(f"addresses: {exc}") from None
+    if files.host() not in wanted:
+        raise files.BadArgument(
+            f"addresses has no entry for this node, {files.host()}; it has {', '.join(sorted(wanted))}"
+        )
+    return wanted
 
 
 def list_own_addresses() -> list[str]:
@@ -296,6 +256,19 @@ def ask_resolver(data: bytes, name: str) -> dict[str, str]:
     return next(({name: address} for address in resolved if address in listed), {})
 
 
+def _await_own_name(name: str, wanted: str) -> list[str]:
+    """Call :func:`_check_own_name` until it passes, or the resolver has had time to notice the hosts file."""
+    end = time.monotonic() + RESOLVER_LAG_S
+    while time.monotonic() < end:
+        try:
+            return _check_own_name(name, wanted)
+        except files.Failed:
+            if time.monotonic() >= end:  # a slow resolver is not asked twice
+                raise
+        time.sleep(0.1)
+    return _check_own_name(name, wanted)
+
+
 def _check_own_name(name: str, wanted: str) -> list[str]:
     """Return the addresses that this node's name resolves to.
 
@@ -320,21 +293,3 @@ def _write_hosts(path: str, data: bytes) -> None:
     files.replace(path, data, mode=None)
     if old_stat:
         os.chown(path, old_stat.st_uid, old_stat.st_gid)
-
-
-def _compare_members(wanted: dict[str, str]) -> tuple[dict, list[str]]:
-    """Compare the addresses in ``/etc/pve/.members`` with the ``wanted`` ``{node: address}``.
-
-    Return the file's address for each wanted node (None if it has none), and a message for each difference.
-    """
-    try:
-        nodes = {name: row["ip"] for name, row in cluster_file.read_members()["nodelist"].items()}
-    except files.Failed as exc:
-        # ``.members`` cannot be read, as during a restart of pve-cluster. Report the error as a mismatch.
-        return {}, [str(exc)]
-    published = {name: ip.canonical(nodes[name]) if nodes.get(name) else None for name in wanted}
-    return published, [
-        f".members has {published[name] or 'no address'} for {name}, {address} wanted"
-        for name, address in wanted.items()
-        if published[name] != address
-    ]

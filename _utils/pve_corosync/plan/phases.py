@@ -1,8 +1,7 @@
 """What follows the links: the primary network, certificates, services and replication, as decisions on
 plain data.
 
-Facts: PVE's own ssh goes to the address that a node's name resolved to when its pmxcfs started, so only a
-node whose own entry in ``.members`` is another one than wanted needs its pve-cluster restarted (pmxcfs.c);
+Facts: PVE's own ssh goes to the address that a node's pmxcfs has published in ``.members`` (status.c);
 pve-firewall keeps the local network that it found at its start (PVE/Firewall.pm local_network).
 """
 
@@ -29,9 +28,6 @@ PHASES = {
 }
 #: the removal of the backup link, in the journal and the progress. In a report it is part of the last phase.
 BACKUP_LINK = "backup link"
-#: seconds for a restart of pve-cluster, which takes 1 to 3: an armed LRM has 60 s without its lock, and its
-#: last renewal may be 10 s old (pve-ha-manager watchdog-mux.c).
-RESTART_LIMIT_S = 40
 
 
 def values(nodes: list[str], answers: dict) -> tuple[dict, dict]:
@@ -72,10 +68,31 @@ def without_etc_pve(cluster: Cluster) -> list[str]:
 
 
 def movers(cluster: Cluster) -> list[str]:
-    """Return the nodes whose own pmxcfs publishes another address than wanted: these need a restart."""
+    """Return the nodes that must publish their address: their own ``.members`` lacks it, or a peer's does."""
     wanted = wanted_primary(cluster.layout, cluster.skip)
-    nodes = {name: node for name, node in cluster.members.items() if name in wanted}
-    return [name for name, node in nodes.items() if node.published.get(name) != wanted[name]]
+    online = list_online(cluster)
+
+    def is_unpublished(name: str) -> bool:
+        peers = [peer for peer in online if cluster.node(peer).members == cluster.node(name).members]
+        return bool(find_stale_readers(cluster, [name, *peers], {name: wanted[name]}))
+
+    return [name for name in cluster.members if name in wanted and is_unpublished(name)]
+
+
+def list_online(cluster: Cluster) -> list[str]:
+    """Return the nodes that have quorum and have reported their ``.members``, without the skipped ones."""
+    return [name for name, node in cluster.nodes.items() if node.quorate and node.in_cluster]
+
+
+def find_stale_readers(
+    cluster: Cluster, readers: Collection[str], addresses: dict[str, str]
+) -> dict[str, list[str]]:
+    """Return ``{node: those readers that do not report its address}``; empty if all have all addresses."""
+    stale = {
+        name: [reader for reader in readers if cluster.node(reader).published.get(name) != address]
+        for name, address in addresses.items()
+    }
+    return {name: lacking for name, lacking in stale.items() if lacking}
 
 
 def may_have_data_settings(cluster: Cluster) -> bool:

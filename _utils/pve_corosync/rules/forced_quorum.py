@@ -45,24 +45,6 @@ def check_plan(view: Topology, text: str) -> Finding | None:
     return find_forced_quorum(cluster, file, starts)
 
 
-def check_pmxcfs_restart(cluster: Cluster, nodes: Collection[str], force: Collection[str]) -> list[Finding]:
-    """Return an error if restarting pve-cluster on the given nodes would end the quorum.
-
-    At its start, pmxcfs replaces the local corosync.conf by the copy in /etc/pve, if the local one differs
-    and is not newer, and has Corosync reload it (pve-cluster, dcdb.c: dcdb_sync_corosync_conf). That undoes a
-    manual edit by which the node has quorum.
-    """
-    if cluster.is_rolling_back or is_loss_accepted(force):
-        return []
-    for node in map(cluster.node, nodes):
-        local, shared = node.files
-        is_replaced = local.raw != shared.raw and local.highest <= shared.highest
-        if node.quorate and shared.text and is_replaced:
-            loss = find_forced_quorum(cluster, conf_copies.read(shared.text)[0])
-            return [loss] if loss else []
-    return []
-
-
 def is_loss_accepted(force: Collection[str]) -> bool:
     """Return whether the operator has accepted with ``force=`` that the run leaves no quorum."""
     return ENDS_QUORUM in force or "skip-no-quorum" in force

@@ -92,9 +92,9 @@ def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str,
     cluster = request.view(observed)
     unreachable = [name for name in request.nodes if name not in observed.answered]
     run = Run(request.without_nodes([*unreachable, *phases.without_etc_pve(cluster)]), backend)
-    restarted = [name for name in phases.movers(cluster) if name in run.request.nodes]
+    movers = [name for name in phases.movers(cluster) if name in run.request.nodes]
     renewed, renewal_text = _forecast_certificates(run)
-    reloaded = sorted({*restarted, *renewed})
+    reloaded = sorted({*movers, *renewed})
     services = (
         format_message("forecast/reload", nodes=reloaded)
         if reloaded
@@ -104,8 +104,8 @@ def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str,
         services += format_message("forecast/reload-proxy", nodes=renewed)
     if jobs := {row["job"] for node in cluster.members.values() for row in node.transfers if row["job"]}:
         services += format_message("forecast/stalled", jobs=sorted(jobs))
-    primary_text, findings = _forecast_primary(run, observed, restarted)
-    if restarted and not errors(findings):
+    primary_text, findings = _forecast_primary(run, observed, movers)
+    if movers and not errors(findings):
         findings += check_logins(run, complete_facts(request, backend, observed))
     texts = {
         "move_primary": primary_text,
@@ -117,7 +117,7 @@ def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str,
     return {phases.PHASES[do]: text for do, text in texts.items()}, findings
 
 
-def _forecast_primary(run: Run, observed: Cluster, restarted: list[str]) -> tuple[str, list[Finding]]:
+def _forecast_primary(run: Run, observed: Cluster, movers: list[str]) -> tuple[str, list[Finding]]:
     request = run.request
     layout = request.layout
     call = describe_name_move(request) | {"test": True}
@@ -126,8 +126,8 @@ def _forecast_primary(run: Run, observed: Cluster, restarted: list[str]) -> tupl
     if hosts := [name for name, row in names.items() if row["changed"]]:
         parts.append(format_message("forecast/hosts", network=layout.primary, nodes=hosts))
     parts += phases.describe_access(names)
-    if restarted:
-        parts.append(format_message("forecast/restart", nodes=restarted))
+    if movers:
+        parts.append(format_message("forecast/publish", nodes=movers))
     call = describe_data_move(request) | {"test": True}
     data, unread = run.ask(choose_data_writer(request, observed), "pve_node.data_network", call)
     if any(row["diff"] for row in data.values()):

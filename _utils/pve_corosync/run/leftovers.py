@@ -19,8 +19,8 @@ from pve_corosync.run.survey import WAIT_S
 #: of the QDevice's packages.
 AWAITED_PREFIXES = ("corosync", "ha_manager.", "pmxcfs.", "pve", "pkg.install")
 #: jobs that a run does not wait for, although they match ``AWAITED_PREFIXES``. A replication can start at any
-#: moment anyway, and ``primary_gate`` and ``go_back`` are themselves only waiting for a run.
-HARMLESS_JOBS = ("pvesr.run", "pvesr.run_all", "corosync.primary_gate", "corosync.go_back")
+#: moment anyway, and ``go_back`` is itself only waiting for a run.
+HARMLESS_JOBS = ("pvesr.run", "pvesr.run_all", "corosync.go_back")
 #: the function and keyword arguments of the call whose answer has a node's boot ID under ``boot``.
 BOOT_ID_CALL = ("corosync.ready_facts", {"brief": True})
 #: seconds to wait for a reboot to begin. If the node still answers with its old boot ID then, the wait ends.

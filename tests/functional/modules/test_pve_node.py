@@ -4,8 +4,7 @@ import time
 
 import pytest
 from pve_corosync.adapters import salt_module
-from pve_corosync.cluster.writes import HANGING_S
-from pve_corosync.node import data_network, services
+from pve_corosync.node import data_network, primary_network, services
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.fakes._pve_world import World
@@ -152,124 +151,84 @@ def test_names_warns_of_cloud_init(node):
     assert "cloud-init" in node.salt["pve_node.names"](ADDRESSES)["notes"][0]
 
 
+def test_names_gives_a_caching_resolver_a_second(node):
+    stale = '[ -e "$WORLD/noticed" ] && echo 198.51.100.10 STREAM pve1 || echo 10.66.0.1 STREAM pve1'
+    node.tool("getent", f'{stale}; touch "$WORLD/noticed"')
+    assert node.salt["pve_node.names"](ADDRESSES)["own"]["resolved"] == ["198.51.100.10"]
+
+
 def moved(node):
     node.salt["pve_node.names"](ADDRESSES)
-    node.hook(
-        "on-start",
-        f"""[ "$1" != pve-cluster ] || cat >"$WORLD/root/etc/pve/.members" <<E
-{members("198.51.100.10")}
-E
-""",
-    )
+    node.tool("perl", "exit 0")
 
 
-def test_restart_waits_for_the_new_address(node):
+def test_publish_sends_the_address_each_time_and_restarts_nothing(node):
     moved(node)
-    told = node.salt["pve_node.restart_pve_cluster"]("198.51.100.10", timeout=10)
-    assert told["changed"] and told["seen"] == {"pve1": "198.51.100.10"}
-    assert list(told["seconds"]) == ["restart", "mounted", "writable", "members"]
-    assert node.salt["pve_node.restart_pve_cluster"]("198.51.100.10")["changed"] is False
-    assert node.calls("systemctl restart") == ["systemctl restart pve-cluster.service"]
-    node.salt["pve_node.restart_pve_cluster"]("198.51.100.10", always=True, timeout=5)
-    assert len(node.calls("systemctl restart")) == 2
+    assert node.salt["pve_node.publish_address"](ADDRESSES) == {"error": "", "tasks": []}
+    assert node.salt["pve_node.services_due"]()
+    node.file("etc/pve/.members", members(*ADDRESSES.values()))
+    node.salt["pve_node.publish_address"](ADDRESSES)
+    assert node.calls("perl") == [" ".join([*primary_network.SET_ADDRESS, "198.51.100.10"])] * 2
+    assert not node.calls("systemctl re")
 
 
-def test_restart_names_the_tasks_that_were_running_even_if_it_fails(node):
+@pytest.mark.parametrize(
+    ("script", "error"), [("echo Connection refused >&2; exit 111", "refused"), ("exec sleep 30", "in time")]
+)
+def test_a_call_that_fails_or_hangs_names_the_tasks_that_a_restart_would_endanger(
+    node, monkeypatch, script, error
+):
     moved(node)
+    node.tool("perl", script)
+    monkeypatch.setattr("pve_corosync.node.primary_network.SEND_TIMEOUT", 1.0)
     backup, console = (
         f"UPID:pve1:{pid:08X}:0000AAAA:6B000000:{kind}:100:root@pam:"
         for pid, kind in ((4711, "vzdump"), (4712, "vncproxy"))
     )
     add_process(node.root, 4711, [f"task {backup}"])
     add_process(node.root, 4712, [f"task {console}"])
-    restart = node.salt["pve_node.restart_pve_cluster"]
-    assert restart("198.51.100.10", timeout=10)["tasks"] == [backup]
-    (node.path / "restart-fails").write_text("Job for pve-cluster.service failed.")
-    with pytest.raises(CommandExecutionError, match=backup):
-        restart("198.51.100.10", always=True, timeout=5)
+    answer = node.salt["pve_node.publish_address"](ADDRESSES)
+    assert error in answer["error"] and answer["tasks"] == [backup]
+    assert not node.calls("systemctl re")
 
 
-def test_restart_waits_for_the_nodes_before_it_and_ends_with_a_write(node, monkeypatch):
-    moved(node)
-    restart = node.salt["pve_node.restart_pve_cluster"]
-    told = restart("198.51.100.10", timeout=0.3, after={"pve2": "203.0.113.99"})
-    assert not told["changed"] and not told["waits_for"]["ok"] and not node.calls("systemctl restart")
-
-    seen = {"pve2": node.salt["pve_node.members"]()["nodes"]["pve2"]}
-    refusing = node.refuse_writes(monkeypatch)
-    told = restart("198.51.100.10", timeout=0.3, after=seen)
-    assert not told["waits_for"]["ok"] and not node.calls("systemctl restart")
-
-    told = restart("198.51.100.10", timeout=2, after={})
-    assert told["changed"] and not told["gate"]["ok"]
-    refusing.unlink()
-    assert restart("198.51.100.10", timeout=10, after=seen)["gate"]["ok"]
-
-
-def test_restart_does_not_wait_out_an_outage(node, monkeypatch):
-    moved(node)
-    waits = []
-    monkeypatch.setattr(
-        "pve_corosync.node.primary_network.await_gate",
-        lambda addresses, timeout: waits.append(timeout) or {"ok": False},
-    )
-    told = node.salt["pve_node.restart_pve_cluster"]("198.51.100.10", after={"pve2": "203.0.113.20"})
-    assert not told["changed"] and max(waits) < HANGING_S
-
-
-def test_restart_is_refused_where_it_would_harm(node):
-    restart = node.salt["pve_node.restart_pve_cluster"]
+def test_publish_is_refused_where_it_would_harm(node):
+    publish = node.salt["pve_node.publish_address"]
     with pytest.raises(CommandExecutionError, match="would take 10.66.0.1"):
-        restart("198.51.100.10")
+        publish(ADDRESSES)
     moved(node)
-    node.units(corosync="inactive")
-    with pytest.raises(CommandExecutionError, match="corosync does not run"):
-        restart("198.51.100.10")
-    node.units(corosync="active")
+    with pytest.raises(SaltInvocationError, match="nonsense"):
+        publish({"pve1": "nonsense"})
+    with pytest.raises(SaltInvocationError, match="no entry for this node"):
+        publish({"pve2": "203.0.113.20"})
+    with pytest.raises(CommandExecutionError, match="on no interface"):
+        publish({"pve1": "198.51.100.99"})
     node.mount(writable=False)
-    with pytest.raises(CommandExecutionError, match="not quorate.*before a restart"):
-        restart("198.51.100.10")
-    assert node.calls("systemctl restart") == []
-
-
-def test_a_pmxcfs_in_local_mode_is_not_restarted(node):
-    moved(node)
+    with pytest.raises(CommandExecutionError, match="not quorate"):
+        publish(ADDRESSES)
+    node.mount()
     node.file("etc/pve/.members", json.dumps({"nodename": "pve1", "version": 0}))
     with pytest.raises(CommandExecutionError, match="pmxcfs -l"):
-        node.salt["pve_node.restart_pve_cluster"]("198.51.100.10")
-    assert node.calls("systemctl restart") == []
+        publish(ADDRESSES)
+    assert node.calls("perl") == []
 
 
-def test_restart_that_does_not_come_back_quotes_the_journal(node):
-    node.salt["pve_node.names"](ADDRESSES)
-    node.tool("journalctl", "echo '[main] crit: Unable to resolve node name'")
-    with pytest.raises(
-        CommandExecutionError, match=r"10.66.0.1 for pve1, 198.51.100.10 wanted.*Unable to resolve"
-    ):
-        node.salt["pve_node.restart_pve_cluster"]("198.51.100.10", timeout=0.5)
-    (node.path / "restart-fails").write_text("Job for pve-cluster.service failed.")
-    with pytest.raises(
-        CommandExecutionError, match="after its restart: systemctl restart .*: Job for pve-cluster"
-    ):
-        node.salt["pve_node.restart_pve_cluster"]("198.51.100.10", timeout=5)
+def test_the_rehearsal_sends_the_present_address_and_searches_the_running_binary(node):
+    rehearse = node.salt["pve_node.rehearse_address"]
+    moved(node)
+    assert "/proc/77/exe" in rehearse()["error"]
+    node.file("proc/77/exe", "a pmxcfs in Rust")
+    assert "nodeip_hash_set" in rehearse()["error"]
+    node.file("proc/77/exe", "\0nodeip_hash_set\0")
+    assert rehearse() == {"error": ""}
+    assert {call.split()[-1] for call in node.calls("perl")} == {"10.66.0.1"}
+    node.tool("perl", "echo Can\\'t locate PVE/IPCC.pm >&2; exit 2")
+    assert "PVE/IPCC.pm" in rehearse()["error"]
 
 
-def test_wait_members_tells_what_is_missing(node):
-    told = node.salt["pve_node.wait_members"](ADDRESSES, timeout=0.3)
-    assert (
-        not told["ok"]
-        and len(told["missing"]) == 2
-        and "10.66.0.2 for pve2, 203.0.113.20 wanted" in told["missing"][1]
-    )
+def test_members_has_the_published_addresses(node):
     node.file("etc/pve/.members", members(*ADDRESSES.values()))
-    told = node.salt["pve_node.wait_members"](ADDRESSES, timeout=0)
-    assert told["ok"] and told["seen"] == ADDRESSES and told["missing"] == []
     assert node.salt["pve_node.members"]() == {"own": "pve1", "nodes": ADDRESSES, "quorate": True}
-
-
-def test_only_the_firewall_is_reloaded_for_a_new_address(node):
-    assert [*node.salt["pve_node.reload_services"]()["services"]] == ["pve-firewall"]
-    assert node.calls("systemctl re") == ["systemctl reload-or-restart pve-firewall.service"]
 
 
 def test_reload_services_reloads_and_restarts_nothing(node):

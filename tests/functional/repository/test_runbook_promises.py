@@ -46,10 +46,10 @@ def test_commands_are_safe_to_repeat_and_the_failback_keeps_quorum(site):
     for down, commands in ((["private"], [FAILOVER, ON_CONSOLE, REJOIN]), ([], [FAILBACK])):
         set_down(site, *down)
         assert site.type(commands[0])["result"] == "reached"
-        before = site.state(), site.count_restarts(), site.sim.daemons["pve1"].version
+        before = site.state(), site.count_publications(), site.sim.daemons["pve1"].version
         for command in commands:
             assert site.type(command, "pve1")["retcode"] == 0, command
-        assert (site.state(), site.count_restarts(), site.sim.daemons["pve1"].version) == before
+        assert (site.state(), site.count_publications(), site.sim.daemons["pve1"].version) == before
     assert not site.sim.lost
 
 
@@ -94,7 +94,7 @@ def test_a_network_that_only_corosync_uses_needs_no_command():
 def test_the_last_console_names_a_node_whose_names_did_not_move(site):
     site.world.has_master = False
     set_down(site, "private")
-    site.backend.returns["pve_node.restart_pve_cluster", "pve1"] = "pve-cluster does not start"
+    site.backend.returns["pve_node.publish_address", "pve1"] = "no peer answers"
     finding = site.world.type(ON_CONSOLE, site.nodes)[-1]["findings"][0]
     assert finding["data"]["node"] == "pve1" and "pve1" in finding["remedy"]
     site.backend.returns.clear()

@@ -58,7 +58,7 @@ def record_changes(world):
 
 def stop_failback_at_the_names(world, how=Interrupted):
     def stop():
-        if world.called[-1] == "pve_node.restart_pve_cluster":
+        if world.called[-1] == "pve_node.publish_address":
             world.on_change = lambda: None
             world.is_killed = how is Killed
             raise how

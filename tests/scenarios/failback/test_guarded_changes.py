@@ -295,7 +295,7 @@ def test_no_highstate_tries_the_last_step_after_the_guards_have_fired():
             world.nodes.sleep(8)
             world.sim.repair("private")
 
-        world.nodes.on_restart = fail_for_a_moment
+        world.nodes.on_publish = fail_for_a_moment
         world.steps.clear()
         results = [row for node in ("pve3", "pve1") for row in world.highstate(node).values()]
         assert not world.steps and not all(row["result"] for row in results)

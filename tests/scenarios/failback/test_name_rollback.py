@@ -10,13 +10,12 @@ pytestmark = pytest.mark.slow
 SPARE_CARD = Design(("private", "public"), "private", unused=("lan",))
 
 
-def cut_after(world, network, function, count=1):
-    """Let a network fail once the master has called a function so often for a change."""
-    calls = []
+def cut_after(world, network, function):
+    """Let a network fail once the master has called a function for a change."""
 
     def cut():
-        calls.append(world.called[-1])
-        if calls[-1] == function and calls.count(function) == count:
+        if world.called[-1] == function:
+            world.on_change = lambda: None
             world.sim.dead.add(network)
             world.settle()
 
@@ -24,13 +23,13 @@ def cut_after(world, network, function, count=1):
     world.on_change = cut
 
 
-@pytest.mark.parametrize("restarts", [1, 3])
+@pytest.mark.parametrize("function", ["pve_node.names", "pve_node.publish_address"])
 @pytest.mark.parametrize("layout", ["moved", "nominal"])
-def test_the_names_leave_the_network_that_fails_while_they_move_to_it(layout, restarts):
+def test_the_names_leave_the_network_that_fails_while_they_move_to_it(layout, function):
     with build_site(SPARE_CARD, pillar="bare") as site:
         links = {0: {"network": "lan"}, 1: {"network": "public"}}
         site.pillar["layouts"][layout] = {"links": links, "primary": "lan"}
-        cut_after(site.world, "lan", "pve_node.restart_pve_cluster", restarts)
+        cut_after(site.world, "lan", function)
         site.type("salt-run corosync.failback" if layout == "nominal" else "salt-run corosync.failover moved")
         assert site.sim.dead == {"lan"}
         assert (site.links(), site.traffic()["names"]) == (["private", "public"], "private")
@@ -42,7 +41,7 @@ def test_the_rollback_of_a_failover_applies_no_edit_of_the_names():
         site.pillar["layouts"]["degraded"] = {"links": links, "primary": "public"}
         before = site.state()
         site.pillar["layouts"]["nominal"]["primary"] = "lan"
-        cut_after(site.world, "public", "pve_node.restart_pve_cluster")
+        cut_after(site.world, "public", "pve_node.publish_address")
         site.type("salt-run corosync.failover degraded")
         assert site.sim.dead == {"public"}
         assert site.state() == before

@@ -33,33 +33,13 @@ def test_the_facts_after_a_link_change_come_with_its_end():
     with open_site() as world:
         fail_over(world)
         assert list_calls_after_finish(world) == ["pve_node.names"]
-        assert count_jobs(world, "corosync.primary_gate") == 3
+        assert count_jobs(world, "pve_node.publish_address") == 3
         world.sim.dead.clear()
         world.settle()
         world.nodes.sleep(600)
         world.calls.clear()
         assert run(world, FAILBACK)["retcode"] == 0
         assert list_calls_after_finish(world) == ["pve_node.names", "corosync.exit_facts"]
-
-
-def test_with_a_node_of_the_previous_release_all_are_asked_as_before():
-    with open_site() as world:
-        report_facts = world.nodes.report_facts
-        world.nodes.report_facts = lambda name: {
-            key: value
-            for key, value in report_facts(name).items()
-            if (name, key) != ("pve2", "combines_calls")
-        }
-        fail_over(world)
-        assert list_calls_after_finish(world) == ["corosync.finish", "corosync.facts"]
-        assert count_jobs(world, "corosync.primary_gate") == 9
-        sent = {
-            argument
-            for _function, nodes, arguments in world.calls
-            if "pve2" in nodes
-            for argument in arguments
-        }
-        assert not sent & {"facts", "after"}
 
 
 def test_facts_that_did_not_come_with_the_end_are_asked_for():

@@ -24,8 +24,8 @@ pytestmark = pytest.mark.slow
 
 #: seconds from the fault until writes pass again, or the run has ended.
 LIMIT_S = 25
-NAMES, RESTART, RENEWAL = "pve_node.names", "pve_node.restart_pve_cluster", "pve_certs.update"
-LONG_JOBS = [RESTART, "corosync.primary_gate", RENEWAL, "pvesr.run_all", "corosync.exit_facts"]
+NAMES, PUBLISH, RENEWAL = "pve_node.names", "pve_node.publish_address", "pve_certs.update"
+LONG_JOBS = [PUBLISH, RENEWAL, "pvesr.run_all", "corosync.exit_facts"]
 
 
 def break_carrier(kind):
@@ -83,7 +83,7 @@ def test_a_run_that_chose_its_layout_ends_the_outage_first_and_is_one_successful
         later = world.called[fault.calls_before :]
         assert later.index("corosync.step") < later.index(NAMES)
         assert "saltutil.running" not in later[later.index(NAMES) :]
-        assert later.count(RESTART) == 3 and later.count(RENEWAL) == 1
+        assert later.count(PUBLISH) == 3 and later.count(RENEWAL) == 1
         assert world.run("corosync.journal")["runs"][0]["result"] == "reached"
         assert "Note" not in " ".join(world.ask_status()["also"])
         assert world.run("corosync.report")["retcode"] == 0
@@ -103,7 +103,7 @@ def test_a_run_to_a_named_layout_stops_and_names_the_failover(job, kind):
         assert_served(world)
 
 
-@pytest.mark.parametrize("job", [RESTART, RENEWAL])
+@pytest.mark.parametrize("job", [PUBLISH, RENEWAL])
 def test_the_names_move_only_after_the_abandoned_job_has_ended(job):
     with open_outage() as world:
         Fault(world, job, break_carrier("cut"))
@@ -116,7 +116,7 @@ def test_the_names_move_only_after_the_abandoned_job_has_ended(job):
         assert world.follow(command)["retcode"] == 0 and not overlaps
 
 
-@pytest.mark.parametrize("job", [RESTART, RENEWAL, "corosync.exit_facts"])
+@pytest.mark.parametrize("job", [PUBLISH, RENEWAL, "corosync.exit_facts"])
 def test_an_orchestration_chooses_again_within_the_state_that_met_the_outage(job):
     with open_outage() as world:
         Fault(world, job, break_carrier("cut"))
@@ -135,7 +135,7 @@ def test_an_orchestration_to_a_named_layout_calls_no_node_after_the_outage():
 
 @pytest.mark.parametrize(
     ("function", "job"),
-    [("move_primary", RESTART), ("update_certs", RENEWAL), ("replicate", "pvesr.run_all")],
+    [("move_primary", PUBLISH), ("update_certs", RENEWAL), ("replicate", "pvesr.run_all")],
 )
 def test_a_single_phase_stops_and_names_the_failover(function, job):
     with open_outage() as world:
@@ -223,7 +223,7 @@ NODE_FAULTS = {
 }
 
 
-@pytest.mark.parametrize("job", [RESTART, RENEWAL])
+@pytest.mark.parametrize("job", [PUBLISH, RENEWAL])
 @pytest.mark.parametrize("name", NODE_FAULTS)
 def test_a_fault_in_the_nodes_ends_no_wait_and_changes_no_link(name, job):
     with open_outage() as world:
@@ -239,11 +239,11 @@ def test_a_sound_run_makes_few_test_writes_and_none_on_a_node_that_restarts():
 
         def restart_slowly(names, function, kwarg, on_wait):
             assert function != "pmxcfs.wait_writable" or names != restarting
-            for _ in range(6) if function == RESTART else ():
+            for _ in range(6) if function == PUBLISH else ():
                 restarting[:] = names
                 world.nodes.sleep(1)
                 on_wait()
-            if function == RESTART:
+            if function == PUBLISH:
                 restarting.clear()
             await_job(names, function, kwarg, on_wait)
 

@@ -32,7 +32,7 @@ def test_a_failback_reloads_once(way):
 
 
 def test_a_console_moves_all_names_then_renews_all_certificates_then_reloads():
-    functions = ["pve_node.restart_pve_cluster", "pve_certs.update", "corosync.refresh_services"]
+    functions = ["pve_node.publish_address", "pve_certs.update", "corosync.refresh_services"]
     with build_site(DESIGNS["guide"]) as site:
         site.pillar["certificates"] = "renew"
         assert site.type("salt-run corosync.failover")["retcode"] == 0

@@ -290,7 +290,7 @@ def test_status_does_not_give_up_a_failover_that_the_operator_still_wants(rent, 
     if error:
         stop_at_change(world, 4, error)
     else:
-        world.nodes.returns["pve_node.restart_pve_cluster", "pve1"] = "ERROR: it does not start"
+        world.nodes.returns["pve_node.publish_address", "pve1"] = "ERROR: no peer answers"
     assert world.type(command)[0]["retcode"]
     assert find_names(world) == {"private"}
 
@@ -302,7 +302,7 @@ def test_a_failover_to_degraded_that_fails_on_working_networks_can_be_continued(
     """Its record has no cause, so only the operator's reason shows that it is for work."""
     world = rent("no firewall")
     protect(world)
-    world.nodes.returns["pve_node.restart_pve_cluster", "pve1"] = "ERROR: it does not start"
+    world.nodes.returns["pve_node.publish_address", "pve1"] = "ERROR: no peer answers"
     assert world.type(FAILOVER + option)[0]["layout"] == "degraded"
 
     verdict = world.ask_status()
@@ -314,7 +314,7 @@ def test_a_failover_to_degraded_that_fails_on_working_networks_can_be_continued(
 def test_a_reason_ends_with_the_time_of_its_work(rent):
     world = rent("no firewall")
     protect(world)
-    world.nodes.returns["pve_node.restart_pve_cluster", "pve1"] = "ERROR: it does not start"
+    world.nodes.returns["pve_node.publish_address", "pve1"] = "ERROR: no peer answers"
     assert world.type(f"{FAILOVER} why=switch until=1h")[0]["result"] == "failed"
     world.nodes.sleep(7200)
     world.has_master = False

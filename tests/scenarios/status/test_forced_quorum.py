@@ -99,42 +99,20 @@ def test_no_way_in_reloads_the_survivor(survivor, repair):
 
 @pytest.mark.parametrize("repair", REPAIRS)
 def test_the_force_that_move_primary_offers_keeps_quorum(survivor, repair):
-    """A restart of pve-cluster replaces an edited file, and reloads nothing if the files are equal."""
+    """pmxcfs keeps running, so it does not replace an edited file."""
     world = survivor(repair)
     assert "links-not-ready" in find_errors(world.type(MOVE_PRIMARY)[0])
-    (report,) = world.type(f"{MOVE_PRIMARY} force=links-not-ready")
-    is_edited = bool(REPAIRS[repair][0])
-    assert world.sim.has_quorum("pve1")
-    assert ("ends-quorum" in find_errors(report)) == is_edited
-    assert (world.sim.nets[world.sim.daemons["pve1"].published] == "vrack") == is_edited
-
-
-@pytest.mark.parametrize("code", ["ends-quorum", "skip-no-quorum"])
-def test_the_refusal_of_move_primary_yields_to_force(survivor, code):
-    world = survivor("two-node")
-    world.run("corosync.move_primary", "degraded", force=["links-not-ready", code])
-    assert not world.sim.has_quorum("pve1")
-
-
-@pytest.mark.parametrize("repair", ["published", "higher version"])
-def test_the_names_move_if_the_edit_outlasts_the_restart(survivor, repair):
-    world = survivor("two-node")
-    first = world.sim.daemons["pve1"]
-    if repair == "published":
-        publish_local_file(world)
-    else:
-        version = version_of(first.local)
-        first.start(first.local.replace(f"config_version: {version}", f"config_version: {version + 1}"))
+    edited = world.sim.daemons["pve1"].local
     world.type(f"{MOVE_PRIMARY} force=links-not-ready")
-    assert world.sim.has_quorum("pve1") and world.sim.nets[first.published] == "public"
+    assert world.sim.has_quorum("pve1") and world.sim.daemons["pve1"].local == edited
+    assert world.sim.nets[world.sim.daemons["pve1"].published] == "public"
 
 
-def test_the_state_for_the_names_does_not_restart_pve_cluster_over_an_edit(survivor):
+def test_the_state_for_the_names_keeps_a_quorum_that_rests_on_an_edit(survivor):
     world = survivor("two-node")
-    minion = Minion(world.nodes, "pve1", world.pillar)
-    state = minion.apply_state("pve_node.primary", layout="degraded")
-    assert world.sim.has_quorum("pve1") and state["result"] is False and "two_node" in state["comment"]
-    assert world.sim.nets[world.sim.daemons["pve1"].published] == "vrack"
+    state = Minion(world.nodes, "pve1", world.pillar).apply_state("pve_node.primary", layout="degraded")
+    assert world.sim.has_quorum("pve1") and state["result"] is True
+    assert world.sim.nets[world.sim.daemons["pve1"].published] == "public"
 
 
 @pytest.mark.parametrize("is_skipped", [True, False])

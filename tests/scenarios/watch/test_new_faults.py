@@ -77,18 +77,18 @@ def test_the_check_that_has_stopped_a_run_counts_as_the_first(design_world, faul
     world = design_world("guide, migration network/3/generated")
     world.pillar["watch"] = AUTO
     set_down(world, "private")
-    restart = world.nodes.pve_node_restart_pve_cluster
+    publish = world.nodes.pve_node_publish_address
 
     def break_substitute(name, **options):
-        world.nodes.pve_node_restart_pve_cluster = restart
+        world.nodes.pve_node_publish_address = publish
         if fault == "cut":
             set_down(world, "private", list_links(world)[0])
         else:
             world.sim.lose(list_links(world)[0], 30)
         world.nodes.sleep(3)
-        return restart(name, **options)
+        return publish(name, **options)
 
-    world.nodes.pve_node_restart_pve_cluster = break_substitute
+    world.nodes.pve_node_publish_address = break_substitute
     assert look(world)["retcode"] == 1
     report = look(world)
     assert (report["result"], report["retcode"]) == ("watch-failover", 0)

@@ -17,7 +17,7 @@ from tests.support.simulator.timeline import open_watched_cluster
 pytestmark = pytest.mark.slow
 
 #: seconds that the simulator leaves out of the phases after the links.
-DURATIONS = {"pve_node.restart_pve_cluster": 3, "pve_certs.update": 1, "corosync.refresh_services": 3}
+DURATIONS = {"pve_node.publish_address": 3, "pve_certs.update": 1, "corosync.refresh_services": 3}
 OTHER_RUN = "20261218999"
 
 

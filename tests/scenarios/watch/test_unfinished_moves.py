@@ -62,7 +62,7 @@ def test_a_failback_after_the_last_try_ends_the_move(design_world, monkeypatch, 
     world.pillar["watch"] = {"failover": "auto"}
     set_down(world, network)
     with monkeypatch.context() as patch:
-        patch.setattr(world.nodes, "pve_node_restart_pve_cluster", lambda *_, **__: "ERROR: no restart")
+        patch.setattr(world.nodes, "pve_node_publish_address", lambda *_, **__: "ERROR: refused")
         assert world.run("corosync.watch_look")["retcode"] == 1
     assert read_goal_while_paused(world)
     set_down(world)

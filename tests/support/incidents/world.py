@@ -51,7 +51,7 @@ from tests.support.simulator.simulated_steps import HangingSteps
 from tests.support.simulator.simulated_task import SimulatedTask
 
 #: the functions of nodes by which a run changes the cluster.
-CHANGING = {"corosync.step", "pve_node.names", "pve_node.restart_pve_cluster", "pve_node.data_network"}
+CHANGING = {"corosync.step", "pve_node.names", "pve_node.publish_address", "pve_node.data_network"}
 CHANGING |= {"corosync.device_start", "corosync.device_stop", "pvecm.add", "pvecm.delnode"}
 #: seconds after which the lock of a dead run expires on a node.
 LOCK_TTL_S = 900

@@ -226,8 +226,8 @@ class Site(contextlib.ExitStack):
         """Return ``(node, arguments)`` of each call of a function that ``SimulatedCluster`` simulates."""
         return [(name, kwarg) for called, name, kwarg in self._calls if called == function]
 
-    def count_restarts(self):
-        return len(self.list_calls("pve_node.restart_pve_cluster"))
+    def count_publications(self):
+        return len(self.list_calls("pve_node.publish_address"))
 
     def read_journal(self):
         """Return the lines of the master's journal of its only run."""

@@ -53,7 +53,7 @@ class Relapse:
         self.has_begun = False
         self.stalled_s = 0.0
         counter = itertools.count(1)
-        sim, sleep, call = world.sim, world.nodes.sleep, world.nodes.call
+        sim, sleep = world.sim, world.nodes.sleep
 
         def count_change():
             if next(counter) == changes:
@@ -70,11 +70,5 @@ class Relapse:
                 )
                 sleep(part)
 
-        def call_and_count(name, function, *args):
-            value = call(name, function, *args)
-            if world.is_on_node and function == "pve_node.restart_pve_cluster":
-                count_change()
-            return value
-
-        world.nodes.on_restart = count_change
-        world.on_change, world.nodes.sleep, world.nodes.call = count_change, sleep_and_measure, call_and_count
+        world.nodes.on_publish = lambda: world.is_on_node and count_change()
+        world.on_change, world.nodes.sleep = count_change, sleep_and_measure

@@ -7,7 +7,7 @@ import json
 from pve_corosync import addresses as ip
 from pve_corosync.cluster import certificates
 from pve_corosync.cluster.facts import CLUSTER_FW
-from pve_corosync.node import data_network, files, firewall_access, primary_network, write_guard
+from pve_corosync.node import data_network, files, firewall_access, primary_network
 from pve_corosync.node import services as node_services
 from pve_corosync.tools.firewall_access import find_open_subnet
 
@@ -94,7 +94,7 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
 
     def pve_node_services_due(self, name):
         if name in self.due or node_services.DUE in self.sim.daemons[name].disk:
-            return "pve-cluster was restarted"
+            return "the address has changed"
         return (
             "cluster.fw has old entries"
             if self.run_on_node(name, firewall_access.list_expired_nodes, self.get_pillar())
@@ -108,30 +108,14 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
     def pve_node_migration_network(self, name):
         return self.datacenter.get(name, {"set": {}, "networks": {}, "problems": []})
 
-    def pve_node_restart_pve_cluster(self, name, address, timeout=60, force=(), after=None):
-        if after and not (gate := self.corosync_primary_gate(name, after, timeout))["ok"]:
-            return {"changed": False, "waits_for": gate}
-        assert self.sim.daemons[name].hosts[name] == address, "it publishes what the name leads to"
-        if refusal := self.run_on_node(name, lambda: primary_network.build_guard((), force).check_restart()):
-            return refusal
-        if refusal := self.run_on_node(name, write_guard.check_address, address):
-            return refusal
-        result = {"changed": True, "tasks": self.list_task_ids(name)}
-        self.break_tasks(name)
-        self.sim.start_pmxcfs(name)
-        self.sim.daemons[name].published = address
-        self.due.add(name)
-        if after is None:
-            return result
-        return result | {"gate": self.corosync_primary_gate(name, {name: address}, timeout)}
+    def pve_node_publish_address(self, name, addresses, force=()):
+        return self.run_on_node(name, primary_network.publish, addresses, force)
+
+    def pve_node_rehearse_address(self, name):
+        return {"error": self.run_on_node(name, primary_network.rehearse_publication)}
 
     def corosync_secure_authkey(self, name, path, test=False):
         return {"changes": {}} if self.sim.daemons[name].key else f"{path}: No such file or directory"
-
-    def corosync_primary_gate(self, name, addresses, timeout):
-        published = {peer: None if name in self.stale else ip for peer, ip in self.published().items()}
-        missing = [f".members has another address of {p}" for p in addresses if published[p] != addresses[p]]
-        return {"ok": not missing, "seen": published, "missing": missing, "seconds": 0.1}
 
     def corosync_refresh_services(self, name, always=False):
         due = always or self.pve_node_services_due(name)

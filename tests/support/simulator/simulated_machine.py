@@ -27,6 +27,7 @@ from pve_corosync.node import (
     files,
     mail,
     ping,
+    primary_network,
     runs,
     subprocesses,
     tasks,
@@ -37,6 +38,7 @@ from tests.support.simulator import simulation
 from tests.support.simulator.simulated_firewall import FirewallPrograms
 
 HOSTS = "/etc/hosts"
+MAIN_PID = 77
 ARPHRD_NONE = 0xFFFE
 
 
@@ -161,6 +163,8 @@ class Machine(FirewallPrograms):
         if path == HOSTS:
             lines = [f"{address} {name}\n" for name, address in self.daemon.hosts.items()]
             text = "".join(["127.0.0.1 localhost\n", *lines])
+        elif path == f"/proc/{MAIN_PID}/exe":
+            text = "pmxcfs" if self.daemon.ignores_address else "pmxcfs nodeip_hash_set"
         elif path == files.LOCAL_CONF:
             text = self.daemon.local
         elif path == runs.REACHED:
@@ -231,6 +235,7 @@ class Machine(FirewallPrograms):
     def run(self, argv, timeout=5.0, data=None, kill=True):
         program, *arguments = map(str, argv)
         handler = {"ip": self._ip, "getent": self._getent, "ssh": self._ssh, "systemctl": self._systemctl}
+        handler["perl"] = functools.partial(self._send_address, timeout)
         if program == self.root + mail.SENDMAIL and self.name not in self.backend.no_sendmail:
             handler[program] = functools.partial(self._sendmail, data)
         answer = self.run_firewall_program(program, arguments, data)
@@ -238,6 +243,22 @@ class Machine(FirewallPrograms):
             return subprocesses.Result(subprocesses.NOT_FOUND, "", f"{program}: not found", 0.0)
         code, text = answer or handler[program](arguments)
         return subprocesses.Result(code, "" if code else text, text if code else "", 0.0)
+
+    def _send_address(self, timeout, arguments):
+        """The call of PVE::IPCC. It succeeds without quorum, in local mode, and with any text."""
+        assert ("perl", *arguments[:-1]) == primary_network.SET_ADDRESS
+        if self.daemon.hung:
+            self.backend.sleep(timeout)
+            return None, ""
+        if not self.daemon.mounted:
+            return 111, "Connection refused"
+        if not (self.daemon.local_mode or self.daemon.ignores_address):
+            is_new = self.daemon.published != arguments[-1]
+            self.sim.publish(self.name, arguments[-1])
+            if is_new:
+                self.backend.due.add(self.name)
+                self.backend.on_publish()
+        return 0, ""
 
     def _ip(self, arguments):
         if not {"addr", "address"} & set(arguments):
@@ -285,13 +306,7 @@ class Machine(FirewallPrograms):
             return self._control_watch_timer(arguments[0])
         if arguments[0] == "show":
             return 0, "\n".join(map(self._show_unit, arguments[arguments.index("--") + 1 :]))
-        if arguments == ["restart", "pve-cluster.service"]:
-            self.backend.break_tasks(self.name)
-            self.backend.sim.start_pmxcfs(self.name)
-            self.daemon.published = self.daemon.hosts[self.name]
-            self.backend.due.add(self.name)
-            self.backend.on_restart()
-        elif arguments == ["start", "--job-mode=ignore-dependencies", "pve-cluster.service"]:
+        if arguments == ["start", "--job-mode=ignore-dependencies", "pve-cluster.service"]:
             return (1, error) if (error := self.backend.start_pmxcfs(self.name)) else (0, "")
         elif arguments == ["start", "corosync.service"]:
             if not self.daemon.runs and (error := self.backend.start_corosync(self.name)):
@@ -302,7 +317,9 @@ class Machine(FirewallPrograms):
 
     def _show_unit(self, unit):
         is_stopped = unit == "corosync.service" and not self.daemon.runs
-        return f"Id={unit}\nLoadState=loaded\nActiveState={self.daemon.unit if is_stopped else 'active'}\n"
+        state = self.daemon.unit if is_stopped else "active"
+        process = f"MainPID={MAIN_PID}\n" if unit == "pve-cluster.service" else ""
+        return f"Id={unit}\nLoadState=loaded\nActiveState={state}\n{process}"
 
     # ---- the network
 

@@ -10,8 +10,7 @@ from pve_corosync.history.leftovers import Leftovers
 #: the functions that write to /etc/pve or wait for it, and the seconds for which they do at most.
 HANGS_S = {
     "pve_node.names": 15,  # with Proxmox VE's firewall
-    "pve_node.restart_pve_cluster": 40,
-    "corosync.primary_gate": 40,
+    "pve_node.publish_address": 10,  # pmxcfs retries its broadcast
     "pve_node.data_network": 20,
     "pve_certs.update": 80,
     "pvesr.run_all": 150,
@@ -28,7 +27,7 @@ LASTS_S = {
     **dict.fromkeys(("corosync.device_start", "corosync.device_stop", "pkg.install"), (3, 60)),
 }
 #: the functions that have their effect only at the end of such a hang.
-LATE_EFFECTS = ("pve_node.names", "pve_node.restart_pve_cluster", "pve_certs.update", "ha_manager.disarm")
+LATE_EFFECTS = ("pve_node.names", "pve_node.publish_address", "pve_certs.update", "ha_manager.disarm")
 #: the functions that disturb a job with an effect on the same node, or are disturbed by it.
 EXCLUSIVE = (*LATE_EFFECTS, *LASTS_S, "corosync.refresh_services", "ha_manager.arm")
 #: seconds that an abandoned job needs once its node can write again.
@@ -112,8 +111,7 @@ class WaitFunctions:
                 job.end = min(job.end, self.clock + REST_S)
             if job.end <= self.clock:
                 self.abandoned_jobs.remove(job)
-                address = job.kwarg.get("address")  # a node checks that first
-                if job.function in LATE_EFFECTS and address in (None, daemon.hosts[job.node]):
+                if job.function in LATE_EFFECTS:
                     self.call(job.node, job.function, job.kwarg)
 
     def pmxcfs_wait_writable(self, name, timeout):

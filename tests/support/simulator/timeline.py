@@ -19,7 +19,7 @@ DARK_S = 600
 EVENT_S = 10
 STILL_S = 60
 #: what changes a node without a trace in its files.
-RESTARTS = ("pve_node.restart_pve_cluster", "pve_certs.update")
+UNTRACED = ("pve_node.publish_address", "pve_certs.update")
 
 
 class Timeline:
@@ -58,7 +58,7 @@ class Timeline:
         """Return all that the watch can move."""
         rows = self.sim.daemons.values()
         files = [(row.local, row.cluster, row.published, dict(row.hosts), dict(row.etc_pve)) for row in rows]
-        return files, [function for function in self.world.called if function in RESTARTS]
+        return files, [function for function in self.world.called if function in UNTRACED]
 
     def cut_power(self, dark_s=DARK_S, **delays):
         """Switch all off, and begin when the power returns.

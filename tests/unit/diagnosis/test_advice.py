@@ -73,7 +73,7 @@ def operate():
 def test_an_interrupted_failover_is_not_resumed_onto_a_network_that_has_failed_since(operate):
     operator = operate("minimum, migration network", 2)
     operator.sim.dead = {"lan"}
-    operator.interrupt(operator.verdict()["command"], "pve_node.restart_pve_cluster")
+    operator.interrupt(operator.verdict()["command"], "pve_node.publish_address")
     operator.sim.dead = {"bulk"}
     verdict = operator.verdict()
     assert verdict["command"] == "salt-run corosync.failover avoid-bulk"

@@ -32,7 +32,7 @@ def test_after_the_repair_one_failback_is_enough_for_a_node_that_missed_the_fail
         assert command == "salt-run corosync.failback"
         assert site.type(command)["retcode"] == 0
         assert site.state() == before and site.status()["verdict"]["kind"] == "healthy"
-        assert "pve3" not in dict(site.list_calls("pve_node.restart_pve_cluster"))
+        assert "pve3" not in dict(site.list_calls("pve_node.publish_address"))
 
 
 def test_before_the_repair_a_node_that_missed_the_failover_follows_it():

@@ -26,10 +26,10 @@ def test_the_last_console_moves_the_names_of_all_nodes(guide):
     assert results == ["waiting", "waiting", "reached"]
     assert guide.has_quorum() and set(guide.traffic().values()) == {"public"}
     assert guide.backend.certified == guide.backend.published() and not guide.backend.due
-    assert guide.count_restarts() == 3
+    assert guide.count_publications() == 3
     assert {row["layout"] for row in guide.backend.reached.values()} == {"degraded"}
     again = guide.type(DEGRADED, "pve1")
-    assert (again["result"], guide.count_restarts()) == ("already", 3)
+    assert (again["result"], guide.count_publications()) == ("already", 3)
     assert "alone-to-follow" not in [item["code"] for item in again["findings"]]
 
 
@@ -45,7 +45,7 @@ def test_a_node_changes_only_itself(guide, monkeypatch):
     for name in guide.nodes:
         guide.type(DEGRADED, name)
     assert "corosync.follow_phase" in words
-    assert words.isdisjoint({"pve_node.names", "pve_node.restart_pve_cluster", "pve_certs.update"})
+    assert words.isdisjoint({"pve_node.names", "pve_node.publish_address", "pve_certs.update"})
 
 
 def test_a_console_names_the_next_ones_before_it_waits_and_says_when_quorum_is_back(guide, capsys):
@@ -92,7 +92,7 @@ def test_a_run_of_only_the_links_advises_a_command_that_moves_the_names(guide):
     command = item["remedy"][item["remedy"].index(APPLY) :]
     preview = guide.type(f"{command} test=True", "pve1")
     assert preview["result"] == "test" and guide.traffic()["names"] == "private"
-    assert format_message("restarted/test", nodes=["pve1"]) in " ".join(
+    assert format_message("published/test", nodes=["pve1"]) in " ".join(
         " ".join(render.format_report({"do": "apply"} | preview)).split()
     )
     moved = guide.type(command, "pve1")

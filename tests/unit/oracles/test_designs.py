@@ -74,8 +74,8 @@ def _find_fault_of_failover(site, failed, traffic, links):
             return f"{user} leave a healthy network"
         if network in site.design.dedicated and others:
             return f"{user} use a network that is Corosync's alone"
-    if traffic["names"] not in failed and site.count_restarts():
-        return "pve-cluster is restarted for nothing"
+    if traffic["names"] not in failed and site.count_publications():
+        return "an address is published for nothing"
     if not set(links) <= set(site.links()):
         return "a link is gone"
     if not {*failed} & {*links} and site.links() != links:

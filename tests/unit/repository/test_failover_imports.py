@@ -38,7 +38,7 @@ def test_a_failover_loads_no_package_that_it_does_not_need():
     assert not packages & {*OPTIONAL}, "an import in a function is loaded with its command"
 
 
-@pytest.mark.parametrize("function", ["stage", "step", "finish", "primary_gate", "refresh_services"])
+@pytest.mark.parametrize("function", ["stage", "step", "finish", "refresh_services"])
 def test_a_call_that_a_run_waits_for_loads_no_planner(function):
     """Salt loads the files of a module in alphabetical order until it finds the function."""
     files = sorted(REPO.glob("_modules/corosync*.py"))

@@ -5,18 +5,18 @@ import pytest
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
 from pve_corosync.pillar.config import parse_pillar
+from pve_corosync.rules.nodes import in_clear
 from pve_corosync.tools import datacenter
 
 from tests.support.builders.clusters import as_cluster, plan_to
 from tests.support.builders.rules_world import PUBLIC, VRACK, conf, layout, observed, pillar
 
 
-def having(text, world=None, can_secure=True):
+def having(text, world=None):
     """All nodes have this datacenter.cfg."""
     world = world or observed()
     for row in world["nodes"].values():
         row["datacenter"] = datacenter.settings(text)
-        row["secures_migration"] = can_secure
     return world
 
 
@@ -37,12 +37,12 @@ def select_warnings(findings):
         ("", None),
     ],
 )
-def test_a_move_to_a_public_primary_network_warns_if_no_node_can_encrypt_migration(text, who):
+def test_a_move_to_a_public_primary_network_warns_if_migration_stays_insecure(text, who):
     for_good = layout("degraded") | {"name": "moved", "home": "moved", "abandoned_addresses": []}
     assert select_warnings(plan_to(for_good, having(text)).findings) == []
-    made = plan_to(for_good, having(text, can_secure=False))
-    found = select_warnings(made.findings)
-    assert [item["severity"] for item in found] == ([] if who is None else ["info"]) and made.steps
+    cluster = as_cluster(having(text), for_good)
+    found = select_warnings(in_clear(cluster, can_encrypt=False))
+    assert [item["severity"] for item in found] == ([] if who is None else ["info"])
     if who:
         assert found[0]["data"] == {"layout": "moved", "users": who}
         assert (

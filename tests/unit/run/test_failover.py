@@ -211,11 +211,7 @@ def test_a_run_reports_as_changed_what_it_changed():
     changed = {row["phase"]: row["changed"] for row in report["phases"]}
     assert report["result"] == "reached" and changed["links"] == []
     names = format_message("names-to", network="public")
-
-    def on_each_node(key):
-        return [format_message("change-on-node", text=format_message(key), node=n) for n in ("pve1", "pve2")]
-
-    assert changed["primary network"] == [names, *on_each_node("restart-pve-cluster")]
+    assert changed["primary network"] == [names, format_message("publish")]
     assert changed["certificates"] == [
         format_message("certificates/renew"),
         format_message("reload-services"),
@@ -292,7 +288,7 @@ def test_a_test_run_lists_every_phase():
     shown = " ".join(" ".join(render.format_report(report)).split())
     for text in (
         format_message("forecast/hosts", network="public", nodes=NODES),
-        format_message("forecast/restart", nodes=NODES),
+        format_message("forecast/publish", nodes=NODES),
         format_message("forecast/datacenter"),
         format_message("forecast/renew", nodes=["pve1"]),
         format_message("forecast/keep", nodes=["pve2"]),

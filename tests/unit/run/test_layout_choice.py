@@ -61,7 +61,7 @@ def test_one_run_ends_the_outage_and_a_second_changes_nothing(design, down):
             return
         report = site.type(PLAIN)
         assert is_working(site) and (was_working or report["retcode"] == 0), report
-        assert site.count_restarts() <= len(site.nodes), "the names move once at most"
+        assert site.count_publications() <= len(site.nodes), "the names move once at most"
         state = site.state()
         again = site.type(PLAIN)
         assert site.state() == state and (was_working or again["result"] == "already"), again
@@ -163,7 +163,7 @@ def test_a_network_that_fails_during_the_run_is_left_by_the_same_run(substitute)
         site.backend.cuts[2] = "bulk"
         report = site.type(PLAIN)
         assert (report["result"], report["layout"]) == ("reached", "avoid-bulk+private-via-public")
-        assert is_working(site) and site.count_restarts() == len(site.nodes)
+        assert is_working(site) and site.count_publications() == len(site.nodes)
         past = journal.summarize_run(site.read_journal(), has_ended=True)
         assert (past["result"], past["layout"]) == ("reached", report["layout"])
 

@@ -2,7 +2,6 @@
 
 import pytest
 from pve_corosync import render
-from pve_corosync.cluster.compat import COMBINES_CALLS
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
@@ -12,7 +11,7 @@ from tests.support.simulator import simulation
 from tests.support.simulator.simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run
 
 
-def test_names_first_then_one_node_after_the_other_behind_a_gate_then_services():
+def test_names_first_then_the_addresses_of_all_nodes_at_once_then_services():
     backend = moved()
     backend.datacenter_cfg = PINNED
     report = move(backend)
@@ -23,19 +22,16 @@ def test_names_first_then_one_node_after_the_other_behind_a_gate_then_services()
         ("names", ["pve1", "pve2"]),
         ("stage", ["pve1", "pve2"]),  # the test of SSH
         ("names", ["pve1", "pve2"]),
-        ("restart_pve_cluster", ["pve1"]),
-        ("primary_gate", ["pve1", "pve2"]),
-        ("restart_pve_cluster", ["pve2"]),
-        ("primary_gate", ["pve1", "pve2"]),
+        ("publish_address", ["pve1", "pve2"]),
         ("data_network", ["pve1"]),
         ("refresh_services", ["pve1", "pve2"]),
     ]
 
 
-def test_nothing_is_restarted_without_a_change():
+def test_nothing_is_published_without_a_change():
     backend = moved("nominal")
     assert move(backend)["result"] == "already"
-    assert not [row for row in names(backend) if row[0].startswith("restart")]
+    assert not [row for row in names(backend) if row[0] == "publish_address"]
 
 
 def test_services_that_were_left_open_are_refreshed_by_the_next_run():
@@ -49,7 +45,7 @@ def test_services_that_were_left_open_are_refreshed_by_the_next_run():
 def test_a_test_run_reports_the_change_and_makes_none():
     backend = moved()
     report = move(backend, test=True)
-    assert (report["result"], report["changes"]["restart"]) == ("test", ["pve1", "pve2"])
+    assert (report["result"], report["changes"]["published"]) == ("test", ["pve1", "pve2"])
     assert backend.published() == VRACK and backend.sim.daemons["pve1"].hosts == VRACK
     assert f"  +{PUBLIC['pve1']} pve1" in render.format_report(report)
 
@@ -63,79 +59,29 @@ def test_one_node_that_refuses_keeps_all_as_they_are():
     assert "pve2: 203.0.113.2 is on no interface" in report["findings"][0]["text"]
 
 
-def test_a_gate_that_stays_shut_stops_before_the_next_node():
+def test_an_address_that_does_not_arrive_leaves_the_later_phases_open():
     backend = moved()
-    backend.stale = {"pve2"}
+    backend.sim.daemons["pve2"].ignores_address = True
     report = move(backend)
     assert report["result"] == "failed"
-    assert [row["code"] for row in report["findings"]] == ["members-stale"]
+    assert [(row["code"], row["data"]["node"]) for row in report["findings"]] == [("members-stale", "pve2")]
     assert backend.published() == {"pve1": PUBLIC["pve1"], "pve2": VRACK["pve2"]}
     text = "\n".join(render.format_report(report))
     assert "still open: primary network, certificates, services, replication, exit checklist" in text
     assert format_message("next-work", command="salt-run corosync.move_primary degraded") in text
 
 
-def three_with_own_gates():
-    backend = cluster(nodes=("pve1", "pve2", "pve3"))
-    assert run(backend)["retcode"] == 0
-    backend.calls.clear()
-    kept = backend.read_kept_facts
-    backend.read_kept_facts = lambda name: kept(name) | {COMBINES_CALLS: name not in backend.earlier_nodes}
-    backend.earlier_nodes = set()
-    return backend
+@pytest.mark.parametrize("count", [2, 3, 7])
+def test_the_move_takes_the_same_jobs_and_time_with_any_number_of_nodes(count):
+    def measure(count):
+        backend = cluster(nodes=[f"pve{number + 1}" for number in range(count)])
+        assert run(backend)["retcode"] == 0
+        backend.calls.clear()
+        start = backend.clock
+        assert move(backend)["result"] == "done"
+        return [function for function, _nodes in names(backend)], pytest.approx(backend.clock - start)
 
-
-def list_restarts(backend):
-    return [row for row in names(backend) if row[0] in ("restart_pve_cluster", "primary_gate")]
-
-
-def test_each_node_keeps_its_own_gate_and_all_confirm_once():
-    backend = three_with_own_gates()
-    assert move(backend)["result"] == "done"
-    every = ["pve1", "pve2", "pve3"]
-    assert list_restarts(backend) == [
-        *(("restart_pve_cluster", [name]) for name in every),
-        ("primary_gate", every),
-    ]
-    awaited = [[*call["after"]] for function, _nodes, call in backend.calls if "restart" in function]
-    assert awaited == [[], ["pve1"], ["pve1", "pve2"]]
-
-
-def test_a_node_that_cannot_begin_at_once_restarts_after_all_have_confirmed():
-    backend = three_with_own_gates()
-    restart = backend.pve_node_restart_pve_cluster
-
-    def restart_late(name, after, **arguments):
-        if name == "pve2" and after:
-            return {"changed": False, "waits_for": {"ok": False, "missing": ["late"]}}
-        return restart(name, after=after, **arguments)
-
-    backend.pve_node_restart_pve_cluster = restart_late
-    assert move(backend)["result"] == "done"
-    assert list_restarts(backend)[1:4] == [
-        ("restart_pve_cluster", ["pve2"]),
-        ("primary_gate", ["pve1", "pve2", "pve3"]),
-        ("restart_pve_cluster", ["pve2"]),
-    ]
-
-
-def test_beside_a_node_of_an_earlier_release_all_confirm_each_restart():
-    backend = three_with_own_gates()
-    backend.earlier_nodes = {"pve2"}
-    assert move(backend)["result"] == "done"
-    assert [row[0] for row in list_restarts(backend)] == ["restart_pve_cluster", "primary_gate"] * 3
-    assert not [call for _function, _nodes, call in backend.calls if "after" in call]
-
-
-@pytest.mark.parametrize(("stale", "moved_count"), [("pve1", 1), ("pve2", 1), ("pve3", 2)])
-def test_a_node_whose_own_gate_stays_shut_stops_the_restarts(stale, moved_count):
-    backend = three_with_own_gates()
-    before = backend.published()
-    backend.stale = {stale}
-    report = move(backend)
-    assert report["result"] == "failed"
-    assert [(row["code"], row["data"]["node"]) for row in report["findings"]] == [("members-stale", stale)]
-    assert [name for name in before if backend.published()[name] != before[name]] == [*before][:moved_count]
+    assert measure(count) == measure(4)
 
 
 def test_links_that_are_not_ready_refuse_and_can_be_forced():

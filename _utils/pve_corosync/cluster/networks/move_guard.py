@@ -26,6 +26,11 @@ ADMISSION_TIMEOUT = 20.0
 Addresses = dict[str, str]
 
 
+def describe_override(force: Collection[str]) -> dict[str, list[str]]:
+    """Return the argument that passes an operator's override of this guard on to a node's function."""
+    return {"force": [OVERRIDE]} if OVERRIDE in force else {}
+
+
 class Admission(enum.Enum):
     """How Proxmox VE's firewall treats SSH between the nodes on the network to which the names move."""
 
@@ -57,10 +62,10 @@ class MoveGuard:
         """Return a refusal if a peer answers at its address in the hosts file, but not at the wanted one.
 
         The result is "" if the file may be changed. If the file has the wanted addresses already, the result
-        is that of :meth:`check_restart`.
+        is that of :meth:`check_publication`.
         """
         if self.names == wanted:
-            return self.check_restart()
+            return self.check_publication()
         return self._check(format_message("move-refused/names"), self.names, wanted)
 
     def list_unanswered(self, addresses: Addresses) -> list[str]:
@@ -79,13 +84,12 @@ class MoveGuard:
         silent = [peer for peer, answer in self._ping(addresses, peers).items() if not answer]
         return not all(self._ping(addresses, silent, FIRST_ANSWER_S).values())
 
-    def check_restart(self) -> str:
-        """Return a refusal if a restart of pve-cluster would move the names to a dead network; otherwise "".
+    def check_publication(self) -> str:
+        """Return a refusal if the address in the hosts file would move the names to a dead network.
 
-        The restart publishes the address in the hosts file. It is refused if a peer answers at its published
-        address, but not at its new one. A peer that has restarted already no longer publishes its old
-        address, so the old network cannot be tested. The restart is therefore also refused if no peer answers
-        on the new network.
+        That is so if a peer answers at its published address, but not at its new one. A peer that has moved
+        already no longer publishes its old address, so the old network cannot be tested. The move is
+        therefore also refused if no peer answers on the new network. Otherwise the result is "".
         """
         address = self.names.get(self.node)
         if OVERRIDE in self.force or not address or self.published.get(self.node, address) == address:

@@ -60,12 +60,12 @@ def test_a_move_that_stopped_before_the_restart_is_checked_again():
 
 def test_the_last_node_does_not_follow_the_others_onto_a_network_that_has_failed():
     published = SPARE | {"pve1": LAN["pve1"]}
-    assert make_guard(SPARE.values(), names=SPARE, published=published).check_restart()
-    assert not make_guard([SPARE["pve3"]], names=SPARE, published=published).check_restart()
+    assert make_guard(SPARE.values(), names=SPARE, published=published).check_publication()
+    assert not make_guard([SPARE["pve3"]], names=SPARE, published=published).check_publication()
 
 
 def test_one_peer_that_answers_does_not_allow_a_restart_that_loses_another():
-    refusal = make_guard([SPARE["pve3"]], names=SPARE).check_restart()
+    refusal = make_guard([SPARE["pve3"]], names=SPARE).check_publication()
     assert SPARE["pve3"] in refusal and SPARE["pve2"] not in refusal
 
 
