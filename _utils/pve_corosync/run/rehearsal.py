@@ -38,8 +38,8 @@ WEB_WAIT_S = 15.0
 def probe(run: Phase, needs_failover: bool = False) -> Result:
     """Test whether a change to the request's layout would work, without making the change.
 
-    This tests the ports of the links that the layout or its steps add, the corosync.conf of each step, and
-    SSH and port 8006 over the layout's primary network.
+    This tests the ports of the links that the layout or its steps add, the corosync.conf of each step, SSH
+    and port 8006 over the layout's primary network, and whether pmxcfs takes a new address.
 
     :param needs_failover: Whether the caller rehearses the cluster's failovers. If the layout is active and
         has no link to test, the probe then fails unless the cluster would survive the loss of any one
@@ -247,8 +247,15 @@ def _check_web_port(run: Phase, observed: Cluster, addresses: dict[str, str], st
     return check_handshakes(run.request.view(observed), handshakes, logins)
 
 
+def _check_publication(run: Phase, nodes: list[str]) -> list[Finding]:
+    """Return a warning on each node whose running pmxcfs may not take a new address."""
+    answers, failures = run.ask(nodes, "pve_node.rehearse_address")
+    reasons = {node: row["error"] for node, row in answers.items() if row["error"]} | failures
+    return [found("address-needs-restart", node=node, reason=why) for node, why in sorted(reasons.items())]
+
+
 def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
-    """Test the steps' files, SSH and port 8006 on all nodes, and return the result of the rehearsal.
+    """Test the steps' files, SSH, port 8006 and pmxcfs on all nodes, and return the rehearsal's result.
 
     The rehearsal also fails if status predicts that no failover would work in the next outage.
     """
@@ -256,7 +263,7 @@ def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     run.backend.report_progress(format_message("rehearse"))
     staged, problems = run.stage(plan.steps, run.request.nodes, rehearsal=addresses)
     problems += _check_ssh(run, observed, addresses, staged)
-    run.add_findings(*_check_web_port(run, observed, addresses, staged))
+    run.add_findings(*_check_web_port(run, observed, addresses, staged), *_check_publication(run, [*staged]))
     if run.add_problems(problems):
         return run.ends("failed", errors(problems, run.request.force)[0]["text"])
     outlook = verdict.of_request(run.request, observed).get("next") or {}

@@ -247,48 +247,13 @@ def test_the_line_waits_for_a_node_that_the_failback_has_skipped(open_cluster):
     assert (world.nodes.datacenter_cfg, world.nodes.replaced) == (INSECURE, {})
 
 
-def run_earlier_release(world, names):
-    """Give some nodes the facts of 0.14.0, and its ``pve_node.data_network``, which leaves the line alone."""
-    report_facts = world.nodes.report_facts
-
-    def report_earlier_facts(name):
-        facts = report_facts(name)
-        if name in names:
-            facts.pop("secures_migration", None)
-        return facts
-
-    world.nodes.report_facts = report_earlier_facts
-    for name in names:
-        world.nodes.returns["pve_node.data_network", name] = datacenter.changed("", "")
-
-
-def test_a_failover_warns_if_no_node_can_secure_the_line(design_world):
+def test_a_failover_warns_if_the_line_stays_insecure(design_world):
     world = design_world("guide/3/generated")
     world.nodes.datacenter_cfg = INSECURE
-    run_earlier_release(world, ["pve1", "pve2", "pve3"])
+    world.nodes.returns["pve_node.data_network", "pve1"] = datacenter.changed("", "")
     set_down(world, "private")
-    assert "migration-clear" in list_codes(world.type("salt-run corosync.failover test=True")[0])
     report = world.run("corosync.failover")
     assert report["retcode"] == 0 and "migration-clear" in list_codes(report)
-
-
-def test_one_upgraded_node_is_enough_to_secure_the_line(open_cluster):
-    world = open_cluster()
-    run_earlier_release(world, ["pve1", "pve2"])
-    set_down(world, "private")
-    (preview,) = world.type("salt-run corosync.failover test=True")
-    assert "datacenter.cfg" in str(preview["changes"]["later"])
-    assert world.run("corosync.failover")["retcode"] == 0
-    assert (list_name_networks(world), world.nodes.datacenter_cfg) == ({"public"}, SECURE)
-
-
-def test_a_failover_warns_if_the_only_upgraded_node_has_no_etc_pve(design_world):
-    world = design_world("guide/3/generated")
-    world.nodes.datacenter_cfg = INSECURE
-    run_earlier_release(world, ["pve1", "pve2"])
-    world.sim.daemons["pve3"].mounted = False
-    set_down(world, "private")
-    assert "migration-clear" in list_codes(world.type("salt-run corosync.failover test=True")[0])
 
 
 def test_no_name_moves_if_the_line_cannot_be_changed(open_cluster):
@@ -304,7 +269,7 @@ def test_no_name_moves_if_the_line_cannot_be_changed(open_cluster):
 
 def test_replication_keeps_its_subnet_until_a_name_has_moved(open_cluster):
     world = open_cluster(INSECURE + ON_PRIVATE)
-    world.nodes.returns["pve_node.restart_pve_cluster", "pve1"] = "pve-cluster does not stop"
+    world.nodes.returns["pve_node.publish_address", "pve1"] = "no peer answers"
     assert world.run("corosync.failover")["retcode"] == 1
     assert world.nodes.datacenter_cfg == SECURE + ON_PRIVATE
     world.nodes.returns.clear()
@@ -320,7 +285,7 @@ def test_a_second_insecure_line_does_not_bring_the_first_back_before_the_names(o
     world.pillar["layout"] = "backup"
     world.nodes.datacenter_cfg += "replication: insecure\n"
     world.on_change = world.on_effect = lambda: None
-    world.nodes.returns["pve_node.restart_pve_cluster", "pve1"] = "pve-cluster does not stop"
+    world.nodes.returns["pve_node.publish_address", "pve1"] = "no peer answers"
     assert world.run("corosync.failback", "nominal")["retcode"] == 1
     assert world.nodes.datacenter_cfg == SECURE + "replication: secure\n"
 

@@ -34,7 +34,7 @@ def make_run(backend):
 def list_calls(backend):
     """Return the functions and their nodes between the new addresses and replication."""
     functions = [call[0] for call in backend.calls]
-    start = len(functions) - functions[::-1].index("pve_node.publish_address")
+    start = len(functions) - functions[::-1].index("pve_node.publish_address") + 1  # the read-back
     return [call[:2] for call in backend.calls[start : functions.index("pvesr.run_all")]]
 
 
