@@ -213,6 +213,15 @@ def test_run_of_what_does_not_exist(node):
         node.salt["pvesr.run"]("--mail")
 
 
+@pytest.mark.parametrize(("code", "logins"), [(0, 2), (1, 3)], ids=["success", "failure"])
+def test_run_all_logs_in_once_for_each_target_and_again_after_a_failure(node, code, logins):
+    (node.path / "status").write_text(STATUS.replace("101-0      No ", "101-0      Yes"))
+    node.hook("job", f"exit {code}")
+    told = node.salt["pvesr.run_all"]()
+    assert (len(node.calls("pvesr run")), len(node.calls("ssh")), node.calls("pvesr list")) == (3, logins, [])
+    assert told["jobs"]["101-0"]["seen"]["addresses"] == ["203.0.113.20"]
+
+
 def test_run_all_names_the_failed_and_the_left_out(node):
     told = node.salt["pvesr.run_all"]()
     assert (
