@@ -62,6 +62,9 @@ from pve_corosync.tools import (
 AUTHKEY = "/etc/corosync/authkey"
 #: exists as long as a client holds the HA watchdog open (pve-ha-manager, watchdog-mux.c).
 WATCHDOG = "/run/watchdog-mux.active"
+#: so many nodes of a partition, those with the lowest IDs, report the digests of its files: up to a megabyte.
+#: The second stands in if the first does not answer.
+INDEX_REPORTERS = 2
 
 
 def gather_facts(
@@ -346,7 +349,7 @@ def _read_file_rows() -> dict[str, node_facts.Row]:
 def _read_file_row(name: str) -> node_facts.Row:
     try:
         # Read at most one byte more of corosync.conf than the size limit, because a damaged file may be huge.
-        data = files.read(path := files.path(name), conf.MAX_FILE + 1 if name == files.LOCAL_CONF else -1)
+        data = files.read(path := files.path(name), conf.MAX_FILE + 1 if name == files.LOCAL_CONF else None)
     except OSError as exc:
         return node_facts.Row(1, said=files.why(exc))
     if data is None:
@@ -357,9 +360,8 @@ def _read_file_row(name: str) -> node_facts.Row:
 def _read_key_rows() -> dict[str, node_facts.Row]:
     """Return the rows for the authkey's digest, mode and owner. The key itself never leaves the node."""
     try:
-        with open(files.path(AUTHKEY), "rb") as file:
-            digest = files.sha256(file.read())
-            stat = os.fstat(file.fileno())
+        stat = os.stat(path := files.path(AUTHKEY))
+        digest = files.sha256(files.read(path) or b"")
     except FileNotFoundError:
         return {}
     except OSError as exc:
@@ -395,10 +397,13 @@ def _query_routes(running: dict | None, links: dict) -> list[dict]:
 def _index_database(quorum: dict | None, running: dict, problems: list[str]) -> dict | None:
     """Return the index of pmxcfs's ``config.db``: its version, time, and a digest of each file in it.
 
-    The split-brain rule compares these digests between the nodes. Return None unless this node is quorate
-    without some of its peers. If the database cannot be read, add the error to ``problems`` and return None.
+    The split-brain rule compares these digests between the sides. Return None unless this node is quorate
+    without some of its peers, and reports for its side. If the database cannot be read, add the error to
+    ``problems`` and return None.
     """
     if not quorum or not quorum["quorate"] or len(quorum["members"]) >= max(2, len(running["nodes"])):
+        return None
+    if running["nodeid"] in sorted(quorum["members"])[INDEX_REPORTERS:]:
         return None
     try:
         return database.index()

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-
 from pve_corosync.node import files
 from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import system, tasks
@@ -40,9 +38,4 @@ def read_log(upid: str) -> str:
 
 
 def _read_tail(name: str) -> str:
-    try:
-        with open(files.path(name), "rb") as file:
-            file.seek(max(0, os.fstat(file.fileno()).st_size - _TAIL))
-            return file.read().decode("latin-1")
-    except OSError:
-        return ""
+    return files.read_tail(files.path(name), _TAIL)

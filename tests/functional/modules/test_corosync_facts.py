@@ -9,7 +9,8 @@ from unittest.mock import ANY
 import pytest
 from pve_corosync import conf as corosync_conf
 from pve_corosync.api.settings import FACTS_MARGIN_S, FACTS_S, compute_facts_timeout, parse_settings
-from pve_corosync.node import files, subprocesses, transfers
+from pve_corosync.node import database, files, subprocesses, transfers
+from pve_corosync.node.facts import _index_database
 from pve_corosync.tools import system
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -545,6 +546,25 @@ def test_of_a_file_that_is_too_large_only_a_part_is_told_and_a_run_can_replace_i
     assert told["version"] is None and len(told["text"]) == corosync_conf.MAX_FILE + 1
     new = step(1, "local", conf(6), 6, starts_from=[told["sha256"]])
     assert node.salt["corosync.stage"]("run1", [new])["ok"]
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["etc/hosts", "etc/corosync/authkey", "etc/network/interfaces", "var/lib/pve-corosync/reached.json"],
+)
+def test_the_facts_name_a_file_of_a_gigabyte_and_go_on_without_it(node, name):
+    os.truncate(node.file(name, ""), 2**30)
+    told = node.salt["corosync.facts"]()
+    complaints = [*told["problems"], told["next_boot"]["unread"], *(row["path"] for row in told["damaged"])]
+    assert any(str(node.root / name) in text for text in complaints)
+    assert told["quorum"]["quorate"]
+
+
+def test_two_nodes_of_a_partition_report_the_digests_of_its_files(monkeypatch):
+    monkeypatch.setattr(database, "index", lambda: {"files": {}})
+    quorum, nodes = {"quorate": True, "members": [5, 2, 4, 3]}, dict.fromkeys("abcde")
+    running = {nodeid: {"nodeid": nodeid, "nodes": nodes} for nodeid in quorum["members"]}
+    assert [nodeid for nodeid in running if _index_database(quorum, running[nodeid], [])] == [2, 3]
 
 
 @pytest.mark.parametrize(("is_lossy", "pings"), [(True, {"192.0.2.2": True}), (False, None)])
