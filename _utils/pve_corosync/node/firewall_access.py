@@ -115,7 +115,11 @@ def _note_move(move: firewall_access.NameMove | None, is_first: bool) -> None:
 
 def _recall_move(published: Mapping[str, str | None]) -> firewall_access.NameMove | None:
     """Return the noted move of the names that are at its target now; None unless this node's name is."""
-    note = stored_records.read(files.path(NOTED_MOVE), _MOVE_SCHEMA) or {"origin": {}, "target": {}}
+    note = None
+    with contextlib.suppress(OSError):  # a failing disk must not stop a failover either
+        note = stored_records.read(files.path(NOTED_MOVE), _MOVE_SCHEMA)
+    if not note:
+        return None
     origin, node = note["origin"], files.host()
     moving = {name: at for name, at in note["target"].items() if origin.get(name, at) != at}
     away = {name: at for name, at in moving.items() if published.get(name) == at}
