@@ -110,7 +110,9 @@ def test_an_edit_in_the_nodes_environment_is_applied(site):
 
 
 def test_nodes_with_different_pillars_refuse_a_planned_change(site):
-    text = "{% if grains['rack']['name'] == 'pve2' %}corosync: {certificates: keep, token: 5000}{% endif %}\n"
+    text = (
+        "{% if grains['rack']['name'] == 'pve2' %}corosync: {certificates: renew, token: 5000}{% endif %}\n"
+    )
     (site.pillar / "rack.sls").write_text(text)
     site.salt("pve2", "saltutil.refresh_pillar", "wait=True")
     for function in ("corosync.plan", "corosync.apply"):

@@ -170,6 +170,9 @@ def disturb_public(lab, match):
 )
 def test_a_failover_leaves_a_substitute_that_fails_during_the_run(site, moment, fault):
     path, text = MOMENTS[moment]
+    if moment == "certificates":
+        site.write(MASTER, MORE_PILLAR, json.dumps({"corosync": {"certificates": "renew"}}))
+        site.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)
     site.cut("vrack")
     wait_for(lambda: not any(map(site.quorate, site.nodes)), 40, what="the nodes to lose quorum")
     with StabilityMonitor(site) as monitor, ThreadPoolExecutor() as pool:

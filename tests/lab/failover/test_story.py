@@ -32,12 +32,12 @@ def world(lab):
 
 
 def follows(lab, primary):
-    """Insist that names, certificates and replication are on a network: {node: address}."""
+    """Insist that names and replication are on a network, {node: address}, and the certificates are kept."""
     assert members(lab, "pve1") == members(lab, "pve2") == primary
     for node in lab.nodes:
         words = ["openssl", "x509", "-noout", "-ext", "subjectAltName", "-in", PEM]
         said = lab.exec(node, words, check=True).stdout.splitlines()[-1]
-        assert {node, primary[node]} <= {entry.strip().partition(":")[2] for entry in said.split(",")}
+        assert {node, VRACK[node]} <= {entry.strip().partition(":")[2] for entry in said.split(",")}
     assert logins(lab, "pve2")[-1] == primary["pve1"], "the peer's sshd saw from where replication came"
 
 

@@ -120,7 +120,7 @@ def test_failover_failback_and_reboot_keep_access_and_fingerprints(site):
 
     heal(site)
     with constant_access(site):
-        assert set(visit(site).values()).isdisjoint(fingerprints.values())
+        assert visit(site) == fingerprints
         assert [changes(rows) for rows in highstate(site).values()] == [{}, {}, {}]
         assert "10.66.0.0/24" in type_command(site, "salt-run corosync.failback test=True")
         type_command(site, "salt-run corosync.failback")

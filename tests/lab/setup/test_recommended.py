@@ -12,7 +12,7 @@ from lab.runbook import commands
 from lab.stability import StabilityMonitor
 from tests.lab.support import fail2ban, installed
 from tests.lab.support.installed import PILLAR, read_yaml, type_line
-from tests.lab.support.phases import PUBLIC, VRACK, codes, heal, members, run
+from tests.lab.support.phases import PUBLIC, VRACK, codes, heal, members, run, undisturbed
 from tests.lab.support.watching import acted, said, watch
 
 pytestmark = pytest.mark.timeout(3000)
@@ -101,15 +101,16 @@ def test_the_four_commands_and_the_three_main_uses(boot):
     said(lab, "watch-healthy")
     fail2ban.assert_no_strikes(lab)
 
-    fail_over(lab)
-    fail_back_too_early(lab)
+    with undisturbed(lab):
+        fail_over(lab)
+        fail_back_too_early(lab)
     fail2ban.assert_no_strikes(lab)
     with fail2ban.exempt_nodes(lab):  # a reinstalled node has no key yet
         rebuild(lab)
-    return_by_the_pillar(lab)
-    assert watch(lab)["failovers"] == 0
-
-    let_the_watch_fail_over(lab)
-    fail_back(lab)
+    with undisturbed(lab):
+        return_by_the_pillar(lab)
+        assert watch(lab)["failovers"] == 0
+        let_the_watch_fail_over(lab)
+        fail_back(lab)
     fail2ban.strike_from_master(lab)
     fail2ban.assert_no_strikes(lab)

@@ -1,5 +1,6 @@
 """Proxmox VE's services on booted nodes: their reloads, and what status says of a sick one."""
 
+import itertools
 import json
 import shlex
 
@@ -7,7 +8,7 @@ import pytest
 
 from lab.cluster import MASTER, wait_for
 from tests.lab.support.highstates import all_unmet, highstate
-from tests.lab.support.phases import run
+from tests.lab.support.phases import run, undisturbed
 
 pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
 
@@ -47,27 +48,48 @@ def fail_back_by_highstate(lab):
     assert all_unmet(nodes) == {}
 
 
-def test_failover_and_failback_reload_each_service_once_after_all_certificates(lab):
-    lab.wait_minions()
+def list_reloads(lab, move):
+    """Make a move, and return ``{(node, service): when it was reloaded}``. None may be reloaded twice."""
     pids = read_pids(lab)
-    for move in (fail_over, fail_back_by_highstate):
-        since = lab.exec("pve1", ["date", "+%s.%6N"], check=True).stdout.strip()
-        move(lab)
-        paths = [f"/etc/pve/nodes/{node}/pve-ssl.pem" for node in lab.nodes]
-        renewed = max(map(int, lab.exec("pve1", ["stat", "-c", "%Y", *paths], check=True).stdout.split()))
-        for node in lab.nodes:
-            for service in SERVICES:
-                signals = list_times(lab, node, service, "received signal HUP", since)
-                returns = list_times(lab, node, service, "restarting server", since)
-                assert len(signals) == len(returns) == 1 and signals[0] > renewed, (node, service)
-        assert read_pids(lab) == pids
+    since = lab.exec("pve1", ["date", "+%s.%6N"], check=True).stdout.strip()
+    move(lab)
+    reloads = {}
+    for node, service in itertools.product(lab.nodes, SERVICES):
+        signals = list_times(lab, node, service, "received signal HUP", since)
+        assert len(signals) == len(list_times(lab, node, service, "restarting server", since)) <= 1
+        reloads |= {(node, service): time for time in signals}
+    assert read_pids(lab) == pids
+    return reloads
+
+
+def test_failover_and_failback_reload_only_the_firewall(lab):
+    lab.wait_minions()
+    with undisturbed(lab):
+        for move in (fail_over, fail_back_by_highstate):
+            assert [*list_reloads(lab, move)] == [(node, "pve-firewall") for node in lab.nodes]
     assert run(lab, "corosync.verify")[0] == 0
+
+
+def test_pveproxy_is_reloaded_after_all_renewals(lab):
+    lab.wait_minions()
+    reloads = list_reloads(lab, lambda lab: run(lab, "corosync.update_certs", "renew=True"))
+    paths = [f"/etc/pve/nodes/{node}/pve-ssl.pem" for node in lab.nodes]
+    renewed = max(map(int, lab.exec("pve1", ["stat", "-c", "%Y", *paths], check=True).stdout.split()))
+    assert all(reloads[node, "pveproxy"] > renewed for node in lab.nodes)
+    assert {service for _node, service in reloads} == {"pve-firewall", "pveproxy"}
+
+
+def test_all_four_services_are_reloaded_on_request(lab):
+    lab.wait_minions()
+    reloads = list_reloads(lab, lambda lab: run(lab, "corosync.reload_services", "always=True"))
+    assert [*reloads] == [*itertools.product(lab.nodes, SERVICES)]
 
 
 def test_a_reload_waits_for_that_of_another_caller(lab):
     lab.wait_minions()
     pids = read_pids(lab)
-    script = f"systemctl reload --no-block {' '.join(SERVICES)}; salt-call --local pve_node.reload_services"
+    ours = "salt-call --local pve_node.reload_services everything=True"
+    script = f"systemctl reload --no-block {' '.join(SERVICES)}; {ours}"
     lab.exec("pve1", ["sh", "-c", script], check=True, timeout=200)
     assert read_pids(lab) == pids
 

@@ -1,5 +1,6 @@
 """What the lab tests of the phases after the links share."""
 
+import contextlib
 import json
 import shlex
 
@@ -87,6 +88,19 @@ def starts(lab, *services):
     """Return when each service of each node was started last."""
     ask = ["systemctl", "show", "-p", "Id,ActiveEnterTimestampMonotonic", *(services or SERVICES)]
     return {node: lab.exec(node, ask, check=True).stdout for node in lab.nodes}
+
+
+@contextlib.contextmanager
+def undisturbed(lab):
+    """Insist that each node keeps its pve-cluster and its certificate through the block."""
+
+    def read():
+        command = ["openssl", "x509", "-noout", "-fingerprint", "-in", "/etc/pve/local/pve-ssl.pem"]
+        return starts(lab, "pve-cluster"), [lab.exec(node, command, check=True).stdout for node in lab.nodes]
+
+    before = read()
+    yield
+    assert read() == before
 
 
 def members(lab, node):
