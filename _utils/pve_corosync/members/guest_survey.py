@@ -8,6 +8,12 @@ from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped
 
 
+def read_guest_paths(run: Procedure, member: str) -> dict[str, str]:
+    """Return ``{VMID: its file below /etc/pve/nodes}`` for the whole cluster."""
+    paths = sorted(run.query_node(member, "pvecm.guests"))
+    return {path.rpartition("/")[2].removesuffix(".conf"): path for path in paths}
+
+
 def read_inventory(run: Procedure, *members: str, **selection: str) -> Inventory:
     """Return the inventory of the guests in ``/etc/pve``.
 

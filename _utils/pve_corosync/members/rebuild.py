@@ -23,6 +23,7 @@ from pve_corosync.members.join import (
 from pve_corosync.members.nodelist_entry import check_quorum_without, find_device_users
 from pve_corosync.members.old_keys import revoke_old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
+from pve_corosync.members.receives import end_receives_from
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.report import ChecklistItem
@@ -110,6 +111,8 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
             "test", format_message("join/owns", summary=summary, guests=owned) if owned else summary
         )
 
+    end_receives_from(run, cluster, node, join.member)
+    join = _keep_votes(run, join)
     # A new node is not in the members' /etc/hosts yet, so their files are updated too.
     _set_names(run, node, [node] if join.old_entry else [node, *others])
     resumed = joinable["reasons"] and _resume(run, join)
@@ -190,6 +193,16 @@ def _check_guests(
     if errors(harm) or any(loss.holder for loss in losses):
         advice += check_quorum_without(node, cluster)
     return harm, advice
+
+
+def _keep_votes(run: Procedure, join: Join) -> Join:
+    """Return the join with the node's old votes, also if an interrupted run has removed its entry already."""
+    if not join.identity:
+        return join
+    journal = [] if join.old_entry else run.backend.read_unfinished_attempts(run.does, join.node)
+    votes = [join.identity["votes"], *(line["old_votes"] for line in journal if "old_votes" in line)][-1]
+    run.backend.write_journal("votes noted", tag=run.does, old_votes=votes)
+    return replace(join, identity=join.identity | {"votes": votes})
 
 
 def _set_names(run: Procedure, node: str, names: list[str]) -> None:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.members.guest_survey import read_guest_paths
+from pve_corosync.members.nodelist_entry import get_running_peers
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.messages import format_message
 from pve_corosync.results import Result
@@ -36,6 +38,19 @@ def end_receives(run: Procedure, cluster: Cluster, nodes: Iterable[str], vmids: 
     if errors:
         raise Stopped("; ".join(errors))
     return run.acts > acts
+
+
+def end_receives_from(run: Procedure, cluster: Cluster, node: str, member: str) -> bool:
+    """End the replications that a dead or reinstalled node has left; return whether there was any.
+
+    That includes the guests that HA has recovered from the node already.
+
+    :param member: The node to ask for the cluster's guests.
+    """
+    targets = get_running_peers(cluster, node)
+    vmids = {vmid for target in targets.values() for vmid in target.receiving_guests}
+    vmids.update(vmid for vmid, path in read_guest_paths(run, member).items() if path.startswith(f"{node}/"))
+    return end_receives(run, cluster, targets, sorted(vmids))
 
 
 def end_refused(run: Procedure, has_ended: bool) -> Result:

@@ -27,7 +27,7 @@ from pve_corosync.cluster.ha_placement import (
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members.guest_survey import read_inventory
 from pve_corosync.members.nodelist_entry import check_quorum_without, is_listed
-from pve_corosync.members.procedure import Procedure, Stopped, procedure
+from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
 from pve_corosync.members.receives import end_receives, end_refused
 from pve_corosync.members.stranded_guests import advise_on_guest, list_ha_targets
 from pve_corosync.messages import format_message
@@ -35,7 +35,7 @@ from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy
 from pve_corosync.run.guest_disks import add_needs, survey_guests
 from pve_corosync.tools.guests import PROGRAMS
-from pve_corosync.tools.storage import is_allowed
+from pve_corosync.tools.storage import get_zpool, is_allowed
 from pve_corosync.verification.guest_disks import format_recovery, format_step, list_words
 
 #: seconds for HA to stop a guest. HA does not stop a guest while a start of that guest is running (LRM.pm),
@@ -81,6 +81,8 @@ def recover(run: Procedure, vmid: str, test: bool = False, to: str | None = None
     service = _HaService(run, vmid, node if loss else writers[0], guest["ha"])
     if loss:
         findings = _check_recovery(loss, survey, cluster, run.request.force, test)
+        if not errors(findings, run.request.force):
+            findings += _check_renamed_pools(run, loss)
         # _check_failback reports that HA would move the recovered guest away again, and its remedy ends by
         # starting the guest. So check that only if the new node has a copy of every disk, and no other error
         # blocks the recovery.
@@ -198,6 +200,22 @@ def _list_doubts(loss: DiskLoss, force: Collection[str], is_left_to_ha: bool) ->
     accepted = [code for code in codes if code in force or code == "recover-older"]
     words = list_words(loss) | {"choose": format_recovery(loss.guest, "NODE", accepted)}
     return [found(code, guest=loss.guest, words=words) for code in codes]
+
+
+def _check_renamed_pools(run: Procedure, loss: DiskLoss) -> list[Finding]:
+    """Return a finding if the guest's disks may have survived a reinstallation, in a pool of another name.
+
+    The installer renames a pool ``rpool`` on another disk to ``rpool-OLD-ID`` (pve-installer, Install.pm).
+    """
+    prefixes = tuple(f"{get_zpool(pool)}-OLD-" for pool in loss.pools.values() if pool["type"] == "zfspool")
+    if not prefixes:
+        return []
+    answers, failures = run.ask([loss.node], "pve_guests.importable_pools", {}, WAIT)
+    words = list_words(loss) | {"error": failures.get(loss.node)}
+    if failures:
+        return [found("recover-storage", "unscanned", guest=loss.guest, words=words)]
+    renamed = [name for name in answers[loss.node] if name.startswith(prefixes)]
+    return [found("recover-storage", "renamed", guest=loss.guest, pool=name, words=words) for name in renamed]
 
 
 def _is_gone(node: str, cluster: Cluster) -> bool:

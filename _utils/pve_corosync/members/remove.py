@@ -24,7 +24,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.quorum_loss import predict_loss
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members import arbiter, qdevice
-from pve_corosync.members.guest_survey import read_inventory
+from pve_corosync.members.guest_survey import read_guest_paths, read_inventory
 from pve_corosync.members.nodelist_entry import (
     check_same_config,
     find_device_users,
@@ -37,7 +37,7 @@ from pve_corosync.members.nodelist_entry import (
 )
 from pve_corosync.members.old_keys import revoke_old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
-from pve_corosync.members.receives import end_receives, end_refused
+from pve_corosync.members.receives import end_receives_from, end_refused
 from pve_corosync.members.stranded_guests import advise_on_guest
 from pve_corosync.members.unlisted_node import locate_node
 from pve_corosync.messages import format_message
@@ -81,7 +81,7 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
             run.add_findings(found("remove-keep-off", node=node))
         if test:
             return run.ends("test", format_message("take-out/already", node=node))
-        _end_cut_receives(run, cluster, node, others[0])
+        end_receives_from(run, cluster, node, others[0])
         return _name_what_is_left(run, node, others, others[0], cluster, "already")
 
     cluster, addresses = locate_node(run, node, cluster)
@@ -98,7 +98,8 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
             findings += _only_cut_off(run, node, member, addresses)
         if cluster.view.qdevice and not errors(findings, tolerated):
             findings.append(arbiter.check_leaving_node(run, node, cluster))
-    has_ended = not (test or errors(findings, tolerated)) and _end_cut_receives(run, cluster, node, member)
+    # HA starts the node's guests as soon as it has quorum, even if these guests make the run refuse.
+    has_ended = not (test or errors(findings, tolerated)) and end_receives_from(run, cluster, node, member)
     # a node that is alive may run its guests, and a reinstalled one keeps its own for a recovery
     if not errors(findings, tolerated) and not (no_quorum and _is_reinstalled(node, cluster)):
         findings += _check_guests(run, cluster, node, member, no_quorum, test)
@@ -148,24 +149,6 @@ def _only_cut_off(run: Procedure, node: str, member: str, addresses: set[str]) -
         if run.ask([member], "network.connect", call, WAIT)[0].get(member, {}).get("result"):
             return [found("remove-alive", "ssh", node=node, address=address)]
     return []
-
-
-def _end_cut_receives(run: Procedure, cluster: Cluster, node: str, member: str) -> bool:
-    """End the replications that the node has left unfinished, also of guests that HA has recovered already.
-
-    This precedes the removal, and even its refusal for the node's guests: HA starts them once it has quorum.
-    Return whether there was any.
-    """
-    targets = get_running_peers(cluster, node)
-    vmids = {vmid for target in targets.values() for vmid in target.receiving_guests}
-    vmids.update(vmid for vmid, path in _read_guest_paths(run, member).items() if path.startswith(f"{node}/"))
-    return end_receives(run, cluster, targets, sorted(vmids))
-
-
-def _read_guest_paths(run: Procedure, member: str) -> dict[str, str]:
-    """Return ``{VMID: its file below /etc/pve/nodes}`` for the whole cluster."""
-    paths = sorted(run.query_node(member, "pvecm.guests"))
-    return {path.rpartition("/")[2].removesuffix(".conf"): path for path in paths}
 
 
 def _name_missing_votes(run: Procedure, node: str, others: list[str], absent: list[str]) -> Result:
@@ -341,7 +324,7 @@ def _check_guests(
     """
     severity = "warning" if lost else None
     jobs = run.query_node(member, "pvesr.list")
-    paths = _read_guest_paths(run, member)
+    paths = read_guest_paths(run, member)
     own = {vmid: path for vmid, path in paths.items() if path.startswith(f"{node}/")}
     to_it = []
     for name, job in sorted(jobs.items()):

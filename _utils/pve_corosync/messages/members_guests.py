@@ -137,6 +137,10 @@ recover-unasked | {unasked:or} may have newer data of guest {guest} than {copy}.
     -> {checks:;}; then: {recover}
 recover-storage | {unreadable:and} {unreadable:is|are} not available on {node}, so the disks of guest {guest} may still exist. After a move, replication would overwrite them
     -> {steps:;}. If the storage is gone, create it anew, then: {recover}
+recover-storage/renamed | {node} has the pool {pool} of an earlier installation, which may have newer disks of guest {guest} than {copy}
+    -> look for them on {node}: zpool import -f -N -o readonly=on -R /mnt/old {pool}. If they are there, copy them back under their old names with zfs send -R
+recover-storage/unscanned | it is not known whether a pool that is not imported on {node} has newer disks of guest {guest} than {copy}: {error}
+    -> see on {node}: zpool import
 recover-older | {holder} is not known to have all the newest data of guest {guest}, and replication can overwrite the other copies. There are {copies:;}
     -> compare them, and name the node whose copy you want: {choose}
 recover-partial | {holder} lacks {lacking:and} of guest {guest}

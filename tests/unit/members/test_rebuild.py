@@ -54,7 +54,7 @@ def test_cut_off_at_any_point_the_same_command_brings_the_node_back(kind):
     for first in range(last):
         for second in (None, first * 5 % last):
             backend = Joining(kind)
-            backend.cut = first
+            backend.cut, backend.earlier = first, backend.notes
             with pytest.raises(Cut):
                 rebuild(backend)
             backend.effects, backend.cut = 0, second
@@ -64,7 +64,7 @@ def test_cut_off_at_any_point_the_same_command_brings_the_node_back(kind):
                 backend.cut = None
                 report = rebuild(backend)
             assert report["result"] in ("rebuilt", "already"), (first, second, report)
-            check(backend)
+            assert check(backend) == VOTES, (first, second)
 
 
 @pytest.mark.parametrize("kind", CLUSTERS)

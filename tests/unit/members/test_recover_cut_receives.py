@@ -92,6 +92,13 @@ def test_the_removal_of_a_dead_node_ends_its_replications_before_it_restores_quo
     assert cluster.running == {("200", "pve1")} and not cluster.rolled_back
 
 
+def test_a_rebuild_ends_the_replications_of_the_nodes_earlier_installation():
+    cluster = cut_send()
+    assert cluster.type("rebuild", test=True)["result"] == "test" and cluster.receives
+    cluster.type("rebuild")
+    assert cluster.is_member("pve2") and not cluster.receives
+
+
 def test_a_removal_also_protects_a_guest_that_ha_has_recovered_already():
     cluster = lose_sender("no quorum", "pve3")
     cluster.guests = {}

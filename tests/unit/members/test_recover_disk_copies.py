@@ -157,6 +157,18 @@ def test_a_boot_disk_dies_and_the_pool_survives():
     assert list_commands(item["remedy"]) == []
 
 
+@pytest.mark.parametrize(
+    ("answer", "is_refused"), [(["tank-OLD-4711"], True), ("zpool hangs", True), (["other-OLD-4711"], False)]
+)
+def test_a_pool_that_the_installer_has_renamed_may_have_the_newest_copy(answer, is_refused):
+    cluster = GuestCluster()
+    cluster.add_guest("200", "pve2", {"pve1": 60}, ha="error")
+    cluster.returns["pve_guests.importable_pools", "pve2"] = answer
+    assert list_errors(cluster.type("recover", "200")) == ["recover-storage"] * is_refused
+    cluster.type("recover", "200", force=["recover-storage"])
+    assert cluster.running == {("200", "pve1")}
+
+
 def test_a_member_that_is_not_in_the_pillar_may_have_the_newest_copy():
     cluster = strand_guest({"pve1": THREE_MONTHS})
     gather = cluster.gather
