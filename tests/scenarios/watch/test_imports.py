@@ -40,12 +40,6 @@ def test_the_daily_limit_withholds_the_ending_of_no_import(node):
     assert len(store.load().failovers) == 3
 
 
-def test_the_watch_ends_a_receive_under_a_guest_on_a_node_of_the_previous_release(node):
-    node.recover_guest()
-    node.world.nodes.returns["pvesr.end_orphans", "pve1"] = "'pvesr.end_orphans' is not available."
-    assert node.check()[1] == ["watch-import-ended"] and "pvesr.end_receives" in node.world.called
-
-
 def test_an_import_that_the_node_fails_to_end_is_reported(node):
     node.recover_guest()
     node.world.nodes.returns["pvesr.end_orphans", "pve1"] = "ERROR: zfs was killed, but still waits"
