@@ -203,6 +203,13 @@ def measure_hosts(count):
         return measure_facts(node)
 
 
+def measure_move(count):
+    """Return the CPU seconds for moving the names of 32 nodes in a hosts file with so many other lines."""
+    lines = [f"10.66.0.{n} pve{n}.example pve{n}\n" for n in range(1, 33)]
+    lines += [f"0.0.0.0 host{n}.example\n" for n in range(count)]
+    return time_call(hosts.move, "".join(lines), {f"pve{n}": f"192.0.2.{n}" for n in range(1, 33)})
+
+
 def measure_bridges(count):
     """Return the CPU seconds of a gather on a node with so many VLANs, each with a bridge and an address."""
     rows = [make_interface("eth0", address="10.66.0.1"), make_interface("eth1")]
@@ -292,6 +299,7 @@ def measure_large_inputs():
             yield f"{count} nodes, {guests} guests, {fault}: {seconds:.2f} s, {size:.1f} MB of answers"
     for count in (10, 10_000):
         yield f"a gather with {count} lines in /etc/hosts: {measure_hosts(count):.2f} s"
+        yield f"a move of the names among {count} lines: {measure_move(count):.2f} s"
     for count in (10, 2000):
         yield f"a gather with {count} VLAN bridges: {measure_bridges(count):.2f} s"
     for count in (3, 50):

@@ -8,6 +8,7 @@ real nodes).
 from __future__ import annotations
 
 import functools
+import itertools
 import re
 from collections.abc import Iterable
 
@@ -69,9 +70,19 @@ class _Line:
         return gone
 
 
-def _lines(data: bytes | str) -> list[_Line]:
-    text = data if isinstance(data, str) else data.decode("latin-1")
-    return [_Line(raw) for raw in re.findall(r"[^\n]*\n|[^\n]+\Z", text)]
+def _parse_lines(text: str, keys: Iterable[str]) -> list[_Line]:
+    """Return the lines that may concern some names or a note of ours, and each run of other lines as one."""
+    words = {"pve-corosync", *keys, *(note[2] for note in _ANY_ABOVE.finditer(text))}
+    concern = re.compile("|".join(map(re.escape, words)))
+    lines: list[_Line] = []
+    raws = re.findall(r"[^\n]*\n", text)
+    for is_concerned, run in itertools.groupby(raws, lambda raw: bool(concern.search(raw.lower()))):
+        if is_concerned:
+            lines += map(_Line, run)
+        else:
+            lines.append(_Line(""))
+            lines[-1].tail = "".join(run)
+    return lines
 
 
 def names(data: bytes | str, wanted: Iterable[str]) -> dict[str, list[str]]:
@@ -134,7 +145,7 @@ def move(data: bytes | str, addresses: dict[str, str], resolved: dict[str, str] 
     text = data if isinstance(data, str) else data.decode("latin-1")
     eol = "\r\n" if text.partition("\n")[0].endswith("\r") else "\n"
     missing_eol = eol if text and not text.endswith("\n") else ""
-    lines = _attach_notes(_lines(text + missing_eol))
+    lines = _attach_notes(_parse_lines(text + missing_eol, wanted))
     restored = {key: _restore(lines, key) for key in sorted(wanted, reverse=True)}
     homes = {}
     for key, (name, address) in wanted.items():
