@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from typing import Any
 
@@ -23,6 +24,21 @@ _JINJA_START = re.compile(r"\{(?=[{%#])")
 def clean(text: str) -> str:
     """Return a text without escape sequences and other control characters; line ends and tabs stay."""
     return text if type(text) is str and text.isprintable() else _CONTROL.sub("", text)
+
+
+def decode_utf8(data: bytes | str) -> str:
+    """Return a file as an editor shows it: each line as UTF-8, or as Latin-1 if it is no UTF-8.
+
+    Files and the output of programs are read with one character per byte. A path in such a text must pass
+    through here before it is parsed, opened or shown.
+
+    :param data: bytes, or text with one character per byte.
+    """
+    lines = (data if isinstance(data, str) else data.decode("latin-1")).split("\n")
+    for number, line in enumerate(lines):
+        with contextlib.suppress(UnicodeError):
+            lines[number] = line.encode("latin-1").decode("utf-8")
+    return "\n".join(lines)
 
 
 def escape_jinja(text: str) -> str:

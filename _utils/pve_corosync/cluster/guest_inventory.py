@@ -11,6 +11,7 @@ from typing import Any, TypedDict
 
 from pve_corosync.cluster import ha_rules, ha_services
 from pve_corosync.cluster.response_schemas import TEXTS, VMID, flag, maybe, number, one_of, text
+from pve_corosync.texts import decode_utf8
 from pve_corosync.tools import guests, storage
 from pve_corosync.tools.section_config import parse_sections
 
@@ -115,7 +116,8 @@ def build_inventory(configs: Mapping[tuple[str, str, str], str], texts: Mapping[
     services = _parse_services(texts, manager.get("service_status") or {}, scheduler)
     rows = {}
     used: set[str] = set()
-    for (node, folder, vmid), config in configs.items():
+    for (node, folder, vmid), raw in configs.items():
+        config = decode_utf8(raw)
         disks = guests.list_disks(config)
         paths = guests.list_host_paths(config)
         used.update(map(get_storage, disks))

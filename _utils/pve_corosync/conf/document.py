@@ -5,7 +5,6 @@ A document is its lines; the tree is read again from them after each change, so 
 
 from __future__ import annotations
 
-import contextlib
 import copy
 import difflib
 import re
@@ -14,7 +13,7 @@ from itertools import takewhile
 from typing import Any
 
 from pve_corosync.conf.grammar import U32, U64, ConfError, Entry, Section, integer, problem, tree
-from pve_corosync.texts import split_lines
+from pve_corosync.texts import decode_utf8, split_lines
 
 PATH = "/etc/corosync/corosync.conf"
 RING = re.compile(r"ring(0|[1-9][0-9]*)_addr\Z")
@@ -31,7 +30,7 @@ def diff(old: bytes | str, new: bytes | str, name: str = PATH) -> str:
 
     A missing final line end shows as in diff(1).
     """
-    sides = [_decode_for_display(side) for side in (old, new)]
+    sides = [decode_utf8(side) for side in (old, new)]
     before, after = ([line + "\n" for line in side.split("\n")] for side in sides)
     for lines in (before, after):
         last = lines.pop()[:-1]
@@ -46,21 +45,9 @@ def diff_changed_lines(old: bytes | str, new: bytes | str, name: str) -> str:
     A diff reaches the screen and Salt's job cache, and the other lines may hold a password. A final line end
     that comes or goes is not shown, since its line may be one of those.
     """
-    sides = [_decode_for_display(side) for side in (old, new)]
+    sides = [decode_utf8(side) for side in (old, new)]
     before, after = ([line + "\n" for line in split_lines(side)] for side in sides)
     return "".join(difflib.unified_diff(before, after, f"{name} (old)", f"{name} (new)", n=0))
-
-
-def _decode_for_display(data: bytes | str) -> str:
-    """Return a file as an editor shows it: each line as UTF-8, or as Latin-1 if it is no UTF-8.
-
-    :param data: bytes, or text with one character per byte.
-    """
-    lines = (data if isinstance(data, str) else data.decode("latin-1")).split("\n")
-    for number, line in enumerate(lines):
-        with contextlib.suppress(UnicodeError):
-            lines[number] = line.encode("latin-1").decode("utf-8")
-    return "\n".join(lines)
 
 
 def pve_number(block: Section) -> str | None:

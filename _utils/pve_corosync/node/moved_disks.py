@@ -14,6 +14,7 @@ import time
 from pve_corosync.node import files, qemu, subprocesses, tasks
 from pve_corosync.node.processes import ProcessTable
 from pve_corosync.node.transfer_peers import read_etc_pve
+from pve_corosync.texts import decode_utf8
 from pve_corosync.tools import guests
 from pve_corosync.tools.qemu import MovedDisk, locate_drives, normalize_path
 from pve_corosync.tools.tasks import MOVE_DISK
@@ -52,7 +53,7 @@ def compare_disks(guest: str) -> list[MovedDisk]:
             raise files.Failed(f"pvesm path {volumes[drive]}: {result.complaint}")
         if not used[drive]:
             raise files.Failed(f"QEMU has {drive} on a kind of storage that cannot be compared")
-        if used[drive] != normalize_path(result.out):
+        if used[drive] != normalize_path(decode_utf8(result.out)):
             moved.append(MovedDisk(drive=drive, volume=volumes[drive], path=used[drive]))
     if moved and _read_config(guest) != config:
         raise files.Failed("its configuration has changed during the check")
@@ -64,5 +65,5 @@ def compare_disks(guest: str) -> list[MovedDisk]:
 def _read_config(guest: str) -> str:
     name = f"nodes/{files.host()}/qemu-server/{guest}.conf"
     if config := read_etc_pve(name):
-        return config
+        return decode_utf8(config)
     raise files.Failed(f"/etc/pve/{name} is missing or empty")

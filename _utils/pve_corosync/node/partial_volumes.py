@@ -18,6 +18,7 @@ from typing import TypedDict
 from pve_corosync.cluster.response_schemas import text
 from pve_corosync.node import files, stored_records
 from pve_corosync.node.processes import Process
+from pve_corosync.texts import decode_utf8
 
 RECORD = f"{files.STATE_DIR}/partial-volumes.json"
 _SCHEMA = {"volumes!": [{"volume! path! identity!": text}]}
@@ -38,7 +39,7 @@ def find_output(family: Iterable[Process]) -> str:
     """
     for process in family:
         words = process.read_argv() if process.name == "dd" else []
-        for path in (word.removeprefix("of=") for word in words if word.startswith("of=")):
+        for path in (decode_utf8(word.removeprefix("of=")) for word in words if word.startswith("of=")):
             if process.is_writing_to(path):
                 return path
     return ""

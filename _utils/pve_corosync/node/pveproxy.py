@@ -15,6 +15,7 @@ from typing import TypedDict
 
 from pve_corosync.node import certificate, cluster_file, etc_pve_client, files, service_reload
 from pve_corosync.node.wait import poll_until
+from pve_corosync.texts import decode_utf8
 from pve_corosync.tools import system
 
 PORT = 8006
@@ -128,7 +129,7 @@ def _has_custom_key(is_beside: bool) -> bool:
 
     :param is_beside: Whether ``pveproxy-ssl.key`` exists, which is the default place of the key.
     """
-    paths = _KEY_FILE.findall(files.read_text(files.path(DEFAULTS)))
+    paths = _KEY_FILE.findall(decode_utf8(files.read_text(files.path(DEFAULTS))))
     return os.path.isfile(files.path(paths[-1])) if paths else is_beside
 
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import TypedDict
 
 from pve_corosync import addresses as ip
-from pve_corosync.texts import split_lines
+from pve_corosync.texts import decode_utf8, split_lines
 from pve_corosync.tools.corosync import OutputError
 from pve_corosync.tools.section_config import parse_sections, split_list
 
@@ -202,7 +202,7 @@ def parse_volumes(text: str) -> set[str]:
     """
     if not re.search(r"(?m)^Volid +Format ", text):
         raise OutputError("pvesm list", text[:80], "not its table")
-    return set(map(drop_base, re.findall(r"(?m)^\S+:\S+", text)))
+    return set(map(drop_base, re.findall(r"(?m)^\S+:\S+", decode_utf8(text))))
 
 
 def reports_absence(error: str) -> bool:
@@ -225,7 +225,9 @@ def parse_ceph_networks(text: str) -> list[str]:
 
 def is_mounted(mounts: str, path: str) -> bool:
     """Return whether a path is a mount point in the content of ``/proc/mounts``."""
-    return path in (point.replace("\\040", " ") for point in re.findall(r"(?m)^\S+ (\S+)", mounts))
+    return path in (
+        point.replace("\\040", " ") for point in re.findall(r"(?m)^\S+ (\S+)", decode_utf8(mounts))
+    )
 
 
 def find_mounted_server(mounts: str, path: str) -> str:
@@ -235,7 +237,7 @@ def find_mounted_server(mounts: str, path: str) -> str:
     """
     options = ""
     longest = 0
-    for point, its_options in re.findall(r"(?m)^\S+ (\S+) \S+ (\S+)", mounts):
+    for point, its_options in re.findall(r"(?m)^\S+ (\S+) \S+ (\S+)", decode_utf8(mounts)):
         folder = point.replace("\\040", " ").rstrip("/") + "/"
         if f"{path}/".startswith(folder) and len(folder) >= longest:
             options = its_options
@@ -247,7 +249,7 @@ def find_mounted_server(mounts: str, path: str) -> str:
 def _read_storages(text: str) -> dict[str, dict[str, str]]:
     """Return ``{name: properties}``, with ``type`` among them."""
     storages = {}
-    for header, properties in parse_sections(text).items():
+    for header, properties in parse_sections(decode_utf8(text)).items():
         kind, _, name = header.partition(":")
         storages[name] = properties | {"type": kind}
     return storages

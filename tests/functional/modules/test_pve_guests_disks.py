@@ -248,6 +248,21 @@ def test_the_needs_of_a_guest_are_read_from_its_configuration(node, line, paths)
     assert (guest["host_paths"], guest["bridges"], guest["disks"]) == (paths, ["vmbr1"], [])
 
 
+@pytest.mark.parametrize("name", ["Vidéos", "déjà", "Årsta", "写真"])
+def test_a_path_beyond_ascii_is_found_and_named_as_it_is_written(node, name):
+    """The second byte of à and of Å is a blank or a line end, if it is read as a character."""
+    node.file(f"tank/{name}/images/202/vm-202-{name}.raw", "x")
+    node.file("etc/pve/storage.cfg", f"dir: media\n\tpath /tank/{name}\n\tis_mountpoint yes\n")
+    node.file("proc/mounts", f"tank/media /tank/{name} zfs rw 0 0\n")
+    config = f"rootfs: media:202/vm-202-{name}.raw\nmp0: /tank/{name},mp=/media\n"
+    node.file(f"etc/pve/nodes/{files.host()}/lxc/202.conf", config)
+    inventory = node.salt["pve_guests.describe"](guest="202")
+    guest = inventory["guests"]["202"]
+    assert guest["host_paths"] == [f"/tank/{name}"]
+    assert node.salt["pve_guests.check_needs"](guest["host_paths"]) == {f"/tank/{name}": True}
+    assert [*node.salt["pve_guests.volumes"](inventory["pools"])["media"]] == guest["disks"]
+
+
 def test_a_node_reports_which_needs_it_provides(node):
     node.file("srv/app/data", "x")
     (node.root / "srv/bare").mkdir()
