@@ -230,7 +230,7 @@ def wait_for_peers() -> list[str]:
     start = busy = time.monotonic()
     while True:
         holder = etc_pve_client.read_holder(cluster_file.READ_TIMEOUT)
-        outdated = _list_outdated_peers(holder)
+        outdated = _list_outdated_peers()
         now = time.monotonic()
         if holder:
             busy = now
@@ -239,16 +239,11 @@ def wait_for_peers() -> list[str]:
         time.sleep(0.5)
 
 
-def _list_outdated_peers(holder: str | None) -> list[str]:
-    """Return the live peers whose certificate lacks the address that their name has in ``/etc/hosts``.
-
-    :param holder: the node that has the cluster's lock. It is offline while it restarts its pmxcfs.
-    """
+def _list_outdated_peers() -> list[str]:
+    """Return the live peers whose certificate lacks the address that their name has in ``/etc/hosts``."""
     members = __salt__["pmxcfs.members"]()
     peers = [
-        name
-        for name, row in members["nodelist"].items()
-        if (row["online"] or name == holder) and name != members["nodename"]
+        name for name, row in members["nodelist"].items() if row["online"] and name != members["nodename"]
     ]
     named = hosts.names(node_files.read_text(node_files.path("/etc/hosts")), peers)
     paths = {peer: f"nodes/{peer}/pve-ssl.pem" for peer in peers if named[peer]}

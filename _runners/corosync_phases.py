@@ -99,11 +99,10 @@ def move_primary(
     """
     Move the node names to the primary network of a layout. Replication and migration follow the names.
 
-    This is one phase of ``corosync.failover``. It rewrites ``/etc/hosts`` on all nodes, and restarts
-    pve-cluster on each node whose address changed, one at a time. It continues when ``/etc/pve`` is back
-    with quorum and every node sees the new address. Then it reloads the services that cache addresses. If
-    the names are already correct, nothing is restarted. Last, it removes a backup link that has waited for
-    the names.
+    This is one phase of ``corosync.failover``. It rewrites ``/etc/hosts`` on all nodes, and has the running
+    pmxcfs publish each new address. Nothing is restarted. It continues when every online node shows the
+    addresses, and fails if that takes more than 30 s. Then it reloads the services that cache addresses.
+    Last, it removes a backup link that has waited for the names.
 
     layout
         The name of a layout. Default: the pillar's, if its links run; otherwise the active one.

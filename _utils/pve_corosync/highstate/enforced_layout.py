@@ -19,7 +19,7 @@ from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.run.request_commands import format_master_command
 
 #: seconds to pause before each attempt to read the other members' layout records. A member refuses ssh while
-#: its own highstate restarts pve-cluster, since root's keys are in /etc/pve. The pauses grow, so that there
+#: an upgrade restarts its pve-cluster, since root's keys are in /etc/pve. The pauses grow, so that there
 #: are few refused logins.
 ASK_AFTER_S = (0, 3, 6, 12)
 

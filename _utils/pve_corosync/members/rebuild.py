@@ -9,7 +9,7 @@ from pve_corosync import addresses as ip
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.position import locate
-from pve_corosync.findings import Finding, errors, found
+from pve_corosync.findings import Finding, errors, format_with_remedy, found
 from pve_corosync.members import join_firewall, join_harm, qdevice
 from pve_corosync.members.guest_survey import read_inventory
 from pve_corosync.members.join import (
@@ -34,6 +34,7 @@ from pve_corosync.run.guest_disks import add_needs, survey_guests
 from pve_corosync.run.link_ports import close_ports, list_unprotected, open_firewall
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
+from pve_corosync.run.publication import publish_addresses
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.ssh_ports import ask_ssh_ports
 from pve_corosync.verification import checklist, repairs
@@ -314,10 +315,9 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
     """
     request = run.request
     settings = run.settings
-    address = phases.wanted_primary(request.layout)[node]
     _release_join_lock(run, node)
-    text = format_message("members-have", address=address, node=node)
-    run.run_on_node(node, text, "pve_node.restart_pve_cluster", {"address": address})
+    if problems := publish_addresses(run, run.backend.gather()[0], [node]):
+        raise Stopped(format_with_remedy(problems[0]))
     text = format_message("certificates/node", node=node)
     wait = settings["certs_timeout"] + 5
     options = {"reload": False}  # the loop below reloads the services

@@ -97,7 +97,7 @@ lacks/port | check whether a firewall blocks {ports}: {probe}
 on-node | {node}: {text}
 host-key | {node} has an outdated host key of {peer}
 host-key/none | {node} has no ssh_known_hosts of {peer}
-services-due | pve-firewall was not reloaded since pve-cluster last started: it still uses the old addresses
+services-due | pve-firewall was not reloaded since this node's address changed: it still uses the old subnet
 services-due/marked | the services were not reloaded since this node's address or certificate changed
 services-due/access | cluster.fw still has this node's entries from the last failover
 job-way | PVE's ssh to {target} goes to {address} ({source}), not to {wanted}

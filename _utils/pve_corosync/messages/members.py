@@ -120,7 +120,6 @@ admit/firewall | open the firewall for {node}
 admit/masters | accept the Salt master in the host.fw of {node}
 admit | authorize the ssh key of {node} on {member}
 know | add the host key of {host} on {node}
-members-have | Proxmox VE knows {node} as {address}
 old-entry | the cluster does not list it
 old-entry/keep | its entry is overwritten
 old-entry/delnode | its entry is removed by pvecm delnode

@@ -152,8 +152,8 @@ def host_key_problems(certificates: dict[str, dict]) -> dict[tuple[str, str], st
 def services_due(units: dict, names_changed: float, reload: dict | None = None, address: str = "") -> str:
     """Return why the services that hold on to addresses must be reloaded, "" if they need not.
 
-    A restart of pve-cluster alone, as an upgrade of its package does it, changes no address. The addresses
-    decide if both are known. Otherwise the address can have changed only if /etc/hosts has.
+    The node's address is compared with the one at the last reload. If either is not known, only a move by
+    hand is left to notice, since a run marks the reload as due: pve-cluster has then read a newer /etc/hosts.
 
     :param units: ``{"pve-cluster": …, "pve-firewall": …}`` as ``pve_node.units`` returns them.
     :param names_changed: when /etc/hosts was written, in microseconds since the boot.

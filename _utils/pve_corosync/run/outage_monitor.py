@@ -154,7 +154,7 @@ class OutageMonitor:
         """Return whether a test write to /etc/pve succeeds on the node whose turn it is.
 
         One node is enough, because every member must confirm a write. If the run waits for exactly one node,
-        that node is not asked, because it may be restarting pve-cluster. If no other node is left to ask, the
+        that node is not asked, because a join restarts its pve-cluster. If no other node is left to ask, the
         result is True.
         """
         writers = [name for name in self._writers if set(awaited) != {self.request.minions[name]}]

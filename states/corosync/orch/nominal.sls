@@ -1,7 +1,7 @@
 {#- Fail back to the pillar's layout:  salt-run state.orchestrate orch.nominal
 
-    It changes the Corosync links, moves the node names and restarts pve-cluster one node at a time, checks the
-    certificates, reloads pve-firewall, runs the replication jobs, and verifies every node. See phases.jinja.
+    It changes the Corosync links, moves the node names, checks the certificates, reloads pve-firewall, runs the
+    replication jobs, and verifies every node. See phases.jinja.
 
     It is refused until the network is up between all nodes. test=True shows what would be done, and changes nothing.
     Optional in the pillar: layout, skip, force, strategy, cluster, replication_timeout.

@@ -120,10 +120,7 @@ def take_peer_offline(node):
     node.file("etc/pve/.members", members(HOME).replace('"id": 2, "online": 1', '"id": 2, "online": 0'))
 
 
-@pytest.mark.parametrize("restarts_pmxcfs", [False, True])
-def test_the_reload_waits_for_a_peer_that_is_at_work_on_its_certificate(node, proxy, restarts_pmxcfs):
-    if restarts_pmxcfs:
-        take_peer_offline(node)
+def test_the_reload_waits_for_a_peer_that_is_at_work_on_its_certificate(node, proxy):
     node.file("etc/hosts", "203.0.113.20 pve2\n")
     peer = node.file("etc/pve/nodes/pve2/pve-ssl.pem", certificate("pve2", "10.66.0.2"))
     node.file("etc/pve/priv/pve-corosync.json", '{"node": "pve2"}')
@@ -142,8 +139,8 @@ def test_a_peer_that_does_nothing_is_not_waited_for(node):
     assert node.salt["pve_certs.wait_for_peers"]() == ["pve2"]
 
 
-@pytest.mark.parametrize("holder", ['{"node": "pve1"}', "[]", "{"])
-def test_a_peer_that_is_off_is_not_waited_for_while_the_lock_is_not_its_own(node, holder):
+@pytest.mark.parametrize("holder", ['{"node": "pve1"}', '{"node": "pve2"}', "[]", "{"])
+def test_a_peer_that_is_off_is_not_waited_for(node, holder):
     take_peer_offline(node)
     node.file("etc/hosts", "203.0.113.20 pve2\n")
     node.file("etc/pve/nodes/pve2/pve-ssl.pem", certificate("pve2", "10.66.0.2"))

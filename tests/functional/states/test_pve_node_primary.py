@@ -9,7 +9,7 @@ from pve_corosync.plan import phases
 
 from tests.support.builders.node_certificates import KEY, certificate
 from tests.support.fakes._pve_world import put
-from tests.support.fakes._two_nodes import Pair, members
+from tests.support.fakes._two_nodes import Pair
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
@@ -22,7 +22,6 @@ def pair(tmp_path, monkeypatch):
     names = ("corosync", "pve_cluster", "pve_firewall", "pvestatd", "pvedaemon", "pveproxy")
     node.units(**dict.fromkeys(names, "active"))
     node.tool("getent", "echo 198.51.100.10 STREAM $2")
-    (tmp_path / "one/members").write_text(members("198.51.100.10"))
     node.file("etc/ssh/ssh_host_rsa_key.pub", f"{KEY} root@pve1\n")
     node.file("etc/pve/nodes/pve1/ssh_known_hosts", f"pve1 {KEY}")
     node.file("etc/pve/nodes/pve1/pve-ssl.pem", certificate("localhost", "10.66.0.1", "pve1"))
@@ -40,11 +39,7 @@ def due(monkeypatch, text):
 def refreshed(pair):
     """The services that were restarted or reloaded: the hook of the units tells."""
     path = pair.one.bin.parent / "refreshed"
-    pair.one.hook(
-        "on-start",
-        '[ "$1" != pve-cluster ] || cp "$WORLD/members" "$WORLD/root/etc/pve/.members"\n'
-        'echo "$1" >>"$WORLD/refreshed"',
-    )
+    pair.one.hook("on-start", 'echo "$1" >>"$WORLD/refreshed"')
     return lambda: path.read_text().split() if path.exists() else []
 
 
@@ -54,7 +49,7 @@ def test_the_move_is_told_before_done_once_and_then_held(pair, refreshed):
     assert refreshed() == []
     done = pair.state("pve_node.primary", "names")
     assert done["result"] is True and done["changes"] == tested["changes"], done
-    assert refreshed()[0] == "pve-cluster" and "pve-firewall" in refreshed()
+    assert refreshed() == ["pve-firewall"]
     again = pair.state("pve_node.primary", "names")
     assert (again["result"], again["changes"]) == (True, {}), again
 
@@ -72,7 +67,6 @@ def test_replication_follows_from_its_network_and_comes_back(pair, refreshed):
     assert "datacenter" in ret["changes"] and config.read_text() == "replication: secure\n", ret
     assert pair.state("pve_node.primary", "names", layout="degraded")["changes"] == {}
     pair.one.tool("getent", "echo 10.66.0.1 STREAM $2")
-    pair.one.bin.parent.joinpath("members").write_text(members("10.66.0.1"))
     assert pair.state("pve_node.primary", "names", layout="nominal")["result"] is True
     assert config.read_text() == pinned
 
@@ -107,10 +101,11 @@ def test_services_that_cannot_be_refreshed_fail_the_state(pair, refreshed, monke
     assert (ret["result"], ret["changes"]) == (False, {}) and "it is masked" in ret["comment"], ret
 
 
-def test_a_restart_that_fails_does_not_hide_the_changed_names(pair):
-    (pair.one.bin.parent / "restart-fails").write_text("it does not start\n")
+def test_an_address_that_does_not_arrive_does_not_hide_the_changed_names(pair, monkeypatch):
+    monkeypatch.setattr("pve_corosync.run.publication.LIMIT_S", 0)
+    pair.one.tool("perl", "echo Connection refused >&2; exit 111")
     told = pair.call("pve_node.hold_primary")
-    assert set(told["changes"]) == {"hosts", "firewall"} and "it does not start" in told["failed"]
+    assert set(told["changes"]) == {"hosts", "firewall"} and "Connection refused" in told["failed"]
     assert pair.context["retcode"] == 1
     assert "198.51.100.10 pve1" in (pair.one.root / "etc/hosts").read_text()
     put(pair.one.root / "etc/hosts", "127.0.0.1 localhost\n10.66.0.1 pve1\n10.66.0.2 pve2\n")
@@ -156,7 +151,7 @@ def run_both_states(pair):
 
 def test_both_states_together_reload_only_the_firewall_and_keep_the_certificate(pair, refreshed):
     assert [ret["result"] for ret in run_both_states(pair)] == [True, True]
-    assert sorted(refreshed()) == ["pve-cluster", "pve-firewall"] and pair.one.calls("pvecm") == []
+    assert refreshed() == ["pve-firewall"] and pair.one.calls("pvecm") == []
     assert [ret["changes"] for ret in run_both_states(pair)] == [{}, {}]
 
 

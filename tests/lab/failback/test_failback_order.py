@@ -10,9 +10,12 @@ from tests.lab.support.phases import members, orchestrate, reach_failover
 
 pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.main_release]
 
-#: has each start of pve-cluster, which moves the node's name, save the state of the links.
-RECORDER = "[Service]\nExecStartPre=/bin/sh -c 'corosync-cfgtool -n > /run/links-at-start'\n"
-DROP_INS = "/run/systemd/system/pve-cluster.service.d"
+#: a ``perl`` that saves the state of the links whenever the node publishes its address.
+RECORDER = """#!/bin/sh
+case "$*" in *nodeip*) corosync-cfgtool -n > /run/links-at-move ;; esac
+exec /usr/bin/perl "$@"
+"""
+PERL = "/usr/local/bin/perl"
 
 
 def fail_back_by_orchestration(lab):
@@ -27,20 +30,20 @@ def fail_back_by_highstate(lab):
 
 
 @pytest.mark.parametrize("fail_back", [fail_back_by_highstate, fail_back_by_orchestration])
-def test_every_name_moves_beside_the_public_link(booted_three, fail_back):
+def test_every_name_moves_beside_the_public_link(booted_three, fail_back, request):
     lab = booted_three
     reach_failover(lab)
     for node in lab.nodes:
-        lab.exec(node, ["mkdir", "-p", DROP_INS], check=True)
-        lab.exec(node, ["rm", "-f", "/run/links-at-start"], check=True)
-        lab.write(node, f"{DROP_INS}/recorder.conf", RECORDER)
-        lab.exec(node, ["systemctl", "daemon-reload"], check=True)
+        lab.exec(node, ["rm", "-f", "/run/links-at-move"], check=True)
+        lab.write(node, PERL, RECORDER)
+        lab.exec(node, ["chmod", "755", PERL], check=True)
+        request.addfinalizer(lambda node=node: lab.exec(node, ["rm", "-f", PERL]))
     ring = ring_id(lab, "pve1")
 
     fail_back(lab)
 
     for node in lab.nodes:
-        links = [line for line in lab.read(node, "/run/links-at-start").splitlines() if "LINK: 2" in line]
+        links = [line for line in lab.read(node, "/run/links-at-move").splitlines() if "LINK: 2" in line]
         assert len(links) == 2 and all(PUBLIC[node] in line and " connected" in line for line in links)
         assert members(lab, node) == VRACK
     assert addresses(lab) == {0: set(VRACK.values())} and ring_id(lab, "pve1") == ring

@@ -9,7 +9,7 @@ import pytest
 from pve_corosync.cluster.ha import SAFE_LOSS
 
 from lab import saved_states
-from lab.cluster import MASTER, LabError, wait_for
+from lab.cluster import MASTER, wait_for
 from lab.network import address
 from lab.seed import MORE_PILLAR
 from lab.stability import StabilityMonitor
@@ -82,10 +82,7 @@ def is_on(lab, network):
     """Return whether link 0 and the names of all nodes are on a network, and no node is still at work."""
     wanted = {node: address(node, network) for node in lab.nodes}
     has_links = all(f"ring0_addr: {wanted[node]}\n" in read_conf(lab, node) for node in lab.nodes)
-    try:
-        return has_links and not list_guarding_nodes(lab) and members(lab, "pve1") == wanted
-    except LabError:  # pve-cluster restarts for its new name
-        return False
+    return has_links and not list_guarding_nodes(lab) and members(lab, "pve1") == wanted
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""A highstate that asks a peer just as that restarts pve-cluster, as each node does to move its name."""
+"""A highstate that asks a peer just as that restarts pve-cluster, as in an upgrade of its package."""
 
 import time
 from concurrent.futures import ThreadPoolExecutor

@@ -121,7 +121,7 @@ def in_force(lab, links, seconds, nodes=None):
     def there():
         try:
             return addresses(lab, nodes) == links
-        except (ValueError, LabError):  # the files differ during a step, and pve-cluster restarts after it
+        except (ValueError, LabError):  # the files differ during a step
             return False
 
     wait_for(there, seconds, every=0.5, what=f"the links {links}")

@@ -74,7 +74,7 @@ def test_private_addresses_and_old_nodes_cause_no_warning():
     goal = layout("degraded") | {"name": "moved", "home": "moved", "abandoned_addresses": []}
     for name, address in (("pve1", "172.20.0.1"), ("pve2", "fd00::2")):
         goal["networks"]["public"][name] = address
-    assert select_warnings(plan_to(goal, having("migration: insecure", can_secure=False)).findings) == []
+    assert not [*in_clear(as_cluster(having("migration: insecure"), goal), can_encrypt=False)]
 
 
 PINNED = "replication: secure,network=10.66.0.0/24"

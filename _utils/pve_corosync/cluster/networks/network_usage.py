@@ -135,7 +135,7 @@ def _add_names_and_data(networks: _Networks, node: Node) -> None:
     address = node.published.get(node.name) or next(iter(node.resolved(node.name)), "")
     name_networks = networks.find_in(node, address)
     # The address in /etc/hosts counts for the node names too. After an edit of that file, it differs from the
-    # address in /etc/pve/.members until pve-cluster has restarted.
+    # address in /etc/pve/.members until pmxcfs has published the new one.
     resolved = next(iter(node.resolved(node.name)), "")
     for usage in [*name_networks, *networks.find_in(node, resolved)]:
         usage.names = True
