@@ -423,7 +423,7 @@ def node_of_the_nodelist_that_is_gone(goal, world):
 @breaks("info migration-clear", name="degraded", data={"users": ["migration", "replication"]})
 def guests_that_would_go_in_clear(goal, world):
     for row in world["nodes"].values():
-        row["secures_migration"] = False  # any other node would encrypt them
+        row["pmxcfs"] = {"mounted": False}  # any other node would encrypt them
         row["datacenter"] = datacenter.settings("migration: insecure\nreplication: insecure")
 
 

@@ -53,7 +53,7 @@ STALLED = "CS_ERR_TRY_AGAIN"
 #: functions that end with an error on a node without /etc/pve.
 OF_ETC_PVE = {
     *("pve_node.migration_network", "pve_node.data_network"),
-    *("pve_node.restart_pve_cluster", "pve_node.publish_address", "corosync.primary_gate"),
+    "pve_node.publish_address",
     *("pve_certs.update", "pve_certs.facts", "pvesr.run_all"),
 }
 
@@ -165,7 +165,6 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         self.earlier = []  # the journal of the same work, if it was interrupted
 
         # faults
-        self.on_restart = lambda: None  # called when a state has restarted pve-cluster
         self.on_publish = lambda: None  # called when a node has published a new address
         self.called = 1e9  # when an operator's command waits for the end of this work
         self.boots_for = 60.0  # seconds that a node is away when it is rebooted
@@ -185,7 +184,6 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         self.shut = set()  # (link, from, to) where a firewall drops packets
         self.manages_firewall = False  # whether ``shut`` is by this project's rules; None: not reported
         self.no_ssh = set()  # nodes whose sshd does not answer on the new network
-        self.stale = set()  # nodes whose .members lags behind
 
     # ---- the ports of any run
 

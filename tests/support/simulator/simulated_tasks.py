@@ -16,8 +16,6 @@ class Task:
     boot: str  #: it does not outlive this boot of its node
     ends: float
     target: str  #: the address that another node had when it began
-    #: the address that its node had before a restart of pve-cluster that has broken it.
-    broken_at: str = ""
     hangs: bool = False
     #: a live migration whose last second has fallen into an outage. Its VM stays paused and locked.
     freezes: bool = False
@@ -77,8 +75,3 @@ class TaskFunctions:
 
     def list_task_ids(self, name):
         return [task.upid for task in self.list_running_tasks(name) if task.type != REPLICATION]
-
-    def break_tasks(self, name):
-        """Call this right before a node's pve-cluster restarts."""
-        for task in self.list_running_tasks(name):
-            task.broken_at = self.sim.daemons[name].published
