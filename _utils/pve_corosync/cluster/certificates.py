@@ -89,7 +89,7 @@ def accept_kept(answer: Answer, keep: bool) -> Answer:
     if not faults or not reason:
         return answer
     problems = answer["host_key_problems"]
-    to_update = [text for text in answer.get("to_update", ()) if text in problems]
+    to_update = [text for text in answer.get("to_update") or () if text in problems]
     remaining = {"problems": problems, "to_update": to_update}
     kept = {"reason": reason, "faults": faults, "is_expired": answer["certificate"]["days_left"] < 0}
     return answer | remaining | {"faults": [], "kept": kept}

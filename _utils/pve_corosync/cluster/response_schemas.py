@@ -304,7 +304,9 @@ HOST_KEY = {"present! ok!": flag, "why!": text, "fingerprints": TEXTS}
 HANDSHAKES = {text: text}
 #: what ``corosync.exit_facts`` returns; a part that could not be read is None there, and why is in problems.
 CERTIFICATES = {
-    "problems! faults! host_key_problems!": TEXTS,
+    "problems! faults! host_key_problems! to_update": TEXTS,
+    "certificate": {"days_left!": number},
+    "kept": {"faults!": TEXTS},
     "host_key": {"fingerprint": text},
     "known_hosts!": {text: HOST_KEY},
 }

@@ -74,7 +74,7 @@ def test_a_fault_after_any_call_of_a_failback_leaves_no_long_outage(kind):
 
 @pytest.mark.parametrize("job", LONG_JOBS)
 def test_a_run_that_chose_its_layout_ends_the_outage_first_and_is_one_successful_run(job):
-    with open_outage() as world:
+    with open_outage(certificates="renew") as world:
         fault = Fault(world, job, break_carrier("cut"))
         report = run(world, FAILOVER)
         assert (report["result"], report["retcode"]) == ("reached", 0)
@@ -83,7 +83,7 @@ def test_a_run_that_chose_its_layout_ends_the_outage_first_and_is_one_successful
         later = world.called[fault.calls_before :]
         assert later.index("corosync.step") < later.index(NAMES)
         assert "saltutil.running" not in later[later.index(NAMES) :]
-        assert later.count(PUBLISH) == 3 and later.count(RENEWAL) == 1
+        assert later.count(PUBLISH) == later.count(RENEWAL) == 1
         assert world.run("corosync.journal")["runs"][0]["result"] == "reached"
         assert "Note" not in " ".join(world.ask_status()["also"])
         assert world.run("corosync.report")["retcode"] == 0
@@ -92,7 +92,7 @@ def test_a_run_that_chose_its_layout_ends_the_outage_first_and_is_one_successful
 @pytest.mark.parametrize("job", LONG_JOBS)
 @pytest.mark.parametrize("kind", ["cut", "all cables"])
 def test_a_run_to_a_named_layout_stops_and_names_the_failover(job, kind):
-    with open_outage() as world:
+    with open_outage(certificates="renew") as world:
         fault = Fault(world, job, break_carrier(kind))
         report = run(world, f"{FAILOVER} avoid-private-via-public")
         assert (report["result"], report["retcode"]) == ("failed", 1) and "run-outage" in list_codes(report)
@@ -105,7 +105,7 @@ def test_a_run_to_a_named_layout_stops_and_names_the_failover(job, kind):
 
 @pytest.mark.parametrize("job", [PUBLISH, RENEWAL])
 def test_the_names_move_only_after_the_abandoned_job_has_ended(job):
-    with open_outage() as world:
+    with open_outage(certificates="renew") as world:
         Fault(world, job, break_carrier("cut"))
         command = run(world, f"{FAILOVER} avoid-private-via-public")["verdict"]["command"]
         assert world.nodes.abandoned_jobs
@@ -118,14 +118,14 @@ def test_the_names_move_only_after_the_abandoned_job_has_ended(job):
 
 @pytest.mark.parametrize("job", [PUBLISH, RENEWAL, "corosync.exit_facts"])
 def test_an_orchestration_chooses_again_within_the_state_that_met_the_outage(job):
-    with open_outage() as world:
+    with open_outage(certificates="renew") as world:
         Fault(world, job, break_carrier("cut"))
         assert all(row["result"] for row in run_states(load_states(world, {})))
         assert_served(world)
 
 
 def test_an_orchestration_to_a_named_layout_calls_no_node_after_the_outage():
-    with open_outage() as world:
+    with open_outage(certificates="renew") as world:
         fault = Fault(world, RENEWAL, break_carrier("cut"))
         rows = run_states(load_states(world, {"layout": "avoid-private-via-public"}))
         assert [row["result"] for row in rows] == [True, True, False, False, False, False]
@@ -138,7 +138,7 @@ def test_an_orchestration_to_a_named_layout_calls_no_node_after_the_outage():
     [("move_primary", PUBLISH), ("update_certs", RENEWAL), ("replicate", "pvesr.run_all")],
 )
 def test_a_single_phase_stops_and_names_the_failover(function, job):
-    with open_outage() as world:
+    with open_outage(certificates="renew") as world:
         layout = "avoid-private-via-public"
         assert world.run("corosync.apply", layout)["retcode"] == 0
         if function != "move_primary":
@@ -192,7 +192,7 @@ def test_the_names_are_refused_in_an_outage_that_began_before():
 
 @pytest.mark.parametrize("job", LONG_JOBS)
 def test_the_watch_is_free_for_the_second_fault_at_once(job):
-    with open_outage() as world:
+    with open_outage(certificates="renew") as world:
         world.pillar["watch"] = {"failover": "auto"}
         fault = Fault(world, job, break_carrier("cut"))
         for _ in range(3):
@@ -226,7 +226,7 @@ NODE_FAULTS = {
 @pytest.mark.parametrize("job", [PUBLISH, RENEWAL])
 @pytest.mark.parametrize("name", NODE_FAULTS)
 def test_a_fault_in_the_nodes_ends_no_wait_and_changes_no_link(name, job):
-    with open_outage() as world:
+    with open_outage(certificates="renew") as world:
         fault = Fault(world, job, NODE_FAULTS[name])
         report = run(world, FAILOVER)
         assert fault.has_struck and "run-outage" not in list_codes(report)

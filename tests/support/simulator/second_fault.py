@@ -34,9 +34,10 @@ class Fault:
 
 
 @contextlib.contextmanager
-def open_outage():
+def open_outage(**pillar):
     """Three nodes that have lost their only link, and have two more networks."""
     with open_site("guide, migration network", "bare") as world:
+        world.pillar.update(pillar)
         world.sim.dead.add("private")
         world.settle()
         yield world
@@ -50,5 +51,9 @@ def assert_served(world):
     assert is_stable(world)
     (network,) = list_name_networks(world)
     assert world.sim.is_sound(network, "pve1", "pve2")
-    assert not world.nodes.certified_earlier and not world.nodes.overlaps
+    if world.pillar.get("certificates") == "renew":
+        assert world.nodes.certified == world.nodes.published()
+    else:
+        assert not world.nodes.certified_earlier
+    assert not world.nodes.overlaps
     assert not [job for job in world.nodes.abandoned_jobs if job.function in EXCLUSIVE]

@@ -87,7 +87,7 @@ def test_an_interrupted_failback_is_not_named_while_its_network_is_down_again(op
     operator.sim.dead = {"lan"}
     operator.follow()
     operator.sim.dead = set()
-    operator.interrupt(FAILBACK, "pve_certs.update")
+    operator.interrupt(FAILBACK, "corosync.refresh_services")
     assert operator.verdict()["command"] == FAILBACK
     operator.sim.dead = {"lan"}
     assert operator.follow() == "salt-run corosync.failover avoid-lan-via-cable"
@@ -97,7 +97,7 @@ def test_an_interrupted_failback_is_not_named_while_its_network_is_down_again(op
 def test_a_run_is_resumed_without_a_node_that_has_gone_off_since(operate):
     operator = operate("guide")
     operator.sim.dead = {"private"}
-    operator.interrupt("salt-run corosync.failover degraded", "pve_certs.update")
+    operator.interrupt("salt-run corosync.failover degraded", "corosync.refresh_services")
     operator.sim.harm("pve3", "it is off")
     assert operator.follow().endswith(" skip=pve3")
 
@@ -105,7 +105,7 @@ def test_a_run_is_resumed_without_a_node_that_has_gone_off_since(operate):
 def test_a_failover_that_chose_its_layout_is_resumed_by_that_name(operate):
     operator = operate("rented", pillar="bare")
     operator.sim.dead = {"public"}
-    operator.interrupt("salt-run corosync.failover", "pve_certs.update")
+    operator.interrupt("salt-run corosync.failover", "corosync.refresh_services")
     operator.sim.dead = set()
     assert operator.follow() == "salt-run corosync.failover avoid-public-via-private"
 

@@ -25,7 +25,7 @@ def test_the_last_console_moves_the_names_of_all_nodes(guide):
     results = [guide.type(DEGRADED, name)["result"] for name in guide.nodes]
     assert results == ["waiting", "waiting", "reached"]
     assert guide.has_quorum() and set(guide.traffic().values()) == {"public"}
-    assert guide.backend.certified == guide.backend.published() and not guide.backend.due
+    assert not guide.backend.certified_earlier and not guide.backend.due
     assert guide.count_publications() == 3
     assert {row["layout"] for row in guide.backend.reached.values()} == {"degraded"}
     again = guide.type(DEGRADED, "pve1")

@@ -6,6 +6,8 @@ import pytest
 from pve_corosync import render
 from pve_corosync.history import journal, outage_report
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 from pve_corosync.render import wrapping
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import failover
@@ -15,7 +17,7 @@ from pve_corosync.run.progress_backend import ProgressBackend
 
 from tests.support import golden
 from tests.support.simulator import simulation
-from tests.support.simulator.simulated_cluster import NODES, cluster
+from tests.support.simulator.simulated_cluster import NODES, cluster, pillar
 
 AGAIN = "salt-run corosync.failover"
 THREE = ("pve1", "pve2", "pve3")
@@ -28,6 +30,13 @@ def run(backend, **how):
     screen = ProgressScreen(written.append, lambda: 2.0 + backend.clock)
     report = failover.run_failover(backend.request, backend, screen, AGAIN, **how)
     return {"do": "failover"} | report, "".join(written).splitlines()
+
+
+def renewing():
+    """A cluster in an outage, with ``certificates: renew``."""
+    backend = cluster()
+    backend.request = build_request(load_config(pillar() | {"certificates": "renew"}), "degraded")
+    return backend
 
 
 def titles(lines):
@@ -108,7 +117,7 @@ def test_nothing_follows_a_primary_network_that_failed():
 
 
 def test_certificates_that_failed_stop_neither_replication_nor_the_checklist():
-    backend = cluster()
+    backend = renewing()
     backend.returns = {("pve_certs.update", name): "disk full" for name in NODES}
     report, lines = run(backend)
     assert (report["retcode"], report["failed"]) == (1, "certificates")
@@ -138,7 +147,7 @@ def test_a_node_without_etc_pve_is_named_and_blocks_no_later_phase():
     started.mounted, started.cluster = True, backend.sim.daemons["pve1"].cluster
     started.published = started.hosts["pve3"]
     report, _lines = run(backend)
-    assert (report["result"], report["retcode"]) == ("reached", 0), "its certificate is renewed"
+    assert (report["result"], report["retcode"]) == ("already", 0), "its certificate is kept"
     assert version == {name: daemon.version for name, daemon in backend.sim.daemons.items()}
 
 
@@ -173,7 +182,7 @@ def test_a_second_run_changes_nothing():
 
 
 def test_a_result_stands_beside_the_time_at_which_its_phase_ended():
-    backend = cluster()
+    backend = renewing()
     backend.takes["pve_certs.update"] = 15.0
     report, lines = run(backend)
     seconds = dict(zip(titles(lines), (int(line[:4]) for line in lines if line[:8].strip())))
@@ -193,7 +202,7 @@ def test_the_return_of_quorum_has_one_time_and_the_links_count_from_enter():
 
 def test_a_later_link_change_shows_its_own_time():
     backend = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
-    backend.takes["pve_certs.update"] = 80
+    backend.takes["corosync.refresh_services"] = 80
     ended = []
     screen = ProgressScreen(lambda text: None, lambda: 2.0 + backend.clock)
     screen.end_phase = lambda report: ended.append(dict(report))
@@ -212,10 +221,7 @@ def test_a_run_reports_as_changed_what_it_changed():
     assert report["result"] == "reached" and changed["links"] == []
     names = format_message("names-to", network="public")
     assert changed["primary network"] == [names, format_message("publish")]
-    assert changed["certificates"] == [
-        format_message("certificates/renew"),
-        format_message("reload-services"),
-    ]
+    assert (changed["certificates"], changed["services"]) == ([], [format_message("reload-services")])
 
 
 def test_a_terminal_shows_the_running_phase_until_its_result_covers_it():
@@ -241,7 +247,7 @@ def test_a_slow_phase_shows_what_it_waits_for():
 
 @pytest.mark.parametrize("works", [True, False])
 def test_a_slow_phase_still_shows_its_result(works):
-    backend = cluster()
+    backend = renewing()
     backend.settings = backend.settings | {"phase_timeout": 60}
     backend.takes["pve_certs.facts"] = 30.0
     if not works:
@@ -279,7 +285,7 @@ def test_no_phase_changes_the_request():
 
 
 def test_a_test_run_lists_every_phase():
-    backend = cluster()
+    backend = renewing()
     backend.datacenter_cfg = "migration: secure,network=10.66.0.0/24\n"
     backend.jobs["pve1"] = {"100-0": {"enabled": True, "target": "pve2"}}
     backend.foreign = {"pve2"}
@@ -293,6 +299,7 @@ def test_a_test_run_lists_every_phase():
         format_message("forecast/renew", nodes=["pve1"]),
         format_message("forecast/keep", nodes=["pve2"]),
         format_message("forecast/reload", nodes=NODES),
+        format_message("forecast/reload-proxy", nodes=["pve1"]),
         format_message("forecast/jobs", jobs=["100-0"]),
     ):
         assert text in shown
