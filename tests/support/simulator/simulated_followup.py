@@ -193,6 +193,7 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
         facts |= {"jobs": self.jobs.get(name, {})} | self.corosync_time_write(name)
         facts["web"] = self.pve_certs_try_web_port(name, primary)
         if daemon.mounted:
+            facts["services"] = self.pve_node_services_due(name)
             return facts | {"guests": self.pve_guests_interrupted(name)}
         lacks = ("certificates", "jobs", "migration", "ssh")
         return facts | dict.fromkeys(lacks) | {"problems": dict.fromkeys(lacks, NOT_MOUNTED)}
