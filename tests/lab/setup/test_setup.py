@@ -166,7 +166,9 @@ def test_from_git_as_the_user_salt_with_a_rebuild_and_the_removal(boot, tmp_path
     type_line(lab, f"salt {lab.minion('pve2')} state.apply && {PROBE}")
     assert has_beacon(lab) == has_timers(lab) == [True, True]
 
-    assert "setup-link-stays" in type_line(lab, REMOVE)
+    refusal = call(lab, REMOVE)
+    assert (refusal["result"], codes(refusal)) == ("refused", ["setup-link-stays"])
+    assert "setup-link-stays" in type_line(lab, f"{REMOVE} force=setup-link-stays")
     assert read_master(lab, with_bytecode=True)[0] == bare[0]
     assert has_beacon(lab) == has_timers(lab) == [False, False]
     assert lab.call("pve*", "sys.list_functions", "corosync") == {"pve1": [], "pve2": []}

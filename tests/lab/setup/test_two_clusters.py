@@ -127,7 +127,8 @@ def test_a_second_cluster_is_set_up_by_the_same_commands_and_neither_loses_quoru
         assert [row["node"] for row in status["state"]] == nodes
         assert all("ring1_addr" in lab.read(node, "/etc/pve/corosync.conf") for node in nodes)
 
-    assert try_line(lab, REMOVE).returncode == 0
+    assert "force=setup-link-stays" in try_line(lab, REMOVE).stdout
+    assert try_line(lab, f"{REMOVE} force=setup-link-stays").returncode == 0
     assert not any("knet_pong_count" in lab.read(node, "/etc/pve/corosync.conf") for node in lab.nodes)
     assert type_line(lab, "find /srv -name '*.sls'") == "" and all(map(lab.healthy, lab.nodes))
 
