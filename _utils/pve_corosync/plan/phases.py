@@ -44,7 +44,10 @@ def values(nodes: list[str], answers: dict) -> tuple[dict, dict]:
             bad[node] = format_message("answer/late")
             continue
         value, unfit = checked(answer.get("return"))
-        if unfit or not answer.get("success", True) or answer.get("retcode") or isinstance(value, str):
+        # Salt turns a result's own ``success: False`` into an exit code. Such a result is still an answer.
+        is_result = isinstance(value, dict) and "success" in value
+        has_failed = not answer.get("success", True) or answer.get("retcode")
+        if unfit or isinstance(value, str) or (has_failed and not is_result):
             reason = unfit or extract_error(answer) or value
             bad[node] = salt_errors.strip_prefix(shorten_error(reason))
         else:

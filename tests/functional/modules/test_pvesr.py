@@ -187,6 +187,23 @@ def test_a_job_that_works_when_the_wait_ends_is_left_running_and_holds_up_the_ot
     assert "job 100-0 still runs" in told["running"]["102-0"]
 
 
+def test_jobs_that_exceed_the_budget_are_left_to_the_scheduler_and_are_no_failure(node):
+    outcome = node.salt["pvesr.run_all"](budget=0.001)
+    assert outcome["ok"] and outcome["failed"] == {} and not node.calls("pvesr run")
+    assert [*outcome["running"]] == ["100-0", "102-0"] and len({*outcome["running"].values()}) == 1
+
+
+@pytest.mark.parametrize(
+    "call", [("run", "100-0"), ("run_all",), ("probe", "pve2")], ids=lambda call: call[0]
+)
+def test_a_failure_has_the_key_from_which_salt_makes_an_exit_code(node, call):
+    function = node.salt[f"pvesr.{call[0]}"]
+    assert function(*call[1:])["success"] is True
+    node.tool("ssh", 'echo "root@pve2: Permission denied (publickey)." >&2; exit 255')
+    assert function(*call[1:])["success"] is False
+    assert "retcode" not in node.salt.pack["__context__"], "it would fail a job that only uses the function"
+
+
 def test_who_holds_the_lock_can_be_found(node):
     job(node, "echo \"can't lock file '/var/lock/pvesr.lck' - got timeout\" >&2", "exit 255")
     assert "pgrep -af HostKeyAlias" in node.salt["pvesr.run"]("100-0")["error"]

@@ -483,6 +483,7 @@ class Scenario:
             return minion.respond(function, kwarg)
         value = self.nodes.call(name, function, kwarg)
         is_error = isinstance(value, str) and function not in self.nodes.RETURN_TEXT
+        is_error |= isinstance(value, dict) and not value.get("success", True)  # as Salt's minion does
         return {"return": value, "retcode": int(is_error), "success": not is_error}
 
     def _get_minion(self, name):

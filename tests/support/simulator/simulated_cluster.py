@@ -298,7 +298,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             value = self.call(name, function, kwarg)
             if value is ...:
                 continue
-            good = not isinstance(value, str)
+            good = value.get("success", True) if isinstance(value, dict) else not isinstance(value, str)
             answers[name] = {"return": value, "retcode": int(not good), "success": good}
             if on_response:
                 self.clock, now = begun + takes, self.clock

@@ -168,7 +168,8 @@ class FollowupFunctions(WaitFunctions, TaskFunctions):
         return found | {"host_key": {"fingerprint": f"key of {name}"}, "known_hosts": known}
 
     def pvesr_run_all(self, name, targets, timeout, budget):
-        return {"ok": True, "jobs": {}, "failed": {}, "skipped": {}} | self.ran.get(name, {})
+        result = {"jobs": {}, "failed": {}, "skipped": {}} | self.ran.get(name, {})
+        return result | dict.fromkeys(("ok", "success"), not result["failed"])
 
     def pvesr_run(self, name, job, timeout):
         self.jobs[name][job] |= {"fail_count": 0, "state": "OK"}
