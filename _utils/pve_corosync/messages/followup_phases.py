@@ -141,6 +141,7 @@ forecast/nothing | nothing to do
 # replication, and the test of ports
 replication | replication jobs
 replication/failed | not finished
+replication/jobs-failed | {jobs:job|jobs} {jobs:and} failed
 replication/held | no job is started, because HA is armed and they share Corosync's last link
 replication/waiting | no job is started, because a scheduled job is still running
 replication/none | there are no jobs

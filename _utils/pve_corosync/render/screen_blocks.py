@@ -24,6 +24,8 @@ Block = list[str]
 #: the codes of findings that are hidden below a verdict, unless they are errors. The verdict says the same,
 #: and adds a command.
 COVERED_BY_VERDICT = ("no-quorum", "cluster-split", "redundancy-lost", "quorate-halves", *VERDICTS)
+#: the codes of the warnings that say why a check has failed. A screen with only the errors shows them too.
+CAUSES = ("ssh-refused", "web-unreachable")
 
 
 def format_verdict(verdict: BaseVerdict) -> Block:
@@ -134,7 +136,8 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
     lines = []
     for item in merge_findings(report.get("findings", []), [row["node"] for row in report.get("state", ())]):
         is_error = item["severity"] == "error"
-        if item["severity"] not in severities or (item["code"] in covered and not is_error):
+        is_shown = item["severity"] in severities or item["code"] in CAUSES
+        if not is_shown or (item["code"] in covered and not is_error):
             continue
         if item["code"] == "run-busy" and is_waiting:
             continue

@@ -42,6 +42,9 @@ def build_report(outcomes: Sequence[PhaseOutcome], command: str) -> Report:
     report = cast(Report, {key: value for key, value in decisive.items() if key in INHERITED_KEYS})
     if failed:
         report |= {"failed": phases.PHASES[failed], "again": command}
+        # An earlier phase may have failed for a cause that only the exit checklist names.
+        if (checked := reports.get(CHECKLIST.key)) and checked["retcode"] and "checklist" in checked:
+            report["checklist"] = checked["checklist"]
     # Search all outcomes for changed certificates, because a phase that has run again no longer reports the
     # certificates that it changed the first time.
     for outcome in outcomes:

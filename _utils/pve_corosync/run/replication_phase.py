@@ -47,6 +47,10 @@ def replicate(run: Phase, timeout: float | None = None, is_asked: bool = True) -
     for node, row in sorted(good.items()):
         jobs += [phases.job_row(node, name, job) for name, job in sorted(row["jobs"].items())]
         problems += _check_jobs(run, node, row, is_asked)
+        if row["failed"]:
+            step = run.report["done"][-1]
+            step["ok"] = False
+            step["nodes"][node] = format_message("replication/jobs-failed", jobs=sorted(row["failed"]))
     run.report["jobs"] = jobs
     wrong = run.add_problems(problems)
     if bad or wrong:
