@@ -105,7 +105,8 @@ def move_primary(
     Last, it removes a backup link that has waited for the names.
 
     layout
-        The name of a layout. Default: the pillar's, if its links run; otherwise the active one.
+        The name of a layout. Default: that of a failover while it lasts. Otherwise the pillar's if its
+        links run, or else the active one.
 
     test
         Show what would be done, and change nothing.

@@ -22,6 +22,9 @@ why-back/writes | writes failed over the new link
 guards-kept | The write guard on {nodes:and} was not ended, and may still undo the change: {error}. To end it, type there: salt-call --local corosync.disarm_back
 writes-unguarded | {nodes:and} ran no write guard during the change: {error}
     -> check the result: {salt-run:corosync.status}
+edit-waits | the pillar's edit is not applied, because the cluster has failed over to {layout}
+    -> the failback applies it, once the network is repaired: {failback}
+edit-stays | an edit is left for the failback
 network-relapsed | {network} failed during the change to {layout}
     -> see what to do: {salt-run:corosync.status}
 node-lost | {nodes:and} went offline during the run, which is not a network failure; nothing was rolled back

@@ -7,15 +7,17 @@ from __future__ import annotations
 
 from typing import Any, cast
 
+from pve_corosync.api import exit_codes
 from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.diagnosis import verdict
-from pve_corosync.findings import ordered
+from pve_corosync.findings import Finding, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import Report
+from pve_corosync.results import Result
 from pve_corosync.rules import all_rules
 from pve_corosync.run import write_guards
 from pve_corosync.run.apply import LAST, apply
@@ -58,6 +60,19 @@ def change_links(
         "verdict": verdict.of_request(request, observed, report["findings"]),
         "findings": ordered([*report["findings"], *lasting]),
     }
+
+
+def add_waiting_edit(report: Report, error: Finding | None) -> Report:
+    """Return the report, failed with the error on an edit that must wait, unless it has failed already."""
+    if not error or report["retcode"]:
+        return report
+    result: Result = "refused" if report["result"] == "test" else "failed"
+    failure: Report = {
+        "result": result,
+        "retcode": exit_codes.FAILED,
+        "summary": format_message("edit-stays"),
+    }
+    return report | failure | {"findings": [error, *report["findings"]]}
 
 
 def remove_backup_link(request: Request, backend: MasterBackend, names: Report) -> Report:

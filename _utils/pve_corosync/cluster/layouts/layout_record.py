@@ -18,6 +18,7 @@ from typing import Any, Literal, TypedDict
 from pve_corosync import addresses as ip
 from pve_corosync.cluster import response_schemas
 from pve_corosync.pillar import derived_layouts
+from pve_corosync.pillar.digest import compute_digest
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import to_conf
 
@@ -51,7 +52,7 @@ FORM = {
     "causes": _TEXTS,
     "announced finishing keeps_links halfway": response_schemas.flag,
     "relapses": response_schemas.COUNT,
-    "console refused": response_schemas.text,
+    "console refused home": response_schemas.text,
     "lowest": [response_schemas.LINK],
 }
 #: the link options by which ``cluster.layouts.backup_link`` recognizes a backup link.
@@ -145,6 +146,9 @@ class LayoutRecord:
     #: the network on which a failed login has refused a highstate's move of the names. No highstate tries
     #: that move again.
     refused: str | None = None
+    #: :func:`digest_links` of the pillar's layout when the failover began. None on that layout itself, and
+    #: before release 0.17.0.
+    home: str | None = None
 
     def list_left(self, networks: Networks) -> list[str]:
         """Return the networks that the recorded failover moved away from, as the pillar names them now."""
@@ -204,6 +208,12 @@ class LayoutRecord:
 
     def to_dict(self) -> dict[str, Any]:
         return dataclasses.asdict(self) | {"format": FORMAT}
+
+
+def digest_links(layout: Layout) -> str:
+    """Return a digest of a layout's links and primary network. A node that joins or leaves keeps it."""
+    links = {number: [link.network, link.options, link.optional] for number, link in layout.links.items()}
+    return compute_digest([links, layout.primary])
 
 
 def describe_networks(layout: Layout) -> dict[str, Any]:

@@ -18,6 +18,7 @@ from pve_corosync.cluster.layouts.layout_record import (
     WATCH,
     LayoutRecord,
     describe_networks,
+    digest_links,
 )
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.findings import Finding, found
@@ -129,7 +130,12 @@ def build_record(
     is_home = layout == (wanted or config.default_layout)
     if planned and planned.get("until"):
         origin["offset"] = timespec.get_utc_offset(planned["until"])
+    if before and before.layout != before.wanted == config.default_layout:
+        home = before.home
+    else:
+        home = digest_links(config.get_layout())
     return origin | {
+        "home": None if is_home else home,
         **networks,
         "causes": {name: causes[name] for name in reached.avoids} or None,
         "relapses": before and _count_relapses(before, is_home, by, bool(faults)),
