@@ -66,7 +66,7 @@ def guard_disks(managed: ManagedCluster, policy: WatchPolicy, store: WatchStore,
             return {}
         return _conclude(store, ended[-1], was_fired=True) | {"findings": ended}
     first = dangers[0]
-    advice = {"command": first.get("command", ""), "remedy": first["remedy"]}
+    advice: dict[str, Any] = {"command": first.get("command", ""), "remedy": first["remedy"]}
     item = found("watch-import", words={"what": first["text"]}, **advice, **first["data"])
     was_fired = _report_dangers(store, item, dangers)
     return _conclude(store, item, was_fired) | {"findings": [*ended, *dangers]}

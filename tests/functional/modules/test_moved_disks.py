@@ -2,20 +2,18 @@
 
 import contextlib
 import json
-import time
 
 import pytest
 from pve_corosync.node import moved_disks, processes
 from pve_corosync.tools import tasks
 
-from tests.functional.modules.test_incoming_vms import Target
+from tests.support.fakes.qemu_node import Target, end_task
 from tests.support.fakes.transfer_node import AGE
 
 pytestmark = pytest.mark.slow
 
 OLD, NEW = "/dev/zvol/tank/vm-100-disk-0", "/mnt/bulk/images/100/vm-100-disk-0.raw"
 RBD = "rbd:ceph/vm-100-disk-0:conf=/etc/pve/ceph.conf:id=admin:keyring=/etc/pve/priv/ceph/ceph.keyring"
-ERROR = "storage migration failed: unable to open file '/etc/pve/…' - Permission denied"
 
 
 def describe_blockdev(**protocol):
@@ -26,11 +24,6 @@ def describe_blockdev(**protocol):
 
 def describe_drive(name):
     return {"device": "drive-scsi0", "inserted": {"node-name": "#block121", "file": name}}
-
-
-def end_task(node, status=ERROR, ago=60, kind="qmmove", guest=100, index=tasks.INDEX):
-    ended = int(time.time()) - ago
-    node.file(index, f"UPID:pve1:00001267:0A:{ended - 9:08X}:{kind}:{guest}:root@pam: {ended:08X} {status}\n")
 
 
 def compare(node, block, path=OLD):

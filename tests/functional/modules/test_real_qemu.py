@@ -16,9 +16,8 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.node import incoming_vms, processes
 from pve_corosync.verification.receives import check_moved_disks
 
-from tests.functional.modules.test_incoming_vms import Target
-from tests.functional.modules.test_moved_disks import end_task
 from tests.support.fakes._pve_world import until
+from tests.support.fakes.qemu_node import Target, end_task
 
 QEMU, IMG, IO = programs = [*map(shutil.which, ("qemu-system-x86_64", "qemu-img", "qemu-io"))]
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not all(programs), reason="QEMU is not installed")]
