@@ -43,8 +43,6 @@ __virtualname__ = "corosync"
 
 #: the longest wait in one call of ``outcome``, in seconds.
 MAX_WAIT_S = 60.0
-#: how long ``corosync.stage`` with ``look=True`` waits for Corosync to report its state, in seconds.
-DAEMON_TIMEOUT_S = 1.0
 
 
 def __virtual__() -> str | tuple[bool, str]:
@@ -63,7 +61,6 @@ def stage(
     ttl: Seconds = 900,
     takes_over: Txns = (),  # type: ignore[assignment]
     back: Data | None = None,
-    look: Flag = False,
     rehearsal: Data | None = None,
 ) -> dict:
     """Check the configurations of all steps, back up the local file and take this node's run lock.
@@ -75,9 +72,7 @@ def stage(
     :param takes_over: IDs of runs known to be dead, whose lock may be taken over. If a step of such a run is
         still running here, wait up to 60 s for its end. The dead run cannot start a further step.
     :param back: The rollback to arm, ``{"layout", "pillar", "quiet", "confirm"}`` as for
-        ``corosync.arm_back``. Another run's rollback is cancelled either way.
-    :param look: Also check Corosync at the end (``corosync_look.look`` with counts). The watch of an
-        earlier release requests this.
+        ``_arm_back``. Another run's rollback is cancelled either way.
     :param rehearsal: ``{node: address}`` of all nodes. If given, the function only checks the steps, and
         connects to each peer over SSH as replication would. Nothing is stored or locked. ``ssh`` in the
         result is ``{peer: error or ""}``.
@@ -85,8 +80,8 @@ def stage(
     The function also tests the disks that the steps write to. The local corosync.conf must be a version that
     the plan has seen (the digests in the steps' ``starts_from``). No configuration is changed.
 
-    Returns ``{"ok": bool, "checks": [{"version", "sha256", "ok", "text"}], "back": text}``, with ``look`` if
-    requested. ``back`` is "" or why the rollback could not be armed. The check of an edited file also has
+    Returns ``{"ok": bool, "checks": [{"version", "sha256", "ok", "text"}], "back": text}``.
+    ``back`` is "" or why the rollback could not be armed. The check of an edited file also has
     ``code``. The lock is taken only if all checks pass. Raises CommandExecutionError if another run holds the
     lock.
     """
@@ -94,10 +89,7 @@ def stage(
         checks = staging.check_steps(steps)
         return {"ok": all(check["ok"] for check in checks), "checks": checks, "ssh": _test_ssh(rehearsal)}
     ok, checks = staging.stage_run(txn, steps, by, ttl, takes_over)
-    response = {"ok": ok, "checks": checks, "back": _replace_rollback(txn, back) if ok else ""}
-    if look:
-        response["look"] = __salt__["corosync_look.look"](DAEMON_TIMEOUT_S, True)
-    return response
+    return {"ok": ok, "checks": checks, "back": _replace_rollback(txn, back) if ok else ""}
 
 
 def _test_ssh(addresses: dict[str, str]) -> dict[str, str]:
@@ -151,7 +143,7 @@ def finish(
     try:
         if not confirm:
             disarm_back(txn)
-        elif not await_confirm(txn, confirm):
+        elif not _await_confirm(txn, confirm):
             raise CommandExecutionError("no way back is ready here any more")
     finally:
         with runs.locked("run", 10.0):
@@ -179,13 +171,6 @@ def _save_layout_record(reached: dict) -> None:
     except OSError as exc:
         # Only log the failed write: the run is over, and the other nodes store the layout record too.
         log.warning("%s", files.why(exc))
-
-
-@internal
-def busy() -> dict | None:
-    """Return the run that holds this node's lock as ``{"txn", "by", "since"}``, or None."""
-    run = runs.holder()
-    return {key: run[key] for key in ("txn", "by", "since")} if run else None
 
 
 @internal
@@ -249,7 +234,7 @@ def _replace_rollback(txn: str, rollback: dict | None) -> str:
         systemd_timer.cancel_rollback()
         return ""
     try:
-        arm_back(txn, **rollback)
+        _arm_back(txn, **rollback)
     except CommandExecutionError as exc:
         return str(exc)
     return ""
@@ -258,9 +243,8 @@ def _replace_rollback(txn: str, rollback: dict | None) -> str:
 # ---- the rollback of a run ----
 
 
-@internal
 @public
-def arm_back(txn: Txn, layout: Name | None, pillar: Data, quiet: Seconds, confirm: Flag = False) -> bool:
+def _arm_back(txn: Txn, layout: Name | None, pillar: Data, quiet: Seconds, confirm: Flag = False) -> bool:
     """Arm the rollback of a run: a timer that restores a layout on this node if the run is lost.
 
     :param txn: The ID of the run.
@@ -302,9 +286,7 @@ def disarm_back(txn: Txn | None = None) -> str | None:
     return record["layout"] if record else None
 
 
-@internal
-@public
-def await_confirm(txn: Txn, seconds: Seconds) -> bool:
+def _await_confirm(txn: str, seconds: float) -> bool:
     """Set the rollback timer to the deadline for a run's confirmation, and return whether the timer is set.
 
     A change made with ``confirm`` stays only if the operator runs ``corosync.confirm`` in time. The node
@@ -328,7 +310,7 @@ def _arm_timer(record: dict, delay: float) -> bool:
 def _build_rollback_command() -> list[str]:
     """Return the command line that rolls this node back. The caller appends the ID of the run."""
     call = shell.salt_call()
-    # The rollback uses the pillar that was stored with its timer (see ``arm_back``), and needs no other. So
+    # The rollback uses the pillar that was stored with its timer (see ``_arm_back``), and needs no other. So
     # point salt-call at a folder with no pillar to compile.
     command = [call[0], f"--pillar-root={files.path(files.RUN_DIR)}", *call[1:]]
     return [*command, "--retcode-passthrough", "corosync.go_back"]
@@ -418,22 +400,3 @@ def abandon_links(request: Text) -> dict:
         return {"blocked": link_block.abandon(ends, name)}
     except (ValueError, KeyError, TypeError, AttributeError) as exc:
         raise SaltInvocationError(f"request: no links and sockets: {exc!r}") from None
-
-
-@internal
-@public
-def reload(timeout: Seconds = daemon.RELOAD_TIMEOUT) -> dict:
-    """Make every node of this partition reload its local corosync.conf, and return the result.
-
-    :param timeout: Seconds to wait for ``corosync-cfgtool``, which by itself would wait forever. Ending the
-        tool does not cancel a reload that was sent. Corosync defers reloads while its membership changes; a
-        deferred reload is sent again.
-
-    Returns ``{"accepted": bool, "refused": bool, "running": bool, "text": text, "seconds": float}``.
-    ``running`` is false if the tool could not connect to Corosync. ``text`` is the error, or "". ``accepted``
-    is only the response of this node's daemon: wait for the version with ``corosync.wait``. A ``refused``
-    reload leaves the running links unchanged, but damages cmap (no ``nodelist.local_node_pos``) until a
-    reload succeeds. Both are false if there was no response, or if the reload was still deferred at the
-    timeout.
-    """
-    return daemon.reload(timeout)

@@ -14,7 +14,7 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
-from pve_corosync.adapters import node_journal, salt_job_cache, salt_minion
+from pve_corosync.adapters import node_journal, salt_minion
 from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Count, Data, Flag, Name, SomeNames
@@ -65,10 +65,6 @@ def proved(layout: Name | None = None, hold: Flag = False, home: Flag = False) -
     return noop_check.check_noop(minion, layout, hold, home)
 
 
-#: the name that ``proved`` had in earlier releases.
-prove = proved
-
-
 @internal
 @public
 def keep_proof(note: Data) -> None:
@@ -106,21 +102,6 @@ def read_journals(run: Name | None = None, last: Count = 10) -> list[node_journa
     :param last: The number of latest runs to return if ``run`` is not given.
     """
     return node_journal.read_journals(run, last)
-
-
-@internal
-@public
-def clear_job_cache(test: Flag = False) -> dict[str, str]:
-    """Start deleting the minion's cached job results, for the state ``corosync.job_cache_cleared``.
-
-    :param test: Only report what would happen.
-
-    Returns ``{"path", "outcome": "absent", "kept", "running" or "started"}``. ``kept`` means that the
-    minion's configuration enables the cache or cannot be parsed, and ``running`` that an earlier deletion has
-    not ended.
-    """
-    outcome = salt_job_cache.clear_cache(__opts__, test)
-    return {"path": salt_job_cache.locate_cache(__opts__), "outcome": outcome.value}
 
 
 @internal

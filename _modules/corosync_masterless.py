@@ -44,7 +44,7 @@ from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import NameScope, NodeRun
-from pve_corosync.masterless.status import build_status, observe_cluster
+from pve_corosync.masterless.status import build_status
 from pve_corosync.node.runs import Txns
 from pve_corosync.pillar import last_good, reader
 from pve_corosync.report import Report
@@ -66,18 +66,6 @@ __outputter__ = dict.fromkeys(("status", "plan", "apply"), "corosync_table")
 
 def __virtual__() -> str | tuple[bool, str]:
     return shell.virtual(__virtualname__, "corosync-cfgtool", "corosync")
-
-
-@internal
-def observe() -> dict:
-    """Return what this node can see of the whole cluster: its own facts, and those of the nodes that it can
-    ask.
-
-    The others are asked over PVE's own ssh, on the address in ``/etc/pve/.members``, then on their addresses
-    in the pillar. Returns ``{"nodes": {name: facts}, "silent": [name], "why": {name: text}}``. Without a
-    pillar, only this node is asked.
-    """
-    return observe_cluster(_get_minion())
 
 
 @public

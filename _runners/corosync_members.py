@@ -15,7 +15,6 @@ renew(globals())
 from pve_corosync.adapters import managed_cluster, master, salt_master
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.api.arguments import Flag, Name, Names, SomeNames, up_to
-from pve_corosync.api.public_function import inserted_argument
 from pve_corosync.members import qdevice
 from pve_corosync.members import reboot as reboot_run
 from pve_corosync.members import rebuild as rebuild_run
@@ -308,7 +307,6 @@ def ready(
 
 
 @public
-@inserted_argument("maintenance")
 def reboot(
     nodes: Names = None,  # type: ignore[assignment]
     test: Flag = False,
@@ -344,8 +342,7 @@ def reboot(
     maintenance
         Let HA move its guests off each node first, and back afterwards. If the other nodes lose quorum
         during the reboot, HA is disarmed for that time. With ``shutdown_policy=migrate`` the guests are
-        always moved first. A fourth positional argument other than True or False is read as ``cluster``,
-        followed by ``timeout``, ``progress`` and ``brief``.
+        always moved first.
 
     cluster
         The name of the cluster. Required only if the master manages several.

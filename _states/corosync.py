@@ -189,27 +189,3 @@ def watch_timer_managed(name: Name, enabled: Flag = True) -> dict:
         comment = format_message("watch-timer/test", unit=timer["unit"], change=wanted)
         return {"changes": changes, "result": None, "comment": comment}
     return {"changes": changes, "comment": format_message(f"watch-timer/{wanted}", unit=timer["unit"])}
-
-
-@state
-def job_cache_cleared(name: Name) -> dict:
-    """
-    Delete the job results that the minion has cached, unless its configuration has ``cache_jobs: True``.
-
-    Salt never prunes that cache. A systemd unit deletes it in the background, and the state does not wait.
-
-    name
-        The ID of the state. It has no effect.
-
-    .. code-block:: yaml
-
-        clear the job cache:
-          corosync.job_cache_cleared: []
-    """
-    cache = __salt__["corosync.clear_job_cache"](test=__opts__["test"])
-    if cache["outcome"] != "started":
-        return {"comment": format_message(f"job-cache/{cache['outcome']}", path=cache["path"])}
-    changes = {"removed": cache["path"]}
-    if __opts__["test"]:
-        return {"changes": changes, "result": None, "comment": format_message("job-cache/test", **cache)}
-    return {"changes": changes, "comment": format_message("job-cache/running", **cache)}

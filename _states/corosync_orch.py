@@ -89,7 +89,6 @@ def phase(
     function: Line,
     orchestration: Orchestration,
     arguments: Data | None = None,
-    shows: Line | None = None,
     carries_out: PhaseTitle | None = None,
 ) -> dict:
     """
@@ -111,14 +110,10 @@ def phase(
     arguments
         The arguments of the function, as a mapping.
 
-    shows
-        For the functions ``failover`` and ``failback``: the phase that this state reports. The state of
-        the first phase, ``links``, runs all phases with the arguments in the orchestration's pillar.
-
     carries_out
-        Instead of ``shows``: the one phase that this state runs. It is ``links``, ``primary network``,
-        ``certificates``, ``services``, ``replication`` or ``exit checklist``. If a failed state keeps a
-        phase from running, the later phases do not run either.
+        For the functions ``failover`` and ``failback``: the one phase that this state runs. It is ``links``,
+        ``primary network``, ``certificates``, ``services``, ``replication`` or ``exit checklist``. If a
+        failed state keeps a phase from running, the later phases do not run either.
 
     .. code-block:: yaml
 
@@ -131,10 +126,6 @@ def phase(
     given = arguments or {}
     if carries_out:
         ret = _carry_out(carries_out, function, orchestration, _of_pillar(orchestration) | given)
-    elif shows:
-        if shows == phases.PHASES["apply"]:
-            __context__[FAILOVER] = _report(function, orchestration, _of_pillar(orchestration) | given)
-        ret = state_comments.build_phase_result(__context__.get(FAILOVER), shows)
     elif __opts__["test"] and __context__.get(OPEN):
         return {"result": None, "comment": state_comments.NOT_PLANNED_YET}
     elif __opts__["test"] and function not in (*DRY, *ASKS):

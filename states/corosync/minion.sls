@@ -28,17 +28,6 @@ restart the minion after this job:
     - onchanges:
       - file: /etc/salt/minion.d/reconnect.conf
 
-{#- Up to 0.10.0, these settings had `cache_jobs`. This state follows the restart, and does not wait for its work. #}
-{%- if opts is defined and salt['file.directory_exists'](opts['cachedir'] ~ '/minion_jobs')
-       and 'corosync.clear_job_cache' in salt %}
-
-clear the job cache:
-  corosync.job_cache_cleared:
-    - require:
-      - file: /etc/salt/minion.d/reconnect.conf
-      - cmd: restart the minion after this job
-{%- endif %}
-
 {#- The master's next command then waits until a minion answers without that file (adapters/minion_restart.py).
     Only a running minion can send this. #}
 {%- if opts is defined and opts.get('__cli') == 'salt-minion' %}

@@ -19,7 +19,8 @@ EXCHANGE = f"""
 import json, sys
 sys.path[:0] = [{str(REPO)!r}, {str(REPO / "_utils")!r}]
 from _modules import pve_probe
-print(json.dumps(pve_probe.exchange("t", sys.argv[1], json.loads(sys.argv[2]), 5406, float(sys.argv[3]))))
+links = dict(one=dict(port=5406, addresses=dict(json.loads(sys.argv[2]), own=sys.argv[1])))
+print(json.dumps(pve_probe.links("t", links, float(sys.argv[3]))["links"]["one"]))
 """
 
 LINKS = f"""

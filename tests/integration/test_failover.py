@@ -54,4 +54,4 @@ def test_ctrl_c_prints_the_step_that_was_under_way_and_how_to_resume(site, words
     assert len(err.partition("interrupted")[2].splitlines() + out.splitlines()) <= 4, (out, err)
     site.fault("pve1", slow=0)
     assert site.run("corosync.failover").returncode == 0
-    assert set(site.salt("*", "corosync.busy").data.values()) == {None}
+    assert {facts["busy"] for facts in site.salt("*", "corosync.facts").data.values()} == {None}

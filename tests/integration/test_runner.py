@@ -114,7 +114,7 @@ def test_a_run_that_was_killed_is_gone_on_with(site):
     wait_for(lambda: site.is_in_step("pve1"), 20)
     killed.kill()
     killed.wait()
-    held = site.salt("pve1", "corosync.busy").data["pve1"]["txn"]
+    held = site.salt("pve1", "corosync.facts").data["pve1"]["busy"]["txn"]
     site.fault("pve1", slow=0)
     for words in (("corosync.plan", "degraded"), ("corosync.status",)):
         ret = site.run(*words)
@@ -124,7 +124,7 @@ def test_a_run_that_was_killed_is_gone_on_with(site):
     ret = site.run("corosync.apply", "degraded")
     assert (ret.returncode, ret.data["result"]) == (0, "reached"), ret
     assert [held in item["text"] for item in ret.data["before"] if item["code"] == "run-dead"] == [True]
-    assert set(site.salt("*", "corosync.busy").data.values()) == {None}
+    assert {facts["busy"] for facts in site.salt("*", "corosync.facts").data.values()} == {None}
 
 
 def test_a_job_that_was_killed_on_its_minion_is_not_waited_for(site):

@@ -17,6 +17,7 @@ from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.run_locks import describe_held_lock
 from pve_corosync.history import journal
 from pve_corosync.node import etc_pve_lock, files, stored_records
+from pve_corosync.node.etc_pve_lock import flock
 from pve_corosync.report import PastRun
 from pve_corosync.texts import MAX_FILE
 
@@ -25,8 +26,8 @@ log = logging.getLogger(__name__)
 LOCK = "lock"
 #: a second lock file. A command locks it to ask the current run to give up the cluster's lock.
 PREEMPTION_LOCK = "lock.wanted"
-TRIES = 4
-PAUSE_S = 0.1
+#: seconds to wait for a lock that seems held, because a process that tests a lock briefly holds it.
+TEST_S = 0.3
 #: seconds that a command waits for the current run to give up the cluster's lock. A run of an earlier release
 #: first finishes its step, which can take 20 s.
 PREEMPTION_S = 40
@@ -94,7 +95,7 @@ def locked(folder: str, owner: dict, displaces: Callable[[dict], bool]) -> Itera
                 fcntl.flock(file, fcntl.LOCK_UN)
             return is_wanted
 
-        if not _try_lock(file):
+        if not flock(file.fileno(), TEST_S):
             is_first = displaces(read_lock_holder(folder))
             if not (is_first and _preempt_holder(file, preemption_path)):
                 file.seek(0)
@@ -105,27 +106,11 @@ def locked(folder: str, owner: dict, displaces: Callable[[dict], bool]) -> Itera
         yield give_way
 
 
-def _try_lock(file: IO) -> bool:
-    """Try to take a lock, and return success. It retries, because testing a lock briefly holds it."""
-    for tries_left in range(TRIES, 0, -1):
-        try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            return True
-        except BlockingIOError:
-            if tries_left > 1:
-                time.sleep(PAUSE_S)
-    return False
-
-
 def _preempt_holder(file: IO, preemption_path: str) -> bool:
     """Ask the run that holds the lock to release it, wait for that, and return whether the lock was taken."""
-    deadline = time.monotonic() + PREEMPTION_S
     with open(preemption_path, "a", encoding="ascii") as preemption_file:
-        _try_lock(preemption_file)
-        while time.monotonic() < deadline:
-            if _try_lock(file):
-                return True
-    return False
+        flock(preemption_file.fileno(), TEST_S)
+        return flock(file.fileno(), PREEMPTION_S)
 
 
 def list_journals(folder: str) -> list[str]:

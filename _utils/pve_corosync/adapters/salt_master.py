@@ -277,7 +277,6 @@ def public(work: Callable) -> Callable:
     text = function.signature.return_annotation is str
 
     def answer(*args: Any, **kwargs: Any) -> Mapping[str, Any]:
-        args, kwargs = function.translate_order(args, kwargs)
         ours = {name: value for name, value in kwargs.items() if name in known}
         ours = salt_caller.restore_typed(work.__globals__.get("__opts__") or {}, ours)
 

@@ -13,7 +13,7 @@ import types
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from pve_corosync.api.arguments import ArgumentType, get_argument_type
+from pve_corosync.api.arguments import get_argument_type
 from pve_corosync.api.errors import RunError, bad_argument
 
 #: the help text that replaces the docstring of an ``@internal`` function.
@@ -32,26 +32,6 @@ class PublicFunction:
             for name, parameter in self.signature.parameters.items()
             if parameter.kind is not parameter.VAR_KEYWORD
         }
-
-    def translate_order(self, args: tuple, kwargs: dict) -> tuple[tuple, dict]:
-        """Return ``(args, kwargs)`` of a call, adapted if the caller uses the order of another release.
-
-        Only calls of a function marked with :func:`inserted_argument` are changed.
-        """
-        inserted = getattr(self.function, "inserted_argument", None)
-        if inserted is None:
-            return args, kwargs
-        names = list(self.signature.parameters)
-        position = names.index(inserted)
-        if len(args) <= position or _is_valid(args[position], self.argument_types[inserted][0]):
-            return args, kwargs
-        named = dict(zip(names[position + 1 :], args[position:]))
-        # Read by the older signature, which lacks the parameter ``inserted``, the call would have too many
-        # values, or two values for one parameter. It fits neither the older nor the current signature, so
-        # leave it unchanged for the validation to reject.
-        if len(args) >= len(names) or named.keys() & kwargs.keys():
-            return args, kwargs
-        return args[:position], named | kwargs
 
     def parse_arguments(self, args: tuple, kwargs: Mapping) -> inspect.BoundArguments:
         """Validate and convert the arguments of a call.
@@ -104,37 +84,13 @@ class PublicFunction:
         return function
 
 
-def inserted_argument(name: str) -> Callable[[Callable], Callable]:
-    """Mark a parameter that some releases of a runner function have, and others lack.
-
-    The parameter is not the last, so positional calls exist in two orders. If the value in its position is
-    invalid for the parameter, the caller is taken to have omitted the parameter. That value and all later
-    values then go to the following parameters.
-    """
-
-    def mark(function: Callable) -> Callable:
-        function.inserted_argument = name  # type: ignore[attr-defined]
-        return function
-
-    return mark
-
-
-def _is_valid(value: Any, argument_type: ArgumentType) -> bool:
-    try:
-        argument_type.parse(value)
-    except (TypeError, ValueError):
-        return False
-    return True
-
-
 def internal(function: Callable) -> Callable:
     """Mark a Salt function that only this project's own commands should call.
 
     Its help becomes one line, so that ``sys.doc`` shows the operator's functions. The docstring remains in
     the source and in the reference (scripts/make_reference.py).
 
-    All other functions belong to the stable interface (docs/programs.md). If a run needs something new from a
-    node, prefer a new argument of an existing function to a new function.
+    All other functions belong to the stable interface (docs/programs.md).
     """
     function.__doc__ = INTERNAL
     return function

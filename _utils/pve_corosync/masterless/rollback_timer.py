@@ -5,7 +5,7 @@ The master then cannot undo the change, so each node must be able to restore the
 
 If a change could cost quorum or needs a confirmation, the master works out the layout to restore before the
 first step (``run.rollback``). Each node stores that layout and its pillar, and arms a systemd timer
-(``corosync.arm_back``, ``node.systemd_timer``). The timer needs neither the minion nor a network. A run that
+(``corosync.stage``, ``node.systemd_timer``). The timer needs neither the minion nor a network. A run that
 ends normally cancels the timer, unless it awaits a confirmation. A write guard also arms the timer, to fire
 at once, if the new network has failed and no run rolls back (``node.write_guard``).
 

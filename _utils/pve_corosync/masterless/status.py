@@ -1,4 +1,4 @@
-"""The cluster as one node sees it: ``corosync.status`` and ``corosync.observe`` on a node."""
+"""The cluster as one node sees it, for ``corosync.status`` on a node."""
 
 from __future__ import annotations
 
@@ -113,18 +113,3 @@ def _describe_local_node(facts: dict) -> Report:
         "problems": facts["problems"],
         "cluster": node.runtime.get("cluster_name") or "?",
     }
-
-
-def observe_cluster(minion: LocalMinion) -> dict:
-    """Return the facts of this node and of the nodes that it can reach; see ``corosync.observe``."""
-    facts = minion.functions["corosync.facts"]()
-    pillar = minion.load_pillar()[0]
-    if pillar is None:
-        others = sorted(Node("", facts).nodelist)
-        return {
-            "nodes": {facts["node"]: facts},
-            "silent": [n for n in others if n != facts["node"]],
-            "why": {},
-        }
-    sight = backend.Sight(minion.build_request(pillar, facts["node"]), minion.functions)
-    return sight.gather(facts)[0].to_dict() | {"why": sight.peers.why}

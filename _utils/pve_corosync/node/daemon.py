@@ -126,7 +126,14 @@ def check_config(data: bytes, timeout: float = CHECK_TIMEOUT) -> dict:
 def reload(timeout: float = RELOAD_TIMEOUT) -> dict:
     """Make every node of this partition reload its local corosync.conf.
 
-    Return ``{"accepted", "refused", "running", "text", "seconds"}``, as ``corosync.reload`` describes it.
+    :param timeout: Seconds to wait for ``corosync-cfgtool``, which by itself would wait forever. Ending the
+        tool does not cancel a reload that was sent. Corosync defers reloads while its membership changes; a
+        deferred reload is sent again.
+    :returns: ``{"accepted", "refused", "running", "text", "seconds"}``. ``running`` is false if the tool
+        could not connect to Corosync, and ``text`` is the error. ``accepted`` is only this node's response.
+        A ``refused`` reload leaves the running links unchanged, but damages cmap (no
+        ``nodelist.local_node_pos``) until a reload succeeds. Both are false if there was no response, or if
+        the reload was still deferred at the timeout.
     """
     start = time.monotonic()
     end = start + timeout

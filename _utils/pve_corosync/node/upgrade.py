@@ -8,7 +8,7 @@ After an upgrade, new Salt modules would run against the old core. So each Salt 
     renew(globals())
 
 This also works with an earlier release in memory: Python looks for this file in that release's folder, which
-holds the new release by then. A downgrade works too, if the older release's modules call this function.
+holds the new release by then. A downgrade to the previous release works in the same way.
 
 ``saltutil.sync_all`` copies ``_modules`` first and ``_utils`` among the last, seconds or minutes later. Until
 then, a module that needs the new core reports that an upgrade is under way.
@@ -34,8 +34,6 @@ CORE = __name__.partition(".")[0]
 IMPORT_WAIT_S = 5.0
 #: seconds after a sync of Salt modules during which the matching version of this package may still arrive.
 SYNC_S = 300.0
-#: a sync counts as finished once it has copied no file for this many seconds.
-COPY_PAUSE_S = 10.0
 UNDER_WAY = "an upgrade is under way here, try again in some seconds"
 
 
@@ -140,8 +138,6 @@ def _reimport_package(folder: str) -> None:
     package = importlib.util.module_from_spec(spec)  # type: ignore[arg-type]
     # Load the new package before dropping the old, so that a damaged archive cannot break running code.
     spec.loader.exec_module(package)  # type: ignore[union-attr]
-    if not hasattr(package, "archive") and _is_archive_being_replaced(folder):
-        raise ImportError(UNDER_WAY)
     end = time.monotonic() + IMPORT_WAIT_S
     while True:
         # Hold the import lock, so that no other thread can begin an import while the modules are swapped.
@@ -158,18 +154,6 @@ def _reimport_package(folder: str) -> None:
         finally:
             _imp.release_lock()
         time.sleep(0.01)
-
-
-def _is_archive_being_replaced(folder: str) -> bool:
-    """Return whether a sync is still replacing the imported archive of this package with single files.
-
-    The sync deletes the archive last.
-    """
-    archive = getattr(sys.modules[CORE], "archive", None)
-    if not archive or not os.path.exists(archive.path):
-        return False
-    copied = max(mtime for mtime, _size in stat_sources(folder).values()) / 1e9
-    return abs(time.time() - copied) < COPY_PAUSE_S
 
 
 def _is_loading(name: str) -> bool:

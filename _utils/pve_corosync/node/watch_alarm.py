@@ -26,9 +26,6 @@ from pve_corosync.tools import corosync
 
 #: seconds after which the alarm is repeated, if the watch still does not check this node.
 REPEAT_S = 86400
-#: seconds that a sync is given to copy all files. If the synced package still lacks this file after that, it
-#: counts as downgraded, and the alarm timer removes itself.
-SYNC_S = 60
 #: the schema of ``watch_timer.RECORD``: when the last alarm was raised, and the id of the node that had to
 #: send the mail.
 _SCHEMA = {"time! sender!": number}
@@ -50,26 +47,17 @@ def mail_if_due(limit_s: float, package: str = "") -> None:
 
     Only one member sends: normally the one with the lowest node id among those that can send mail.
 
-    After a downgrade to a release without the alarm timer, send nothing and remove the timer.
-
     :param limit_s: The seconds without a check by the watch after which the alarm is due.
     :param package: The folder of this package in the minion's cache. It is empty if a unit of release 0.12.0
         is the caller, which starts this file directly from that folder.
     :raises files.Failed, OSError: the mail could not be sent, or the file that notes the alarm could not be
         accessed. The next call tries again.
     """
-    synced = files.changed(f"{package}/__init__.py") if package else None
-    if synced and not os.path.exists(f"{package}/node/watch_alarm.py"):
-        # The synced package lacks this file. Unless a sync is still copying files, the package was downgraded
-        # to a release that does not know the alarm timer and cannot remove it. So the timer removes itself.
-        if abs(time.time() - synced) > SYNC_S:
-            watch_timer.remove(test=False)
-        return
     record = stored_records.read(files.path(watch_timer.RECORD), _SCHEMA)
     silence = watch_timer.measure_silence() or 0
     if silence >= limit_s:
         if not record or abs(time.time() - record["time"]) >= REPEAT_S:
-            _raise_alarm(silence, lacks_code=synced == 0)
+            _raise_alarm(silence, lacks_code=bool(package) and not os.path.exists(f"{package}/__init__.py"))
     elif record and (runs.watch_looked() or 0) > record["time"]:
         # ``silence``, the time without a check by the watch, restarts at a reboot. So a low value is not
         # enough to end the alarm: the watch must have checked this node since the alarm.

@@ -134,15 +134,13 @@ def build_function_result(report: BriefReport, function: str) -> dict[str, Any]:
     return ret
 
 
-def build_phase_result(report: BriefReport | None, phase: str) -> dict[str, Any]:
+def build_phase_result(report: BriefReport, phase: str) -> dict[str, Any]:
     """Return the state result of one failover phase, without ``name``.
 
     The full report is shown in the first phase that failed, or else in the last phase once no phase is open.
 
-    :param report: the failover so far, from :func:`shorten_report`; None if no state has run it.
+    :param report: the failover so far, from :func:`shorten_report`.
     """
-    if report is None:
-        return {"comment": "the failover was not carried out", "result": False}
     rows = {row["phase"]: row for row in report.get("phases") or ()}
     # A failover that was refused before its first phase has no rows, so show its whole report.
     if not rows:

@@ -30,7 +30,8 @@ CORE = "pve_corosync"
 ARCHIVE = "__code__.zip"
 #: the modules that the master's file server gives the nodes as plain files too, beside the package's zip
 #: archive. Running processes of any release import the first two to reload the package after an upgrade, and
-#: the others are started as programs.
+#: the others are started as programs. An alarm timer of 0.13.0 to 0.16.0 removes itself if ``watch_alarm.py``
+#: is missing.
 LOOSE = (
     "node/__init__.py",
     "node/upgrade.py",

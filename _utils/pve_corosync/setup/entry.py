@@ -1,7 +1,6 @@
 """The entry point of ``corosync_master.setup`` and ``.remove``: checks arguments, builds the report."""
 
 import contextlib
-import fcntl
 import os
 from collections.abc import Iterator
 from typing import Any
@@ -14,6 +13,7 @@ from pve_corosync.api.public_function import PublicFunction
 from pve_corosync.findings import found
 from pve_corosync.messages import format_message
 from pve_corosync.node import files
+from pve_corosync.node.etc_pve_lock import flock
 from pve_corosync.pillar.reader import LayoutError
 from pve_corosync.report import Report
 from pve_corosync.results import Result
@@ -62,9 +62,8 @@ def _working_in(folder: str) -> Iterator[None]:
         try:
             handle = os.open(folder, os.O_RDONLY)
             stack.callback(os.close, handle)
-            fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            if not flock(handle):
+                raise RunError(found("setup-failed", "busy"))
             yield
-        except BlockingIOError as exc:
-            raise RunError(found("setup-failed", "busy")) from exc
         except (OSError, files.Failed) as exc:
             raise RunError(found("setup-failed", words={"error": files.why(exc)})) from exc

@@ -8,7 +8,6 @@ knows only the minion of an event.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import glob
 import logging
 import os
@@ -21,6 +20,7 @@ from pve_corosync.adapters import lookup
 from pve_corosync.adapters.master import Master
 from pve_corosync.cluster import response_schemas
 from pve_corosync.node import files, stored_records
+from pve_corosync.node.etc_pve_lock import flock
 from pve_corosync.watch.state import DAY_S, ROUTINE_S, State
 
 log = logging.getLogger(__name__)
@@ -113,12 +113,7 @@ class WatchStore:
         """Try to lock this cluster for a check; yield whether the lock was acquired."""
         os.makedirs(self.folder, mode=0o700, exist_ok=True)
         with open(self._path(name), "a", encoding="ascii") as file:
-            try:
-                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                yield False
-                return
-            yield True
+            yield flock(file.fileno())
 
     def load(self) -> State:
         """Return the state of the last check, or a new state if the file is missing or unreadable."""

@@ -15,7 +15,7 @@ import pytest
 import salt.config
 import salt.utils.extmods
 from pve_corosync.cluster.responses import decode_cluster
-from pve_corosync.node import files, upgrade, watch_timer
+from pve_corosync.node import files, watch_timer
 from pve_corosync.setup import archive_importer, deployment
 from pve_corosync.setup.packing import pack_package
 
@@ -27,7 +27,6 @@ from tests.support.repeats import repeat_nightly
 
 pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
-LAST_UNPACKED = "16b393c2"
 PACKAGE = "var/cache/salt/minion/extmods/utils/pve_corosync"
 #: evaluates each line of its input. ``load()`` is the beginning of each Salt module.
 PROCESS = """
@@ -127,7 +126,7 @@ def later(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def earlier(tmp_path_factory):
-    return releases.unpack(LAST_UNPACKED, tmp_path_factory.mktemp("earlier"))
+    return releases.unpack(releases.LAST_UNPACKED, tmp_path_factory.mktemp("earlier"))
 
 
 def test_a_node_syncs_at_most_80_files_and_has_the_digest_of_a_checkout(node, packed):
@@ -220,36 +219,6 @@ def test_a_running_minion_follows_two_upgrades(node, earlier, packed, later, cle
     assert len([*node.root.rglob("*.zip")]) == 2, "the synced one, and that of Salt's file cache"
 
 
-def test_a_running_minion_follows_a_downgrade_which_leaves_nothing(node, earlier, packed, monkeypatch):
-    node.sync(packed)
-    minion = node.start()
-    minion.ask("load()")
-    copy_file = shutil.copyfile
-    answers = set()
-
-    def copy_and_start_job(source, target):
-        copy_file(source, target)
-        if target.endswith("__init__.py"):
-            answers.add(minion.attempt("load()").get("text"))
-
-    monkeypatch.setattr(shutil, "copyfile", copy_and_start_job)
-    node.sync(earlier)
-    assert answers == {upgrade.UNDER_WAY}
-    assert {path.suffix for path in node.package.rglob("*")} == {"", ".py"}
-    assert minion.ask("load()") == node.start().ask("load()") != files.digest_core()
-    assert minion.ask("sys.modules['pve_corosync'].__version__") == "0.13.0"
-
-
-def test_an_archive_that_no_sync_deletes_does_not_stop_a_downgrade(node, earlier, packed):
-    node.sync(packed)
-    minion = node.start()
-    minion.ask("load()")
-    shutil.copytree(earlier / "_utils", node.package.parent, dirs_exist_ok=True)
-    for path in node.package.rglob("*"):
-        os.utime(path, (1e9, 1e9))
-    assert minion.ask("load()") == node.start().ask("load()") != files.digest_core()
-
-
 def test_a_job_keeps_its_release_through_an_upgrade_and_the_removal(node, packed, later, tmp_path):
     node.sync(packed)
     job = node.start()
@@ -292,7 +261,7 @@ def test_the_stored_unit_of_the_alarm_keeps_its_timer_and_mails(node, packed, re
     assert alarm.ask("mails") == [["mail/unchecked", "next"]] and service.exists()
     (node.package / "node/watch_alarm.py").unlink()
     alarm.run(check)
-    assert not service.exists(), "this is why that file is served"
+    assert service.exists() == (release == "packed"), "this is why that file is still served"
 
 
 @pytest.mark.parametrize("first", ["earlier", "later"])

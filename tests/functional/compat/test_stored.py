@@ -17,7 +17,7 @@ from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.highstate.enforced_layout import select_enforced_layout
 from pve_corosync.masterless.node_request import build_node_request
 from pve_corosync.messages import format_message
-from pve_corosync.node import beacon_note, carrier_check, files, subprocesses, systemd_timer
+from pve_corosync.node import beacon_note, carrier_check, cluster_file, files, subprocesses, systemd_timer
 from pve_corosync.plan import planner
 
 from tests.support.builders import rules_world
@@ -264,7 +264,7 @@ def test_a_lock_that_a_process_left_before_the_upgrade_is_taken_over(pair):
     text = (pair.one.pve / "corosync.conf").read_text()
     version = conf.parse(text).version
     newer = text.replace(f"config_version: {version}", f"config_version: {version + 1}")
-    assert pair.call("pmxcfs.write_conf", newer)["version"] == version + 1
+    assert pair.one.salt.run(cluster_file.write, newer)["version"] == version + 1
     assert not lock.exists()
 
 

@@ -13,7 +13,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.masterless import backend, local_step, node_request, node_run
 from pve_corosync.masterless.node_planning import plan_on_node
-from pve_corosync.node import etc_pve_lock
+from pve_corosync.node import etc_pve_lock, runs
 from pve_corosync.render import tables
 from pve_corosync.verification import checklist
 from salt.exceptions import CommandExecutionError, SaltInvocationError
@@ -84,7 +84,7 @@ def test_plan_test_and_run_tell_the_same_change(pair):
     again = pair.state("corosync.ring_layout", "links", layout="degraded")
     assert (again["result"], again["changes"]) == (True, {})
     assert pair.state("corosync.ring_layout", "links", test=True, layout="degraded")["changes"] == {}
-    assert not (pair.one.pve / LOCK).exists() and pair.call("corosync.busy") is None
+    assert not (pair.one.pve / LOCK).exists() and pair.one.salt.run(runs.holder) is None
 
 
 def test_each_file_is_checked_on_both_nodes_before_anything_is_written(pair):
@@ -96,7 +96,7 @@ def test_each_file_is_checked_on_both_nodes_before_anything_is_written(pair):
     told = pair.call("corosync.apply", "degraded")
     assert told["result"] == "failed" and codes(told)[0] == "stage-failed"
     assert "pve2: parser error" in told["findings"][0]["text"]
-    assert no_link_added(pair) and pair.call("corosync.busy") is None
+    assert no_link_added(pair) and pair.one.salt.run(runs.holder) is None
 
 
 def test_a_file_that_another_node_could_not_check_is_not_used(pair):
@@ -419,7 +419,7 @@ def test_this_nodes_part_only_adds_and_is_done_once(pair):
 
 def test_both_nodes_come_to_the_same_bytes_without_seeing_each_other(pair):
     pair.quorum(False, dead=[0])
-    facts = {"pve1": pair.call("corosync.facts"), "pve2": pair.call("corosync.observe")["nodes"]["pve2"]}
+    facts = {"pve1": pair.call("corosync.facts"), "pve2": pair.observe()["nodes"]["pve2"]}
     parts = [
         local_step.plan_local_step(
             node_request.build_node_request(pair.pillar, name, name, "degraded"),

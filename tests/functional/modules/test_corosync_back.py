@@ -26,7 +26,8 @@ ARGS = {"layout": "nominal", "pillar": PILLAR, "quiet": 40.0}
 def armed(pair):
     pair.one.tool("systemd-run", "exit 0")
     pair.one.tool("systemctl", "exit 0")
-    assert pair.call("corosync.arm_back", "run1", **ARGS) is True
+    assert pair.call("corosync.stage", "run1", [], back=ARGS)["back"] == ""
+    pair.one.salt.run(runs.give_back, "run1")
     return pair
 
 
@@ -60,7 +61,7 @@ def test_the_timer_is_a_point_in_time_that_no_reload_and_no_clock_moves(pair):
     pair.one.tool("systemd-run", "exit 0")
     pair.one.tool("systemctl", f"echo {started * 1e6:.0f}")
     before = time.monotonic()
-    pair.call("corosync.arm_back", "run1", **ARGS)
+    pair.call("corosync.stage", "run1", [], back=ARGS)
     (option,) = [word for word in pair.one.calls("systemd-run ")[0].split() if word.startswith("--on-")]
     assert before + 40 <= started + float(option.removeprefix("--on-startup=")) <= time.monotonic() + 40
 
@@ -89,10 +90,8 @@ def test_a_way_back_is_kept_of_a_pillar_merged_from_yaml_and_json(armed):
 
 def test_a_timer_that_cannot_be_set_is_told(pair):
     pair.one.tool("systemd-run", "echo 'Failed to connect to bus' >&2; exit 1")
-    with pytest.raises(CommandExecutionError, match="Failed to connect to bus"):
-        pair.call("corosync.arm_back", "run1", **ARGS)
-    assert record(pair) is None
     told = pair.call("corosync.stage", "run1", [], back=ARGS)
+    assert record(pair) is None
     assert told["ok"] and "Failed to connect to bus" in told["back"]
 
 
@@ -174,7 +173,7 @@ def test_the_status_tells_that_the_nodes_go_back_and_how_to_stay(armed):
     told = armed.call("corosync.facts")["back"]
     assert told == {key: record(armed)[key] for key in ("txn", "layout", "due")}
     armed.two.file("run/pve-corosync/back.json", json.dumps(record(armed)))
-    assert armed.call("corosync.observe")["nodes"]["pve2"]["back"] == told
+    assert armed.observe()["nodes"]["pve2"]["back"] == told
     found = [item for item in armed.call("corosync.status")["findings"] if item["code"] == "back-awaited"]
     assert found and all(item["remedy"].endswith(": salt-run corosync.confirm") for item in found)
 
@@ -226,7 +225,7 @@ def test_what_is_to_be_undone_is_noted_and_seen_by_both_nodes(pair):
     assert (told["txn"], told["undo"]) == ("run1", [entry])
     (pair.two.root / "var/lib/pve-corosync").mkdir(parents=True, exist_ok=True)
     (pair.two.root / "var/lib/pve-corosync/undo.json").write_text(json.dumps(told))
-    assert pair.call("corosync.observe")["nodes"]["pve2"]["undo"] == told
+    assert pair.observe()["nodes"]["pve2"]["undo"] == told
     status = pair.call("corosync.status")
     assert "ha-left-released" in [item["code"] for item in status["findings"]] and status["retcode"] == 1
     assert pair.call("corosync.drop_undo") is True and pair.call("corosync.drop_undo") is False

@@ -198,7 +198,7 @@ def test_a_guard_that_ends_unlocks_the_node_only_for_a_run_that_it_has_stopped(g
     guarded.salt["corosync.stage"]("run2", [last], takes_over=["run1"])
     guard.record["failed"] = time.time()
     guard.end()
-    assert bool(guarded.salt["corosync.busy"]()) == leaves
+    assert bool(guarded.salt.run(runs.holder)) == leaves
 
 
 def test_the_rollback_of_a_guard_belongs_to_the_run_that_holds_the_node_now(guarded, guard, monkeypatch):

@@ -24,7 +24,7 @@ SETTLE_S = base.SETTLE_S
 
 def test_another_nodes_facts_have_the_shape_of_its_own(pair):
     own, begin = pair.call("corosync.facts"), time.time()
-    seen = pair.call("corosync.observe")
+    seen = pair.observe()
     told = seen["nodes"]["pve2"]
     assert seen["silent"] == [] and seen["why"] == {}
     assert set(told) == set(own) - {
@@ -105,7 +105,7 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
 
 
 def test_ssh_goes_to_pves_own_address_with_its_own_host_key(pair):
-    pair.call("corosync.observe")
+    pair.observe()
     line = pair.one.calls("ssh ")[0]
     for word in (
         "-T",
@@ -122,7 +122,7 @@ def test_ssh_goes_to_pves_own_address_with_its_own_host_key(pair):
 
 def test_ssh_does_without_a_host_key_file_that_pve_does_not_keep(pair):
     (pair.one.pve / "nodes/pve2/ssh_known_hosts").unlink()  # pve-cluster before 8.0.6
-    assert pair.call("corosync.observe")["silent"] == []
+    assert pair.observe()["silent"] == []
     line = pair.one.calls("ssh ")[0]
     assert "KnownHostsFile" not in line and "HostKeyAlias=pve2" in line
 
@@ -140,13 +140,13 @@ def test_a_run_that_begins_while_pve_cluster_restarts_finds_the_host_keys_later(
 
 def test_a_dead_link_is_tried_last(pair):
     pair.quorum(False, dead=[0])
-    pair.call("corosync.observe")
+    pair.observe()
     assert "root@203.0.113.20" in pair.one.calls("ssh ")[0]
 
 
 def test_a_node_that_cannot_be_asked_is_silent_and_says_why(pair):
     pair.deaf.touch()
-    seen = pair.call("corosync.observe")
+    seen = pair.observe()
     assert seen["silent"] == ["pve2"]
     assert seen["why"]["pve2"].count("Connection timed out") == 2, "both of its addresses were tried"
 
@@ -155,26 +155,26 @@ def test_a_peer_whose_sshd_turns_connections_away_is_no_silent_one(pair):
     """From the 11th connection that has not logged in it does so at random: MaxStartups of sshd_config(5)."""
     refusals = pair.one.root.parent / "refusals"
     refusals.write_text("...")
-    assert pair.call("corosync.observe")["silent"] == [] and refusals.read_text() == ""
+    assert pair.observe()["silent"] == [] and refusals.read_text() == ""
 
 
 def test_a_peer_that_turns_every_connection_away_is_left_alone_soon(pair):
     (pair.one.root.parent / "refusals").write_text("." * 99)
-    told = pair.call("corosync.observe")
+    told = pair.observe()
     assert told["silent"] == ["pve2"] and "reset by peer" in told["why"]["pve2"]
     assert len(pair.one.calls("ssh ")) <= 12
 
 
 def test_what_is_read_on_a_peer_only_reads(pair):
     before = {path: path.stat().st_mtime_ns for path in pair.two.root.rglob("*") if path.is_file()}
-    pair.call("corosync.observe")
+    pair.observe()
     assert {path: path.stat().st_mtime_ns for path in pair.two.root.rglob("*") if path.is_file()} == before
     assert not [line for line in pair.two.calls() if "-R" in line or "restart" in line]
 
 
 def test_an_answer_that_breaks_off_keeps_what_came(pair):
     pair.two.daemon(hang=True)
-    told = pair.call("corosync.observe")["nodes"]["pve2"]
+    told = pair.observe()["nodes"]["pve2"]
     assert told["runtime"] is None and told["local"]["version"] == 5
     assert any("corosync-cmapctl" in text for text in told["problems"])
 
@@ -190,7 +190,7 @@ def test_an_answer_that_a_lossy_network_cuts_short_is_asked_for_at_the_next_addr
 
     monkeypatch.setattr(Peers, "_ask", ask_with_loss)
     monkeypatch.setattr("pve_corosync.node.peers.RETRY_TIMEOUT", 60)  # the machine may be busy
-    facts = pair.call("corosync.observe")["nodes"]["pve2"]
+    facts = pair.observe()["nodes"]["pve2"]
     assert facts["authkey"] and facts["problems"] == [] and len(pair.one.calls("ssh ")) == 2
 
 
@@ -273,7 +273,7 @@ def skipped(pair):
 )
 def test_a_node_judges_the_same_facts_as_its_master_does(pair, scene):
     scene(pair)
-    told, observed = pair.call("corosync.status"), pair.call("corosync.observe")
+    told, observed = pair.call("corosync.status"), pair.observe()
     nodes = {name: Node(name, facts) for name, facts in observed["nodes"].items()}
     judged = status.build_status(
         "prod", parse_pillar(pair.pillar), Cluster(nodes, tuple(observed["silent"])), []

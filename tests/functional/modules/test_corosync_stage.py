@@ -5,6 +5,7 @@ import threading
 import time
 
 import pytest
+from pve_corosync.node import runs
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from lab.patience import patient
@@ -20,10 +21,10 @@ def test_stage_checks_each_file_once_and_takes_the_lock(node):
     assert ret["ok"] and [check["version"] for check in ret["checks"]] == [6, 7]
     assert len(node.calls("corosync -t")) == 2
     assert node.salt["corosync.facts"]()["busy"]["txn"] == "run1"
-    assert node.salt["corosync.busy"]()["by"] == "admin"
+    assert node.salt.run(runs.holder)["by"] == "admin"
     assert node.local.read_text() == conf(5)
     assert node.salt["corosync.finish"]("run1") is True
-    assert node.salt["corosync.busy"]() is None
+    assert node.salt.run(runs.holder) is None
     assert node.salt["corosync.finish"]("run1") is False
 
 
@@ -39,14 +40,7 @@ def test_finish_returns_the_facts_from_after_the_run_on_request(staged):
 
 def test_finish_releases_the_lock_although_the_facts_fail(staged):
     assert staged.salt["corosync.finish"]("run1", facts={"timeout": "never"}) == {"held": True, "facts": None}
-    assert staged.salt["corosync.busy"]() is None
-
-
-def test_stage_checks_the_daemon_on_request(node):
-    ret = node.salt["corosync.stage"]("run1", [local()], look=True)
-    assert ret["ok"] and ret["look"] == node.salt["corosync_look.look"](counts=True)
-    assert ret["look"]["state"] == "stopped", "this machine's own: there is none"
-    assert "look" not in node.salt["corosync.stage"]("run1", [local()])
+    assert staged.salt.run(runs.holder) is None
 
 
 def test_a_rehearsal_only_checks_the_files_and_connects(node):
@@ -58,7 +52,7 @@ def test_a_rehearsal_only_checks_the_files_and_connects(node):
     addresses = {"pve1": "198.51.100.10", "pve2": "198.51.100.20"}
     ret = node.salt["corosync.stage"]("run1", [local()], rehearsal=addresses)
     assert ret["ok"] and ret["ssh"] == {"pve2": ""} and ret["checks"][0]["version"] == 6
-    assert node.salt["corosync.busy"]() is None and node.local.read_text() == conf(5)
+    assert node.salt.run(runs.holder) is None and node.local.read_text() == conf(5)
     refused = [local(text=conf(6, extra="  x: REFUSED\n"))]
     ret = node.salt["corosync.stage"]("run1", refused, rehearsal={"pve2": "198.51.100.21"})
     assert not ret["ok"] and ret["ssh"]["pve2"]
@@ -69,7 +63,7 @@ def test_stage_takes_no_lock_for_a_file_that_corosync_refuses(node):
     assert ret["ok"] is False
     assert [check["ok"] for check in ret["checks"]] == [True, False]
     assert "Missing closing brace" in ret["checks"][1]["text"]
-    assert node.salt["corosync.busy"]() is None
+    assert node.salt.run(runs.holder) is None
 
 
 def test_another_run_is_refused_until_its_lock_is_void(staged):
@@ -86,7 +80,7 @@ def test_another_run_is_refused_until_its_lock_is_void(staged):
 def test_the_lock_of_a_killed_run_is_taken_over(staged):
     again = local(2)
     assert staged.salt["corosync.stage"]("run2", [again], takes_over=["run1", "run0"])["ok"]
-    assert staged.salt["corosync.busy"]()["txn"] == "run2"
+    assert staged.salt.run(runs.holder)["txn"] == "run2"
     with pytest.raises(CommandExecutionError, match="run2"):
         staged.salt["corosync.step"]("run1", local())  # a call of the dead run that comes late
     with pytest.raises(CommandExecutionError, match="run2"):
@@ -97,7 +91,7 @@ def test_the_lock_of_a_killed_run_is_taken_over(staged):
 def test_a_killed_run_is_ended_without_a_step(staged):
     """Its lock is taken and given back before anything is planned; its calls that come late are refused."""
     assert staged.salt["corosync.stage"]("run2", [], takes_over=["run1"])["checks"] == []
-    assert staged.salt["corosync.finish"]("run2") is True and staged.salt["corosync.busy"]() is None
+    assert staged.salt["corosync.finish"]("run2") is True and staged.salt.run(runs.holder) is None
     with pytest.raises(CommandExecutionError, match="run1"):
         staged.salt["corosync.step"]("run1", local())
     assert staged.local.read_text() == conf(5)
@@ -107,7 +101,7 @@ def test_a_step_of_a_killed_run_is_waited_for_before_its_lock_is_taken(staged):
     staged.daemon(dead_links=[2])
     collected = []
     thread = threading.Thread(target=lambda: collected.append(staged.salt["corosync.step"]("run1", local())))
-    staged.salt["corosync.busy"]()
+    staged.salt.run(runs.holder)
     thread.start()
     while not staged.calls("corosync-cfgtool"):
         time.sleep(0.02)
@@ -126,7 +120,7 @@ def test_no_lock_is_taken_over_from_a_step_that_does_not_end(staged, monkeypatch
         fcntl.flock(lock, fcntl.LOCK_EX)
         with pytest.raises(CommandExecutionError):
             staged.salt["corosync.stage"]("run2", [local()], takes_over=["run1"])
-    assert staged.salt["corosync.busy"]()["txn"] == "run1"
+    assert staged.salt.run(runs.holder)["txn"] == "run1"
 
 
 @pytest.mark.parametrize(
@@ -144,10 +138,8 @@ def test_no_lock_is_taken_over_from_a_step_that_does_not_end(staged, monkeypatch
         ),
         (lambda salt: salt["corosync.wait"](deadline="abc"), "deadline='abc'; allowed: seconds"),
         (lambda salt: salt["corosync.wait"](gone=3), "gone=3; allowed: a list"),
-        (lambda salt: salt["corosync.reload"]("abc"), "timeout='abc'; allowed: seconds"),
         (lambda salt: salt["corosync.facts"](timeout="abc"), "timeout='abc'; allowed: seconds"),
         (lambda salt: salt["pmxcfs.wait_writable"]("abc"), "timeout='abc'; allowed: seconds"),
-        (lambda salt: salt["pmxcfs.write_conf"](BOTH, wait="abc"), "wait='abc'; allowed: seconds"),
     ],
 )
 def test_bad_numbers_and_lists_are_named(node, call, words):
@@ -194,4 +186,4 @@ def test_stage_keeps_the_local_file_once_or_refuses(node):
     folder.write_text("in the way")
     with pytest.raises(CommandExecutionError, match="no backup of .* could be kept"):
         node.salt["corosync.stage"]("run2", [local()])
-    assert node.salt["corosync.busy"]() is None
+    assert node.salt.run(runs.holder) is None

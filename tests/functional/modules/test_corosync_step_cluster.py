@@ -8,7 +8,7 @@ import time
 import pytest
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster.compat import TIMED_OUT
-from pve_corosync.node import cluster_file, etc_pve_client, files
+from pve_corosync.node import cluster_file, daemon, etc_pve_client, files, runs
 from pve_corosync.node.step import GRACE_S
 
 from lab.patience import patient
@@ -113,7 +113,7 @@ def test_a_cluster_step_hardly_polls_the_daemon_before_the_reload_is_due(staged)
     """pmxcfs reloads a second after it has written the local file."""
     put(staged.cluster, BOTH)
     put(staged.local, BOTH)
-    reload = threading.Timer(1.0, staged.salt["corosync.reload"])
+    reload = threading.Timer(1.0, staged.salt.run, [daemon.reload])
     reload.start()
     outcome = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")
     reload.join(patient(10))
@@ -187,7 +187,7 @@ def test_a_hand_edit_between_plan_and_stage_is_found_before_anything_is_changed(
     ret = node.salt["corosync.stage"]("run1", [entry])
     assert ret["ok"] is False and ret["checks"][-1]["code"] == "file-edited"
     assert "changed by someone else since the plan was made" in ret["checks"][-1]["text"]
-    assert node.salt["corosync.busy"]() is None
+    assert node.salt.run(runs.holder) is None
     node.local.write_text(conf(5))
     assert node.salt["corosync.stage"]("run1", [entry])["ok"]
 
@@ -221,9 +221,9 @@ def test_a_pmxcfs_that_stands_still_for_some_seconds_does_not_fail_a_step(staged
     timer = threading.Timer(5, monkeypatch.undo)  # after its first request it answers as ever
     collected = []
     thread = threading.Thread(
-        target=lambda: collected.append(staged.salt["pmxcfs.write_conf"](BOTH, wait=30, timeout=60))
+        target=lambda: collected.append(staged.salt.run(cluster_file.write, BOTH, wait=30, timeout=60))
     )
-    staged.salt["corosync.busy"]()
+    staged.salt.run(runs.holder)
     thread.start()
     timer.start()
     thread.join(patient(30))

@@ -5,7 +5,7 @@ import threading
 import time
 
 import pytest
-from pve_corosync.node import daemon
+from pve_corosync.node import daemon, runs
 from salt.exceptions import CommandExecutionError
 
 from lab.patience import patient
@@ -78,7 +78,7 @@ def test_a_call_that_comes_twice_at_once_acts_once(staged):
         threading.Thread(target=lambda: collected.append(staged.salt["corosync.step"]("run1", local())))
         for _ in range(2)
     ]
-    staged.salt["corosync.busy"]()
+    staged.salt.run(runs.holder)
     for thread in threads:
         thread.start()
     for thread in threads:

@@ -1,4 +1,4 @@
-"""What a step waits for (``corosync.wait``), ``corosync.reload``, and disks that take nothing."""
+"""What a step waits for (``corosync.wait``), a reload, and disks that take nothing."""
 
 import errno
 import json
@@ -7,7 +7,7 @@ import threading
 import time
 
 import pytest
-from pve_corosync.node import files, runs
+from pve_corosync.node import daemon, files, runs
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from tests.support.fakes._corosync_world import PUBLIC, VRACK, conf, step
@@ -89,9 +89,9 @@ def test_wait_and_reload_by_hand(node):
     ]
     with pytest.raises(SaltInvocationError, match="version='six'; allowed: a whole number"):
         node.salt["corosync.wait"](version="six")
-    assert node.salt["corosync.reload"]()["accepted"]
+    assert node.salt.run(daemon.reload)["accepted"]
     node.daemon(running=False)
-    told = node.salt["corosync.reload"]()
+    told = node.salt.run(daemon.reload)
     assert (told["accepted"], told["refused"], told["running"]) == (False, False, False)
     assert json.dumps(told)
 
@@ -136,7 +136,7 @@ def test_a_disk_that_is_read_only_refuses_the_run_before_anything_is_changed(rea
         node.salt["corosync.stage"]("run1", [step(1, "local", conf(6), 6)])
     said = f"/{folder} cannot be written: Read-only file system; nothing was changed here"
     assert str(caught.value) == said and held(node) == before
-    assert node.salt["corosync.busy"]() is None and node.daemon()["version"] == 5
+    assert node.salt.run(runs.holder) is None and node.daemon()["version"] == 5
 
 
 @pytest.mark.parametrize("folder", FOLDERS)
@@ -152,7 +152,7 @@ def test_a_disk_that_takes_nothing_is_found_before_anything_is_changed(node, mon
     monkeypatch.setattr(files, "try_disk", full)
     with pytest.raises(CommandExecutionError, match=f"/{folder} cannot be written: No space left on device"):
         node.salt["corosync.stage"]("run1", [STEP])
-    assert node.salt["corosync.busy"]() is None and node.local.read_text() == conf(5)
+    assert node.salt.run(runs.holder) is None and node.local.read_text() == conf(5)
 
 
 def test_a_step_whose_outcome_the_disk_does_not_take_tells_it_all_the_same(node, monkeypatch):

@@ -8,7 +8,7 @@ import threading
 import time
 
 import pytest
-from pve_corosync.node import etc_pve, etc_pve_client, etc_pve_lock, files, subprocesses
+from pve_corosync.node import cluster_file, etc_pve, etc_pve_client, etc_pve_lock, files, subprocesses
 from salt.exceptions import CommandExecutionError
 
 from tests.support.fakes._corosync_world import conf
@@ -29,7 +29,7 @@ def the_lock(node):
 def test_a_lock_that_this_node_has_left_is_taken_over_by_its_next_writer(node):
     """A writer was killed, or pmxcfs stood still and carried its mkdir out later."""
     left(the_lock(node))
-    assert node.salt["pmxcfs.write_conf"](conf(6), timeout=20)["changed"]
+    assert node.salt.run(cluster_file.write, conf(6), timeout=20)["changed"]
     assert not the_lock(node).exists()
 
 
@@ -69,8 +69,8 @@ import atexit
 atexit.register(open, "{gate}.end", "w")
 """
     node.before_the_program(monkeypatch, slow)
-    with pytest.raises(CommandExecutionError, match="pmxcfs hangs.*may still happen"):
-        node.salt["pmxcfs.write_conf"](conf(6), timeout=2.5)
+    with pytest.raises(files.Failed, match="pmxcfs hangs.*may still happen"):
+        node.salt.run(cluster_file.write, conf(6), timeout=2.5)
     gate.write_text("")
     assert until(gate.with_name("gate.end").exists) and not the_lock(node).exists()
     assert node.cluster.read_text() == conf(5)
@@ -88,13 +88,13 @@ def lost(old, new):
 os.rename = lost
 """
     node.before_the_program(monkeypatch, first_rename_takes_quorum)
-    with pytest.raises(CommandExecutionError, match="EPERM: quorum was lost during the write"):
-        node.salt["pmxcfs.write_conf"](conf(6), timeout=20)
+    with pytest.raises(files.Failed, match="EPERM: quorum was lost during the write"):
+        node.salt.run(cluster_file.write, conf(6), timeout=20)
     assert the_lock(node).exists() and node.cluster.read_text() == conf(5)
     flag.unlink()
     monkeypatch.setattr(etc_pve, "command", lambda: whole)
     left(the_lock(node))
-    assert node.salt["pmxcfs.write_conf"](conf(6), timeout=20)["changed"] and not the_lock(node).exists()
+    assert node.salt.run(cluster_file.write, conf(6), timeout=20)["changed"] and not the_lock(node).exists()
 
 
 def test_the_lock_of_the_cluster_that_a_dead_process_of_this_node_holds_is_taken_over(tmp_path):
@@ -118,16 +118,16 @@ def test_the_lock_of_the_cluster_that_a_dead_process_of_this_node_holds_is_taken
 def test_a_process_that_holds_pves_lock_is_respected_and_named(node):
     with open(node.root / "var/lock/pvecm.lock", "ab") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        with pytest.raises(CommandExecutionError, match="edited on this node; fuser"):
-            node.salt["pmxcfs.write_conf"](conf(6), timeout=4)
+        with pytest.raises(files.Failed, match="edited on this node; fuser"):
+            node.salt.run(cluster_file.write, conf(6), timeout=4)
     assert node.cluster.read_text() == conf(5)
 
 
 def test_a_lock_file_that_cannot_be_opened_is_no_lost_quorum(node):
     """EACCES means no quorum below /etc/pve, and there only."""
     (node.root / "var/lock/pvecm.lock").mkdir()
-    with pytest.raises(CommandExecutionError, match="pvecm.lock: EISDIR: Is a directory"):
-        node.salt["pmxcfs.write_conf"](conf(6), timeout=4)
+    with pytest.raises(files.Failed, match="pvecm.lock: EISDIR: Is a directory"):
+        node.salt.run(cluster_file.write, conf(6), timeout=4)
     said = etc_pve.meaning(PermissionError(errno.EACCES, "Permission denied", "/var/lock/pvecm.lock"))
     assert said == "EACCES: Permission denied"
     assert "not quorate" in etc_pve.meaning(PermissionError(errno.EACCES, "no", "/etc/pve/corosync.conf"))

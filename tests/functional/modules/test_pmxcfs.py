@@ -5,6 +5,7 @@ import threading
 import time
 
 import pytest
+from pve_corosync.node import cluster_file, files
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from lab.patience import patient
@@ -62,7 +63,7 @@ def test_what_lies_below_the_mount_point_is_not_read(node):
 
 
 def test_write_replaces_the_file_under_the_locks(node):
-    told = node.salt["pmxcfs.write_conf"](conf(6))
+    told = node.salt.run(cluster_file.write, conf(6))
     assert told["changed"] is True and told["version"] == 6
     assert node.cluster.read_text() == conf(6)
     with open(told["backup"], encoding="latin-1") as file:
@@ -73,49 +74,49 @@ def test_write_replaces_the_file_under_the_locks(node):
 
 def test_write_takes_bytes_that_are_no_utf8(node):
     text = conf(6) + "# caf\xe9\n"
-    node.salt["pmxcfs.write_conf"](text)
+    node.salt.run(cluster_file.write, text)
     assert node.cluster.read_bytes() == text.encode("latin-1")
 
 
 def test_equal_bytes_are_not_written_again_and_need_no_quorum(node):
     node.mount(writable=False)
-    told = node.salt["pmxcfs.write_conf"](conf(5))
+    told = node.salt.run(cluster_file.write, conf(5))
     assert told["changed"] is False and untouched(node) and node.backups == []
 
 
 @pytest.mark.parametrize("text", [conf(4), conf(5) + "# other\n"])
 def test_a_version_that_is_not_higher_is_refused(node, text):
-    with pytest.raises(CommandExecutionError, match="has version 5 already.*plan again"):
-        node.salt["pmxcfs.write_conf"](text)
+    with pytest.raises(files.Failed, match="has version 5 already.*plan again"):
+        node.salt.run(cluster_file.write, text)
     assert untouched(node)
 
 
 @pytest.mark.parametrize(("in_comment", "real"), [(9, 5), (1, 9)])
 def test_a_version_in_a_comment_counts_as_it_does_for_pmxcfs_and_hides_no_higher_one(node, in_comment, real):
     node.cluster.write_text(f"# config_version: {in_comment}\n" + conf(real))
-    with pytest.raises(CommandExecutionError, match="has version 9 already"):
-        node.salt["pmxcfs.write_conf"](conf(6))
+    with pytest.raises(files.Failed, match="has version 9 already"):
+        node.salt.run(cluster_file.write, conf(6))
 
 
 @pytest.mark.parametrize("text", ["totem {\n}\n", "totem {"])
 def test_a_file_without_a_version_is_refused(node, text):
-    with pytest.raises(CommandExecutionError, match="no totem.config_version"):
-        node.salt["pmxcfs.write_conf"](text)
+    with pytest.raises(files.Failed, match="no totem.config_version"):
+        node.salt.run(cluster_file.write, text)
     assert untouched(node)
 
 
 @pytest.mark.parametrize("text", ["", "totem {"])
 def test_a_damaged_cluster_file_can_be_replaced(node, text):
     node.cluster.write_text(text)
-    assert node.salt["pmxcfs.write_conf"](conf(6))["changed"]
+    assert node.salt.run(cluster_file.write, conf(6))["changed"]
     assert node.cluster.read_text() == conf(6)
 
 
 def test_write_waits_for_quorum_as_long_as_it_may(node):
     node.mount(writable=False)
     start = time.monotonic()
-    with pytest.raises(CommandExecutionError, match="read-only: this partition is not quorate"):
-        node.salt["pmxcfs.write_conf"](conf(6), wait=0.5)
+    with pytest.raises(files.Failed, match="read-only: this partition is not quorate"):
+        node.salt.run(cluster_file.write, conf(6), wait=0.5)
     assert time.monotonic() - start < patient(6) and untouched(node)
 
 
@@ -123,8 +124,8 @@ def test_a_lock_of_pve_on_another_node_is_respected(node):
     held = node.pve / "priv/lock/file-corosync_conf"
     held.mkdir(parents=True)
     before = held.stat().st_mtime
-    with pytest.raises(CommandExecutionError, match="edited on another node"):
-        node.salt["pmxcfs.write_conf"](conf(6))
+    with pytest.raises(files.Failed, match="edited on another node"):
+        node.salt.run(cluster_file.write, conf(6))
     assert untouched(node) and held.exists()
     assert held.stat().st_mtime < before, "its expiry was asked for, as PVE does"
 
@@ -133,8 +134,8 @@ def test_a_hanging_etc_pve_is_left_behind(node):
     node.cluster.unlink()
     os.mkfifo(node.cluster)  # a reader of it blocks as one of a hung pmxcfs does
     start = time.monotonic()
-    with pytest.raises(CommandExecutionError, match="/etc/pve did not answer within 8 s"):
-        node.salt["pmxcfs.write_conf"](conf(6))
+    with pytest.raises(files.Failed, match="/etc/pve did not answer within 8 s"):
+        node.salt.run(cluster_file.write, conf(6))
     assert time.monotonic() - start < patient(20)
 
 
@@ -143,14 +144,14 @@ def test_a_pmxcfs_that_joins_its_group_again_is_waited_for(node, monkeypatch):
     flag = node.refuse_writes(monkeypatch)
     timer = threading.Timer(1.0, flag.unlink)
     timer.start()
-    told = node.salt["pmxcfs.write_conf"](conf(6), timeout=20)
+    told = node.salt.run(cluster_file.write, conf(6), timeout=20)
     assert told["changed"] and node.cluster.read_text() == conf(6) and not flag.exists()
 
 
 def test_busy_to_the_end_leaves_the_old_file_and_says_what_it_is(node, monkeypatch):
     node.refuse_writes(monkeypatch)
-    with pytest.raises(CommandExecutionError, match="EBUSY: pmxcfs is joining its group again"):
-        node.salt["pmxcfs.write_conf"](conf(6), timeout=3)
+    with pytest.raises(files.Failed, match="EBUSY: pmxcfs is joining its group again"):
+        node.salt.run(cluster_file.write, conf(6), timeout=3)
     assert untouched(node)
 
 

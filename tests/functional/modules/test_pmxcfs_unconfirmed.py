@@ -10,8 +10,7 @@ import os
 import time
 
 import pytest
-from pve_corosync.node import etc_pve_client, etc_pve_lock, files
-from salt.exceptions import CommandExecutionError
+from pve_corosync.node import cluster_file, etc_pve_client, etc_pve_lock, files
 
 from tests.support.fakes._corosync_world import conf
 from tests.support.fakes._pve_world import until
@@ -77,7 +76,7 @@ def test_the_cluster_file_is_replaced_although_pmxcfs_did_not_confirm_it(
 ):
     fault = answer(node, monkeypatch, operation, path, applied, number)
     begun = time.monotonic()
-    done = node.salt["pmxcfs.write_conf"](conf(6), timeout=20)
+    done = node.salt.run(cluster_file.write, conf(6), timeout=20)
     assert not fault.exists(), "the fault was met"
     assert done["changed"] and node.cluster.read_text() == conf(6)
     assert time.monotonic() - begun < 10, "a lock of our own is not waited for"
@@ -97,8 +96,8 @@ def test_a_pmxcfs_that_takes_no_further_write_is_named_with_its_journal(node, mo
     """Its database is broken: the second write tells."""
     fault = answer(node, monkeypatch, "rename", TEMPORARY, applied=False)
     fault.with_name("lost").write_text(str(int(errno.EBUSY)))
-    with pytest.raises(CommandExecutionError, match="EIO: .*not confirm.*journalctl -u pve-cluster"):
-        node.salt["pmxcfs.write_conf"](conf(6), timeout=4)
+    with pytest.raises(files.Failed, match="EIO: .*not confirm.*journalctl -u pve-cluster"):
+        node.salt.run(cluster_file.write, conf(6), timeout=4)
     assert node.cluster.read_text() == conf(5)
 
 
@@ -107,8 +106,8 @@ def test_a_write_sent_before_quorum_was_lost_is_not_reported_as_unchanged(node, 
     """Others may have the new file, and this node cannot tell."""
     fault = answer(node, monkeypatch, "rename", TEMPORARY, applied=False, number=number)
     fault.with_name("lost").write_text(str(int(errno.EACCES)))
-    with pytest.raises(CommandExecutionError, match="quor.*may have been replaced all the same"):
-        node.salt["pmxcfs.write_conf"](conf(6), timeout=5)
+    with pytest.raises(files.Failed, match="quor.*may have been replaced all the same"):
+        node.salt.run(cluster_file.write, conf(6), timeout=5)
 
 
 # ---- the lock of the cluster -------------------------------------------------------------------------------

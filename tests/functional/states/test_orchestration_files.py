@@ -70,13 +70,12 @@ def test_an_operators_sls_can_still_include_and_require_the_orchestration(master
 
 @pytest.mark.nightly
 def test_an_operators_sls_can_still_import_the_macros(master):
-    """The first release had no second argument."""
     (master / "own.sls").write_text(
-        "{% from 'orch/phases.jinja' import phases with context %}\n{{ phases('spare') }}\n"
+        "{% from 'corosync/orch/phases.jinja' import phases with context %}\n{{ phases('spare') }}\n"
     )
     assert "corosync.pillar" in orchestrate(master, "own")["1 links"][1]
     (master / "own.sls").write_text(
-        "{% from 'orch/many.jinja' import many with context %}\n{{ many('nominal') }}\n"
+        "{% from 'corosync/orch/many.jinja' import many with context %}\n{{ many('nominal') }}\n"
     )
     assert "clusters=''" in orchestrate(master, "own")["nominal of many clusters"][1]
 

@@ -6,6 +6,7 @@ import time
 import pytest
 from pve_corosync import conf as corosync_conf
 from pve_corosync import render
+from pve_corosync.node import runs
 from salt.exceptions import SaltInvocationError
 
 from tests.support.fakes._corosync_world import PUBLIC, VRACK
@@ -58,7 +59,7 @@ def test_a_run_that_ends_leaves_its_note_on_the_node_and_the_facts_have_it(pair)
     assert (pair.one.root / PLACE).stat().st_mode & 0o777 == 0o600
     assert pair.call("corosync.facts")["reached"] == record
     pair.two.file(PLACE, json.dumps(record | {"version": 4}))
-    assert pair.call("corosync.observe")["nodes"]["pve2"]["reached"]["version"] == 4, "over ssh, too"
+    assert pair.observe()["nodes"]["pve2"]["reached"]["version"] == 4, "over ssh, too"
 
 
 def test_work_that_moves_nothing_leaves_the_note_as_it_is(pair):
@@ -95,14 +96,14 @@ def test_a_bad_note_is_refused_and_the_lock_is_given_back(pair):
     pair.call("corosync.stage", "run1", [])
     with pytest.raises(SaltInvocationError, match="version"):
         pair.call("corosync.finish", "run1", reached=NOTE | {"version": "x"})
-    assert pair.call("corosync.busy") is None and noted(pair.one) is None
+    assert pair.one.salt.run(runs.holder) is None and noted(pair.one) is None
 
 
 def test_a_full_disk_loses_the_note_and_not_the_lock(pair):
     pair.call("corosync.stage", "run1", [])
     (pair.one.root / PLACE).mkdir(parents=True)  # nothing can be written in its place
     assert pair.call("corosync.finish", "run1", reached=NOTE) is True
-    assert pair.call("corosync.busy") is None
+    assert pair.one.salt.run(runs.holder) is None
 
 
 # ---- highstate

@@ -1,6 +1,5 @@
 """Entries in the unmounted /etc/pve keep pve-cluster from starting: no write leaves any, and status helps."""
 
-import json
 import re
 from concurrent.futures import ThreadPoolExecutor
 
@@ -16,7 +15,8 @@ pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
 def test_pve_cluster_starts_after_a_stop_during_the_wait_for_a_lock(lab):
     text = lab.read("pve1", "/etc/pve/corosync.conf")
     newer = re.sub(r"config_version: \d+", "config_version: 999", text)
-    write = ["salt-call", "--local", "pmxcfs.write_conf", f"conf={json.dumps(newer)}"]
+    program = "import sys; from pve_corosync.node import cluster_file; cluster_file.write(sys.argv[1])"
+    write = ["env", "PYTHONPATH=/var/cache/salt/minion/extmods/utils", "python3", "-Bc", program, newer]
 
     def is_waiting():
         return "/pvecm.lock" in lab.exec("pve1", ["sh", "-c", "ls -l /proc/[0-9]*/fd"]).stdout

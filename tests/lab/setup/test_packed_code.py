@@ -71,15 +71,16 @@ def test_consoles_fail_over_without_a_master_after_a_repair_and_a_reboot(boot):
 
 
 @pytest.mark.weekly
-def test_setup_upgrades_from_single_files_and_goes_back_to_them(boot, tmp_path):
-    subprocess.run(["tar", "x", "-C", tmp_path], input=releases.run_git("archive", "16b393c2"), check=True)
+def test_setup_upgrades_from_single_files(boot, tmp_path):
+    subprocess.run(
+        ["tar", "x", "-C", tmp_path], input=releases.run_git("archive", releases.LAST_UNPACKED), check=True
+    )
     old = package.build_wheel(tmp_path / "build", tmp_path)
     lab = boot("salt")
     upload(lab, old.parent)
     type_pip(lab, PIP, f"/root/{old.name}")
     type_line(lab, f"{SETUP} protect=True && {HIGHSTATE}", timeout=400)
     check_release(lab, "0.13.0")
-    single_files = count_synced_files(lab)
     pip, setup = commands("Upgrade", "upgrade.md")
     type_pip(lab, pip)
     lab.wait_minions()
@@ -90,11 +91,5 @@ def test_setup_upgrades_from_single_files_and_goes_back_to_them(boot, tmp_path):
     check_release(lab, __version__)
     check_alarm(lab)
     type_line(lab, HIGHSTATE)
-    check_alarm(lab)
-
-    type_pip(lab, pip, f"/root/{old.name}")
-    type_line(lab, setup, timeout=400)
-    assert count_synced_files(lab) == single_files
-    check_release(lab, "0.13.0")
     check_alarm(lab)
     assert starts(lab, "salt-minion", "corosync") == started

@@ -8,7 +8,6 @@ import re
 import pytest
 from pve_corosync import render
 from pve_corosync.fleet import parallel_runs
-from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.render import state_comments, wrapping
 
@@ -82,12 +81,6 @@ def the_orchestration(world, given):
     return all(row["result"] for row in rows), whole.get("report") or rows[0]["comment"]
 
 
-def states_that_only_show(world, given):
-    rows = run_states(load_states(world, given), "shows")
-    result = next((row for row in rows if not row["result"]), rows[-1])
-    return all(row["result"] for row in rows), result["comment"]
-
-
 def the_watch(world, given):
     report = world.run("corosync.watch_look")
     steps = report.get("steps") or {}
@@ -101,7 +94,7 @@ def one_of_many(world, given):
     return the_operator(world, call["given"])
 
 
-CALLERS = (the_operator, the_orchestration, states_that_only_show, one_of_many)
+CALLERS = (the_operator, the_orchestration, one_of_many)
 
 
 # ---- what is compared

@@ -11,6 +11,7 @@ import threading
 import time
 
 from pve_corosync.conf import parse
+from pve_corosync.node import daemon
 
 from lab.patience import patient
 from tests.support.fakes._pve_world import World, put
@@ -138,7 +139,7 @@ class Node(World):
                 if text and text != before:
                     put(self.local, text)
                     if reload:
-                        self.salt["corosync.reload"]()
+                        self.salt.run(daemon.reload)
                     return
 
         thread = threading.Thread(target=work, daemon=True)

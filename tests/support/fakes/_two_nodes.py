@@ -7,6 +7,8 @@ import shutil
 import threading
 
 from pve_corosync.conf import parse
+from pve_corosync.masterless.backend import Sight
+from pve_corosync.masterless.minion import LocalMinion
 
 from lab.patience import patient
 from tests.support.fakes._corosync_world import PUBLIC, VRACK, Node, conf
@@ -111,6 +113,20 @@ class Pair:
         loaders = load_minion(self.opts())
         self.context = loaders.context
         return loaders.modules[function](*args, **kwargs)
+
+    def observe(self):
+        """
+        Return what pve1 sees: ``{"nodes": {name: facts}, "silent": [name], "why": {name: text}}``.
+        """
+        opts = self.opts()
+        functions = load_minion(opts).modules
+
+        def gather():
+            minion = LocalMinion(functions, opts, opts["grains"], opts["pillar"])
+            sight = Sight(minion.build_request(minion.load_pillar()[0], "pve1"), functions)
+            return sight.gather(functions["corosync.facts"]())[0].to_dict() | {"why": sight.peers.why}
+
+        return functions.run(gather)
 
     def state(self, function, name, test=False, lowstate=(), **kwargs):
         """

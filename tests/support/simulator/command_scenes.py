@@ -7,7 +7,7 @@ from unittest import mock
 
 from pve_corosync.adapters import cluster_store
 from pve_corosync.adapters.master_backend import MasterRunBackend
-from pve_corosync.node import files
+from pve_corosync.node import etc_pve_lock, files
 from pve_corosync.run.run import Displaced
 
 from tests.support.incidents.world import Nodes, open_world
@@ -124,7 +124,7 @@ class Scene:
 
         clock = Clock(world.nodes)
         clock.sleep = self._wait_for_lock
-        changes = [(cluster_store, "time", clock), (MasterRunBackend, "write_journal", write_and_linger)]
+        changes = [(etc_pve_lock, "time", clock), (MasterRunBackend, "write_journal", write_and_linger)]
         with mock.patch.object(world, "publish", cut_and_publish), replaced(changes):
             report = world.type(self.line)[0]
             self.has_command_ended.set()
@@ -145,7 +145,7 @@ class Scene:
 
         clock = Clock(self.world.nodes)
         clock.sleep = let_holder_check
-        with replaced([(cluster_store, "time", clock)]):
+        with replaced([(etc_pve_lock, "time", clock)]):
             return command(self.world)
 
     def _rescue(self, rescue):

@@ -26,10 +26,10 @@ def load_states(world, given, test=False):
     return module
 
 
-def run_states(module, key="carries_out"):
+def run_states(module):
     rows = []
     for number, phase in enumerate(phases.PHASES.values()):
-        rows.append(module.phase(phase, "failover", "failover", **{key: phase}))
+        rows.append(module.phase(phase, "failover", "failover", carries_out=phase))
         if number < 2 and rows[-1]["result"] is False:  # failhard
             break
     return rows

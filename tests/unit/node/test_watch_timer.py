@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 import pytest
-from pve_corosync.node import files, subprocesses, watch_alarm, watch_timer
+from pve_corosync.node import files, subprocesses, watch_timer
 
 
 @pytest.fixture
@@ -59,15 +59,3 @@ def test_the_service_still_starts_after_a_sync_has_deleted_the_code(systemd, tmp
     # without its arguments it loads all of its code, and ends before it reads a file
     result = subprocess.run([sys.executable, *words], capture_output=True, text=True, check=False)
     assert "IndexError" in result.stderr and named == str(package)
-
-
-def test_the_timer_removes_itself_after_a_downgrade_but_not_during_a_sync(systemd, tmp_path):
-    watch_timer.install(test=False)
-    older = tmp_path / "__init__.py"
-    older.touch()
-    watch_alarm.mail_if_due(0, str(tmp_path))
-    assert systemd == ["daemon-reload", "enable"] and not watch_timer.install(test=True)
-    os.utime(older, (1000, 1000))
-    watch_alarm.mail_if_due(0, str(tmp_path))
-    assert systemd[2:] == ["disable", "daemon-reload"]
-    assert [path for path in tmp_path.rglob("*") if path.is_file()] == [older]
