@@ -179,7 +179,7 @@ def apply(
 
     names
         After the links, move the node names, migration and replication as ``corosync.failover`` does on
-        the master. This restarts pve-cluster node by node, and reloads pve-firewall. Each
+        the master. This publishes the new addresses, and reloads pve-firewall. Each
         node changes its own files; this node asks the others to do so over SSH. By default, this is on with
         ``degraded``, and in a failback if the failover has moved the names from a console.
 

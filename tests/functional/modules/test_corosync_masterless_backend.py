@@ -71,7 +71,7 @@ def test_a_peer_is_asked_to_follow_with_this_nodes_pillar(pair):
     request = node_request.build_node_request(pair.pillar, "pve1", "pve1", "degraded")
     backend = LocalBackend(request, look_with(pair), (), "run1", pillar=pair.pillar)
     backend.gather()
-    call = {"layout": "missing", "skip": [], "force": []}
+    call = {"layout": "missing", "skip": [], "force": [], "phase": "move_primary"}
     asked = backend.call_nodes(["pve2"], "corosync.follow_phase", call, 9)["pve2"]["return"]["asked"]
     assert json.loads(bytes.fromhex(asked)) == call | {"pillar": pair.pillar}
     report = pair.call("corosync.follow_phase", asked)

@@ -13,7 +13,7 @@ from lab.consoles import type_in_turn
 from lab.runbook import commands
 from tests.compat import releases
 from tests.lab.support.installed import HIGHSTATE, PIP, SETUP, type_line, type_pip, upload
-from tests.lab.support.phases import PUBLIC, codes, members, run, starts
+from tests.lab.support.phases import PUBLIC, codes, members, run, starts, undisturbed
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3000)]
 
@@ -65,7 +65,8 @@ def test_consoles_fail_over_without_a_master_after_a_repair_and_a_reboot(boot):
     wait_for(lambda: all(map(lab.healthy, lab.nodes)), 120, what="pve2 to rejoin")
     lab.cut("vrack")
     wait_for(lambda: not any(map(lab.quorate, lab.nodes)), 40, what="the nodes to lose quorum")
-    screens = type_in_turn(lab, shlex.split("salt-call --local corosync.apply degraded=True"))
+    with undisturbed(lab):
+        screens = type_in_turn(lab, shlex.split("salt-call --local corosync.apply degraded=True"))
     assert [code for code, _screen in screens.values()] == [0, 0], screens
     assert all(lab.healthy(node) and members(lab, node) == PUBLIC for node in lab.nodes)
 

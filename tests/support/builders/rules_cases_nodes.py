@@ -423,7 +423,7 @@ def node_of_the_nodelist_that_is_gone(goal, world):
 @breaks("info migration-clear", name="degraded", data={"users": ["migration", "replication"]})
 def guests_that_would_go_in_clear(goal, world):
     for row in world["nodes"].values():
-        row["pmxcfs"] = {"mounted": False}  # any other node would encrypt them
+        row["pmxcfs"]["members"]["nodelist"] = {}  # a name that is known to move would have them encrypted
         row["datacenter"] = datacenter.settings("migration: insecure\nreplication: insecure")
 
 

@@ -58,6 +58,15 @@ class Pair:
             exec "$@"
             """,
         )
+        self.one.tool(  # the call that publishes the address of pve1, which is its last argument
+            "perl",
+            f"""
+            for address; do :; done
+            for file in {path}/*/root/etc/pve/.members; do
+                sed -i 's/\\("pve1": [^}}]*"ip": "\\)[^"]*/\\1'$address/ "$file"
+            done
+            """,
+        )
         self.pillar = json.loads(json.dumps(PILLAR))
         self.context = {}
 
