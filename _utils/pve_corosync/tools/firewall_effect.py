@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import ipaddress
 import json
 import re
@@ -67,14 +68,15 @@ def is_dropped(restrictions: Iterable[Restriction], service: str, address: str) 
     if not firewall.parse_entry(address):
         return False
     return any(
-        not firewall.is_covered(address, _parse_sources(row))
+        not firewall.is_covered(address, _parse_sources(tuple(row["sources"])))
         for row in restrictions
         if row["service"] == service
     )
 
 
-def _parse_sources(row: Restriction) -> list[ipaddress.IPv4Network | ipaddress.IPv6Network]:
-    return [entry for source in row["sources"] if (entry := firewall.parse_entry(source))]
+@functools.lru_cache(maxsize=4)  # status asks for each pair of nodes, and all nodes have the same sources
+def _parse_sources(sources: tuple[str, ...]) -> list[ipaddress.IPv4Network | ipaddress.IPv6Network]:
+    return [entry for source in sources if (entry := firewall.parse_entry(source))]
 
 
 def has_own_nft_rules(ruleset: str) -> bool:

@@ -8,6 +8,7 @@ PVE/CLI/pvesm.pm.
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -235,15 +236,18 @@ def find_mounted_server(mounts: str, path: str) -> str:
 
     :param mounts: the content of ``/proc/mounts``.
     """
-    options = ""
-    longest = 0
-    for point, its_options in re.findall(r"(?m)^\S+ (\S+) \S+ (\S+)", decode_utf8(mounts)):
-        folder = point.replace("\\040", " ").rstrip("/") + "/"
-        if f"{path}/".startswith(folder) and len(folder) >= longest:
-            options = its_options
-            longest = len(folder)
+    points = _index_mounts(mounts)
+    folders = (f"{path}/"[: slash.end()] for slash in re.finditer("/", f"{path}/"))
+    options = ["", *(points[folder] for folder in folders if folder in points)][-1]
     address = re.search(r"(?:^|,)addr=([^,]+)", options)
     return ip.canonical(address[1]) if address and ip.parse(address[1]) else ""
+
+
+@functools.lru_cache(maxsize=1)  # each storage asks
+def _index_mounts(mounts: str) -> dict[str, str]:
+    """Return ``{mount point with a last slash: the options of its uppermost mount}``."""
+    rows = re.findall(r"(?m)^\S+ (\S+) \S+ (\S+)", decode_utf8(mounts))
+    return {point.replace("\\040", " ").rstrip("/") + "/": options for point, options in rows}
 
 
 def _read_storages(text: str) -> dict[str, dict[str, str]]:

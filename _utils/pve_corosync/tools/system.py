@@ -4,6 +4,7 @@ and what units do (``systemctl show``).
 
 from __future__ import annotations
 
+import functools
 import ipaddress
 import re
 import sys
@@ -79,10 +80,15 @@ def find_interface(text: str, address: str) -> str:
     if family(address) != "ipv4":
         return ""
     wanted = int.from_bytes(ipaddress.ip_address(address).packed, sys.byteorder)
+    return next((name for network, mask, name in _parse_routes(text) if wanted & mask == network), "")
+
+
+@functools.lru_cache(maxsize=1)  # each storage server asks
+def _parse_routes(text: str) -> list[tuple[int, int, str]]:
+    """Return ``(network, mask, interface)`` of the routes, in the order in which the kernel prefers them."""
     rows = [line.split() for line in split_lines(text)[1:]]
-    matching = [row for row in rows if wanted & int(row[7], 16) == int(row[1], 16)]
-    best = min(matching, key=lambda row: (-int(row[7], 16).bit_count(), int(row[6])), default=[""])
-    return best[0]
+    rows.sort(key=lambda row: (-int(row[7], 16).bit_count(), int(row[6])))
+    return [(int(row[1], 16), int(row[7], 16), row[0]) for row in rows]
 
 
 def acknowledging(text: str, port: int) -> set[str]:
