@@ -1,4 +1,4 @@
-"""What commands cost as their inputs grow: a line for each size, on the simulator and the fakes, with no lab."""
+"""What commands cost as their inputs grow: a line for each size, on the simulator and the fakes."""
 
 import contextlib
 import json
@@ -14,7 +14,7 @@ from pve_corosync.cluster import facts, ha_rules
 from pve_corosync.node import database, files, stalled_transfers, subprocesses
 from pve_corosync.node import facts as own_facts
 from pve_corosync.plan import planner
-from pve_corosync.tools import firewall, firewall_additions, hosts
+from pve_corosync.tools import firewall, firewall_additions, firewall_effect, hosts
 
 from tests.support.builders.clusters import as_cluster
 from tests.support.fakes._corosync_world import Node
@@ -194,7 +194,7 @@ def measure_facts(node):
 
 
 def measure_hosts(count):
-    """Return the CPU seconds of a gather with so many lines in /etc/hosts, and ten storages on named hosts."""
+    """Return the CPU seconds of a gather with so many lines in /etc/hosts, and ten named storages."""
     with open_node() as node:
         lines = [f"10.1.{n // 250}.{n % 250 + 1} host{n}.example host{n}\n" for n in range(count)]
         node.file("etc/hosts", "".join(["10.66.0.1 pve1\n10.66.0.2 pve2\n", *lines]))
@@ -208,6 +208,19 @@ def measure_move(count):
     lines = [f"10.66.0.{n} pve{n}.example pve{n}\n" for n in range(1, 33)]
     lines += [f"0.0.0.0 host{n}.example\n" for n in range(count)]
     return time_call(hosts.move, "".join(lines), {f"pve{n}": f"192.0.2.{n}" for n in range(1, 33)})
+
+
+def measure_storages(count):
+    """Return the CPU seconds of a gather with so many storages, and ten times as many mounts and routes."""
+    with open_node() as node:
+        storages = (
+            f"nfs: s{n}\n\tserver 10.5.{n // 250}.{n % 250}\n\tpath /mnt/pve/s{n}\n\n" for n in range(count)
+        )
+        node.file("etc/pve/storage.cfg", "".join(storages))
+        node.file("proc/mounts", "".join(f"tank/{n} /tank/{n} zfs rw 0 0\n" for n in range(10 * count)))
+        routes = (f"eth0 {n:04X}090A 00000000 0001 0 0 0 FFFFFFFF 0 0 0\n" for n in range(10 * count))
+        node.file("proc/net/route", "".join(["Iface Destination\n", *routes]))
+        return measure_facts(node)
 
 
 def measure_bridges(count):
@@ -263,20 +276,26 @@ def count_replication_processes(count):
 
 
 def measure_blanks(count):
-    """Return the CPU seconds for a cluster.fw with so many empty lines, and a hosts line with so many blanks."""
+    """Return the CPU seconds for so many empty lines in cluster.fw, and as many blanks in a hosts line."""
     empty = time_call(firewall_additions.read_cluster_fw, b"[RULES]\n" + b"\n" * count)
     return empty, time_call(hosts.names, b"10.66.0.1 pve1" + b" " * count + b"\n", ["pve1"])
 
 
 def measure_management(count):
-    """Return the CPU seconds for a cluster.fw with so many addresses in ``firewall:management``."""
+    """Return the CPU seconds for so many addresses in ``firewall:management``: to write, and to check."""
     addresses = [f"10.2.{n // 120}.{n % 120 * 2 + 1}" for n in range(count)]
-    return time_call(
-        firewall.cluster_fw, b"[IPSET management]\n", {"vrack": {"pve1": "10.66.0.1"}}, addresses
-    )
+    peers = {f"pve{n}": f"10.66.0.{n}" for n in range(1, 33)}
+    restrictions = [{"service": "ssh", "sources": [*peers.values(), *addresses]}]
+
+    def check_pairs():
+        for address in [*peers.values()] * len(peers):
+            assert not firewall_effect.is_dropped(restrictions, "ssh", address)
+
+    write = time_call(firewall.cluster_fw, b"[IPSET management]\n", {"vrack": peers}, addresses)
+    return write, time_call(check_pairs)
 
 
-def table():
+def main():
     """Print a line for each number of links and nodes."""
     for links in LINKS:
         for count in NODES:
@@ -302,12 +321,15 @@ def measure_large_inputs():
         yield f"a move of the names among {count} lines: {measure_move(count):.2f} s"
     for count in (10, 2000):
         yield f"a gather with {count} VLAN bridges: {measure_bridges(count):.2f} s"
+    for count in (5, 500):
+        yield f"a gather with {count} storages: {measure_storages(count):.2f} s"
     for count in (3, 50):
         yield f"{count} nodes whose SSH is silent: {measure_silent_ssh(count):.1f} timeouts"
     for count in (3, 100):
         yield f"{count} replication jobs: {count_replication_processes(count)} processes"
     for count in (30, 30_000):
         empty, blanks = measure_blanks(count)
-        yield f"{count} empty lines in cluster.fw: {empty:.2f} s; as many blanks in a hosts line: {blanks:.2f} s"
+        yield f"{count} empty lines in cluster.fw: {empty:.2f} s; blanks in a hosts line: {blanks:.2f} s"
     for count in (10, 2000):
-        yield f"{count} addresses in firewall:management: {measure_management(count):.2f} s"
+        write, check = measure_management(count)
+        yield f"{count} management addresses: {write:.2f} s to write, {check:.2f} s in a status of 32 nodes"
