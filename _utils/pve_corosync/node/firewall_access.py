@@ -178,7 +178,9 @@ def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]],
     filters = is_filtering(data)
     is_first = current[node] == (end or current[node]) != wanted[node]
     usual = {name: firewall_access.find_end(data, name) or at for name, at in current.items()}
-    joins_others = not end and any(wanted.get(name) == at for name, at in usual.items())
+    joins_others = not end and any(
+        wanted.get(name) == at and not _is_private(at) for name, at in usual.items()
+    )
     if _is_lasting(wanted[node], None if joins_others else usual[node], data, pillar):
         old, new = (_find_subnet(addresses[node], own_addresses) for addresses in (current, wanted))
         plan = _plan_lasting_move(data, old, None if wanted[node] == end else new)
@@ -240,14 +242,14 @@ def _is_lasting(address: str, origin: str | None, data: bytes, pillar: Any) -> b
     the hoster's other customers, and a failover for which the pillar has no layout to return to.
 
     :param origin: The name's usual address, which it had before any failover. None if the name only follows
-        the other names to their usual network, whose subnet has access already.
+        the other names to their usual public network, whose subnet has access already.
     :param data: The content of cluster.fw.
     """
     node = files.host()
     end = firewall_access.find_end(data, node)
     if address == end:
         return True
-    if origin and ip.parse(origin) and ip.private(origin) and not ip.private(address):
+    if origin and _is_private(origin) and not _is_private(address):
         return False
     config = _parse_config(pillar)
     if not config or config.default_layout == commands.FAILOVER:
@@ -258,6 +260,10 @@ def _is_lasting(address: str, origin: str | None, data: bytes, pillar: Any) -> b
     if all(other.primary_addresses.get(node) != end for other in config.layouts.values()):
         return not (end and firewall_access.is_substitute(data, layout.primary_addresses.values()))
     return ip.private(address) and all(link.addresses.get(node) != end for link in layout.links.values())
+
+
+def _is_private(address: str) -> bool:
+    return ip.parse(address) is not None and ip.private(address)
 
 
 def _parse_config(pillar: Any) -> ClusterConfig | None:

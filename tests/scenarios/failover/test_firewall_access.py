@@ -345,6 +345,15 @@ def test_a_highstate_that_moves_the_names_to_public_addresses_admits_no_neighbou
     assert site.list_visitors() == site.on_all("private")
 
 
+def test_a_single_name_that_gets_a_public_address_admits_no_neighbour(build):
+    site = build()
+    site.configure(ON)
+    site.pillar["nodes"]["pve2"]["addresses"] = {"private": "198.51.100.2", "public": "203.0.113.2"}
+    site.world.nodes.pve_node_names("pve2", {"pve1": "10.66.0.1", "pve2": "198.51.100.2"})
+    site.sim.daemons["pve2"].published = "198.51.100.2"
+    assert site.list_visitors() == site.on_all("private")
+
+
 def test_one_name_that_returns_to_a_public_network_locks_nobody_out(build):
     site = build()
     move_for_good(site)
