@@ -1,5 +1,5 @@
 """
-Status, plan and apply on a node, without a master.
+Status, failover, failback, plan and apply on a node, without a master.
 
 Part of the execution module ``corosync``. A quorate node makes the whole change through the cluster file,
 step by step, under a lock that only one node of the cluster can hold. It reads each step back from the other
@@ -12,8 +12,8 @@ The layout comes from the pillar key ``corosync``. Without a master, that is rea
 .. code-block:: bash
 
     salt-call --local corosync.status
-    salt-call --local corosync.plan degraded
-    salt-call --local corosync.apply degraded=True
+    salt-call --local corosync.failover
+    salt-call --local corosync.failback
 
 :depends: corosync, ssh, pmxcfs (pve-cluster), systemd-run
 
@@ -61,7 +61,7 @@ LOCK_WAIT = 300
 #: local corosync.conf for a failover.
 PATIENCE = 30
 
-__outputter__ = dict.fromkeys(("status", "plan", "apply"), "corosync_table")
+__outputter__ = dict.fromkeys(("status", "failover", "failback", "plan", "apply"), "corosync_table")
 
 
 def __virtual__() -> str | tuple[bool, str]:
@@ -91,6 +91,86 @@ def status(pillar: Document | None = None, skip: SomeNames | None = None) -> Rep
         salt-call --local corosync.status
     """
     return _set_exit_code(build_status(_get_minion(), pillar, skip or ()))
+
+
+@public
+def failover(
+    layout: Name | None = None,
+    test: Flag = False,
+    skip: SomeNames | None = None,
+    force: SomeNames | None = None,
+    patience: Seconds = PATIENCE,
+    progress: Flag = False,
+    pillar: Document | None = None,
+) -> Report:
+    """
+    Fail over from this node: move the links, the node names and migration. It needs no master.
+
+    Without quorum, type it on every node. Each node adds a link to its local corosync.conf, and the node
+    that sees quorum return completes the failover. With quorum, one node is enough.
+
+    layout
+        The name of a layout. Default: the layout that ``corosync.status`` names. Without a layout, nothing
+        changes while all networks are up, so a node on which you type it late starts no second failover.
+
+    test
+        Show the plan and the changes to each file, and change nothing.
+
+    skip
+        Nodes to skip, separated by commas.
+
+    force
+        Error codes to override, separated by commas. rules.md in the manual lists them.
+
+    patience
+        Seconds to wait for quorum after this node has added its link.
+
+    progress
+        Print each step to standard error while it runs.
+
+    pillar
+        Data to use instead of this minion's pillar key ``corosync``, as salt-ssh passes it.
+
+    The report and the exit code are those of ``corosync.apply``.
+
+    CLI Example:
+
+    .. code-block:: bash
+
+        salt-call --local corosync.failover
+        salt-call --local corosync.failover skip=pve3
+    """
+    return apply(layout, test, True, skip, force, patience=patience, progress=progress, pillar=pillar)
+
+
+@public
+def failback(
+    layout: Name | None = None,
+    test: Flag = False,
+    skip: SomeNames | None = None,
+    force: SomeNames | None = None,
+    patience: Seconds = PATIENCE,
+    progress: Flag = False,
+    pillar: Document | None = None,
+) -> Report:
+    """
+    Fail back to the pillar's layout from this node, with the node names and migration. It needs no master.
+
+    With quorum, type it on one node. Without quorum, type it on every node, as for ``corosync.failover``.
+
+    layout
+        The name of a layout. Default: ``corosync:layout`` in the pillar.
+
+    The other arguments, the report and the exit code are those of ``corosync.failover`` on a node.
+
+    CLI Example:
+
+    .. code-block:: bash
+
+        salt-call --local corosync.failback
+    """
+    options = {"skip": skip, "force": force, "patience": patience, "progress": progress, "pillar": pillar}
+    return apply(layout, test, names=True, home=True, **options)
 
 
 @public
@@ -201,8 +281,7 @@ def apply(
     .. code-block:: bash
 
         salt-call --local corosync.apply
-        salt-call --local corosync.apply degraded=True
-        salt-call --local corosync.apply nominal names=True
+        salt-call --local corosync.apply rejoin=True
 
     Highstate, salt-ssh and the rollback timer pass the remaining arguments. You need not type them.
 
@@ -214,6 +293,7 @@ def apply(
 
     home
         With ``hold``, fail back to the pillar's layout, unless a planned failover is still in effect.
+        Without ``hold``, act as with ``degraded`` if the cluster has an outage.
 
     keep_backup
         With ``hold``, keep the backup link while any node has yet to move its name. The report's
@@ -239,7 +319,8 @@ def apply(
             return HighstateRun(request, local, home, names=scope, keep_backup=keep_backup, **options)
         request = replace(request, applies_edits=not degraded and not names, targets=shell.list_ssh_targets())
         on_return = NameScope.NONE if names is False or rejoin else NameScope.ALL
-        return NodeRun(request, local, rejoin=rejoin, names=scope, names_on_return=on_return, **options)
+        how = options | {"rejoin": rejoin, "names_on_return": on_return, "fails_back": home}
+        return NodeRun(request, local, names=scope, **how)
 
     call = {"layout": layout, "skip": skip or (), "force": force or ()}
     announces = scope is NameScope.ALL and not progress

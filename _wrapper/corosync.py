@@ -1,5 +1,5 @@
 """
-``corosync.status``, ``plan`` and ``apply`` over salt-ssh, for when no minion answers.
+``corosync.status``, ``failover``, ``failback``, ``plan`` and ``apply`` over salt-ssh, without the minions.
 
 salt-ssh compiles the pillar on the master and gives a node none of it. These wrappers run on the master and
 bring its key ``corosync`` along as an argument, and have the node name commands for salt-ssh. Needs this
@@ -48,6 +48,46 @@ def status(skip: Any = None) -> dict:
     return _asked("status", skip=skip)
 
 
+def failover(layout: Any = None, **more: Any) -> dict:
+    """
+    Fail over from the nodes, over SSH and with the master's pillar.
+
+    Target all nodes at once. Each node then changes its own file and its own names.
+
+    layout
+        The layout that ``corosync.status`` names. By default, each node chooses by its own view.
+
+    The other arguments, such as ``test``, ``skip`` and ``force``, are those of the execution module:
+    ``salt-call --local sys.doc corosync.failover``.
+
+    CLI Example:
+
+    .. code-block:: bash
+
+        salt-ssh -L pve1,pve2 corosync.failover degraded
+    """
+    return _change("failover", layout, more)
+
+
+def failback(layout: Any = None, **more: Any) -> dict:
+    """
+    Fail back to the pillar's layout from the nodes, over SSH and with the master's pillar.
+
+    layout
+        The name of a layout. Default: ``corosync:layout`` in the pillar.
+
+    The other arguments, such as ``test``, ``skip`` and ``force``, are those of the execution module:
+    ``salt-call --local sys.doc corosync.failback``.
+
+    CLI Example:
+
+    .. code-block:: bash
+
+        salt-ssh -L pve1,pve2 corosync.failback
+    """
+    return _change("failback", layout, more)
+
+
 def plan(layout: Any = None, degraded: Any = False, skip: Any = None, force: Any = None) -> dict:
     """
     Show what ``corosync.apply`` would do from a node, over SSH. Nothing is changed.
@@ -77,9 +117,6 @@ def apply(layout: Any = None, **more: Any) -> dict:
     """
     Change the Corosync links to a layout from a node, over SSH and with the master's pillar.
 
-    To fail over, target all nodes at once and add ``degraded=True``. Each node then changes its own
-    file and its own names.
-
     layout
         The name of a layout. Default: ``corosync:layout`` in the pillar; with ``degraded``, the layout
         that ``corosync.status`` names.
@@ -91,10 +128,14 @@ def apply(layout: Any = None, **more: Any) -> dict:
 
     .. code-block:: bash
 
-        salt-ssh -L pve1,pve2 corosync.apply degraded=True
+        salt-ssh pve1 corosync.apply
     """
+    return _change("apply", layout, more)
+
+
+def _change(function: str, layout: Any, more: dict[str, Any]) -> dict:
     given = {key: value for key, value in more.items() if not key.startswith("__")}
-    return _asked("apply", layout=layout, **given)
+    return _asked(function, layout=layout, **given)
 
 
 def _asked(function: str, **given: Any) -> dict:
@@ -105,7 +146,7 @@ def _asked(function: str, **given: Any) -> dict:
     words = [f"{key}={json.dumps(value)}" for key, value in given.items() if value is not None]
     opts = __salt__.minion_opts
     door = {**(opts.get("pve_corosync") or {}), "over_ssh": True}
-    if function == "apply":
+    if function not in ("status", "plan"):
         door["ssh_targets"] = _list_targets()
     single = salt.client.ssh.Single(
         __opts__,

@@ -205,6 +205,19 @@ def next_commands(layout: str, previous_layouts: Iterable[str], **options: Any) 
 # ---- for nodes ---------------------------------------------------------------------------------------------
 
 
+def call_move(layout: str, wanted: str, **options: Any) -> str:
+    """Return the call with which a node moves the links and the node names to a layout.
+
+    A failover names its layout, because each node would otherwise choose by its own view of the networks.
+
+    :param wanted: the pillar's layout.
+    :param options: as for :func:`call`.
+    """
+    return (
+        call("failback", **options) if layout == wanted != FAILOVER else call("failover", layout, **options)
+    )
+
+
 def salt(minions: Iterable[str], call: str, program: str = "salt") -> str:
     """Return the command line that calls a function on minions."""
     ids = list(minions)
@@ -218,6 +231,8 @@ class Console:
     node: str = ""
     #: ``(node, minion id)`` of the whole cluster, as salt-ssh names them; empty on a console.
     minions: tuple[tuple[str, str], ...] = ()
+    #: whether the typed command also moves the node names, as the command that repeats it then must.
+    moves_names: bool = False
 
     @property
     def over_ssh(self) -> bool:

@@ -129,20 +129,21 @@ def test_the_page_is_followed_from_no_quorum_to_the_way_out(door, installation):
     text = re.sub(r"\bpve\d\b", lambda name: door.site.naming.minion(name[0]), PAGE)  # as the page says
     lines = [shlex.split(line) for line in re.findall(r"^ {4,}salt-ssh (.*)$", text, re.M)]
     page = {next(word for word in words if re.fullmatch(r"[a-z]+\.[a-z]+", word)): words for words in lines}
-    assert set(page) == {"corosync.status", "corosync.plan", "corosync.apply", "state.apply"}
+    assert set(page) == {"corosync.status", "corosync.failover", "state.apply"}
+    preview, failover = (words for words in lines if "corosync.failover" in words)
     door.site.cut("vrack")
     check, in_outage = (words for words in lines if "corosync.status" in words)
     assert check == ["-i", "-t", *in_outage], "the check before an outage runs our code on the node"
     seen = door.run(*check, code=AGGREGATE)
     assert "prod has NO QUORUM: vrack is down between pve1 and pve2." in seen, seen
-    way = "salt-ssh " + shlex.join(page["corosync.apply"])
+    way = "salt-ssh " + shlex.join(failover)
     assert f"Fail over to public, on every node: {way}" in unfold(seen), seen
     assert "salt-call" not in seen and "salt-run" not in seen, "there is no minion to orchestrate"
     assert max(map(len, seen.splitlines())) <= 80, seen
-    seen = door.run(*page["corosync.plan"])
+    seen = door.run(*preview)
     assert "add link 2 on public" in seen and "salt-call" not in seen, seen
     seen = door.run(*page["state.apply"], code=AGGREGATE)
     assert "corosync.ring_layout" in seen and "prod has NO QUORUM" in seen, seen
-    seen = door.run(*page["corosync.apply"], "patience=0", code=AGGREGATE)
+    seen = door.run(*failover, "patience=0", code=AGGREGATE)
     assert "add link 2 on public" in seen, seen
     assert PUBLIC.encode() in door.site.world.local("pve1"), f"the node did not do its part: {seen}"

@@ -39,7 +39,7 @@ REPORTERS["rebuild_asked"] = "rebuild"
 ACCEPTED_LOSS = re.compile(r"force=\S*reboot-quorum|corosync\.restart|strategy=restart")
 #: the failover without a layout: on the master, and on each console.
 BARE_FAILOVER = "salt-run corosync.failover"
-CONSOLE_FAILOVER = "salt-call --local corosync.apply degraded=True"
+CONSOLE_FAILOVER = "salt-call --local corosync.failover"
 #: the seconds after which locks have expired and links have counted their pongs.
 WAIT_S = 1000
 #: the commands of status that may be needed after that wait.

@@ -384,15 +384,8 @@ class Diagnosis:
         return [*parse_errors, *findings[1:]]
 
     def masterless_command(self, layout: str, skip: Sequence[str] = ()) -> Command:
-        """Return the ``corosync.apply`` command for a failover or failback without a master.
-
-        The command has ``names=True``, for a failback, if the layout is the pillar's, all answering nodes
-        have quorum, and no unstable network stalls writes. Otherwise it has ``degraded=True``, which lets a
-        node without quorum change its local corosync.conf. Without quorum, each node must run the command for
-        itself.
-        """
-        is_failback = layout == self.wanted and not self.list_inquorate() and not self.networks.disturbing
-        call = f"{commands.call('apply', layout, skip)} {'names=True' if is_failback else 'degraded=True'}"
+        """Return the failover or failback without a master. Without quorum, each node must run it."""
+        call = commands.call_move(layout, self.wanted, skip=skip)
         nodes = [name for name in self.members if name not in skip]
         return Command((self.on_node or Console()).command(call, nodes))
 

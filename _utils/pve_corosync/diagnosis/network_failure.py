@@ -88,7 +88,7 @@ def diagnose_absent_member(diagnosis: Diagnosis) -> Conclusion | None:
         if node in diagnosis.skip or node not in diagnosis.topology.unseen_members
     ]
     if failover.layout:
-        function = f"{call('apply', failover.layout, skip)} degraded=True"
+        function = call("failover", failover.layout, skip)
         key = "dead-link/console"
     else:
         function = "corosync.status"

@@ -188,7 +188,7 @@ def advise_consoles(diagnosis: Diagnosis, silent: list[str]) -> tuple[str, Comma
 
     :param silent: These members.
     """
-    line = commands.Console().command("corosync.apply degraded=True")
+    line = commands.Console().command("corosync.failover")
     return format_message("unstable/consoles", nodes=silent), Command(line, diagnosis.members)
 
 

@@ -23,7 +23,7 @@ from pve_corosync.run.layout_choice import LayoutChoice, choose_layout
 
 
 def choose_on_console(request: NodeRequest, observed: Cluster) -> LayoutChoice:
-    """Choose the failover's layout for ``corosync.apply degraded=True``.
+    """Choose the failover's layout for ``corosync.failover`` on a node.
 
     A failover that this node or a peer has begun takes precedence. Otherwise
     ``run.layout_choice.choose_layout`` decides.

@@ -24,7 +24,6 @@ from pve_corosync.masterless.node_checklist import report_checklist
 from pve_corosync.masterless.node_planning import (
     add_advised_skips,
     build_waiting_verdict,
-    format_failover_command,
     list_pending_nodes,
 )
 from pve_corosync.masterless.node_request import NodeRequest
@@ -37,7 +36,7 @@ from pve_corosync.run import write_guards
 from pve_corosync.run.apply import BACK
 from pve_corosync.run.layout_run import NOT_GATHERED, make_not_reached_finding
 from pve_corosync.run.plan_report import describe_plan, describe_steps
-from pve_corosync.run.request_commands import format_command, format_master_command
+from pve_corosync.run.request_commands import format_command, format_console_move, format_master_command
 from pve_corosync.run.rollback import Rollback, build_rollback_request
 from pve_corosync.run.split_brain import Merge
 from pve_corosync.run.steady_links import await_steady_links
@@ -214,7 +213,7 @@ def _end_incomplete(run: NodeRun) -> Result:
         run.report_older_files(outside)
         advised = add_advised_skips(run.request, run.observed)
         if advised.skip != run.request.skip:
-            command = format_failover_command(advised, advised.nodes)
+            command = format_console_move(advised, advised.nodes)
             run.report["next"] = [format_message("next-go-on", command=command)]
     summary = format_message("own-part/quorum" if run.local_node.quorate else "own-part/alone")
     return run.ends("failed", summary)
@@ -288,9 +287,8 @@ def _report_failure(run: NodeRun, failed: list[Finding]) -> None:
     if failed:
         run.refresh_and_select_layout()
     run.add_findings(*failed, first=True)
-    retry = format_command(run.request, "apply")
-    if run.names is not NameScope.NONE:
-        retry += f" {run.names_argument}"
+    moves_names = run.names is not NameScope.NONE
+    retry = format_console_move(run.request) if moves_names else format_command(run.request, "apply")
     on_master = format_master_command(run.request)
     from_node = format_message("next-go-on", command=retry)
     from_master = format_message("next-on-master", command=on_master)
@@ -347,7 +345,7 @@ def _wait_for_others(run: NodeRun, local_step: LocalStep) -> tuple[list[str], fl
     pending = list_pending_nodes(run.request, run.observed, local_step.cut_off, step)
     pending = [name for name in pending if name not in advised.skip]
     if pending:
-        _announce_next_nodes(run, pending, format_failover_command(advised, pending))
+        _announce_next_nodes(run, pending, format_console_move(advised, pending))
     if missing := run.wait_for(quorate=True, deadline=run.patience):
         return missing, 0
     end = run.backend.elapsed() + run.patience

@@ -14,7 +14,7 @@ from pve_corosync.masterless.node_run import NodeRun
 from pve_corosync.messages import format_message
 from pve_corosync.plan.phases import wanted_primary
 from pve_corosync.report import ChecklistItem
-from pve_corosync.run.request_commands import format_call
+from pve_corosync.run.request_commands import format_console_move
 
 
 def report_checklist(run: NodeRun, items: list[ChecklistItem]) -> None:
@@ -82,5 +82,5 @@ def _check_local_node(
         return rows, []
     layout = request.layout.name
     details = {"layout": layout, "finish": commands.to_layout(layout, request.config.default_layout)}
-    details["local"] = request.console.command(f"{format_call(request, 'apply')} names=True")
+    details["local"] = format_console_move(request)
     return rows, [found("alone-to-follow", items=failed_items, words=details)]

@@ -18,7 +18,7 @@ from pve_corosync.plan import phases
 from pve_corosync.report import Report
 from pve_corosync.results import Result
 from pve_corosync.run import certificate_phase, name_phase, publication, service_phase
-from pve_corosync.run.request_commands import format_call
+from pve_corosync.run.request_commands import format_console_move
 from pve_corosync.verification.acceptance import check_layout
 from pve_corosync.verification.stalls import OLD_NETWORK
 
@@ -206,5 +206,4 @@ class _Peers:
 
 
 def _format_repeat(run: NodeRun) -> str:
-    call = f"{format_call(run.request, 'apply')} {run.names_argument}"
-    return run.request.console.command(call, run.request.nodes)
+    return format_console_move(run.request, run.request.nodes)

@@ -18,7 +18,7 @@ from pve_corosync.plan.escape import Escape
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.report import Verdict
 from pve_corosync.run.planning import plan_request
-from pve_corosync.run.request_commands import format_call, format_master_command
+from pve_corosync.run.request_commands import format_console_move, format_master_command
 
 
 def plan_on_node(request: NodeRequest, observed: Cluster, findings: Iterable[Finding] = ()) -> Plan:
@@ -71,11 +71,6 @@ def add_advised_skips(request: NodeRequest, observed: Cluster) -> NodeRequest:
     return request.with_skipped([name for name in failover.skip_reasons if name not in observed.answered])
 
 
-def format_failover_command(request: NodeRequest, nodes: list[str]) -> str:
-    """Return the command line with which nodes do their part of the request's failover."""
-    return request.console.command(f"{format_call(request, 'apply')} degraded=True", nodes)
-
-
 def diagnose_contradiction(request: NodeRequest, observed: Cluster) -> Verdict | None:
     """Return a verdict if some nodes run links that conflict with the newest corosync.conf, or else None.
 
@@ -112,7 +107,7 @@ def build_waiting_verdict(request: NodeRequest, pending: list[str], observed: Cl
         "kind": "waiting",
         "ok": False,
         "text": format_message(key, done=finished, left=pending),
-        "command": format_failover_command(request, pending),
+        "command": format_console_move(request, pending),
         "also": [],
         "on": request.console.list_consoles(pending),
     }

@@ -17,6 +17,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.layouts.layout_record import HIGHSTATE, LayoutRecord
 from pve_corosync.cluster.layouts.position import locate
+from pve_corosync.cluster.networks import quality
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.diagnosis import rejoin
@@ -64,6 +65,7 @@ class NodeRun(LayoutRun):
     :param follows_peer: another node's run has asked for this one.
     :param only_phase: the one phase after the links that it has asked for; by default all.
     :param keep_backup: keep the backup link while any node has yet to move its name.
+    :param fails_back: act as with ``degraded`` if an outage leaves no other way to the layout.
     """
 
     request: NodeRequest
@@ -83,7 +85,9 @@ class NodeRun(LayoutRun):
         follows_peer: bool = False,
         only_phase: str = "",
         keep_backup: bool = False,
+        fails_back: bool = False,
     ):
+        request = replace(request, console=replace(request.console, moves_names=names is not NameScope.NONE))
         super().__init__(request, backend)
         self.node_name = request.node_name
         self.by = f"corosync.apply on {self.node_name}"
@@ -97,13 +101,14 @@ class NodeRun(LayoutRun):
         self.only_phase = only_phase
         self.starts_from_failover = False
         self.keep_backup = keep_backup
+        self.fails_back = fails_back
         #: the layout that the run has chosen because its command names none, and the record at that time.
         self.choice: LayoutChoice | None = None
         self.record_at_choice: LayoutRecord | None = None
         self.wanted: str | None = None  #: the configured layout; None for the pillar's
         self.report.update({"node": self.node_name, "steps": [], "diffs": {}, "path": "none"})
         #: no layout was requested, so a node without quorum only rejoins the quorate nodes.
-        self.rejoin_only = not (request.named_layout or degraded)
+        self.rejoin_only = not (request.named_layout or degraded or fails_back)
         #: replaces the verdict on the cluster if the run knows the next step; {} if a finding names it.
         self.verdict: Verdict | None = None
         #: the run ended with this node among the quorate nodes, and changed no layout.
@@ -115,11 +120,6 @@ class NodeRun(LayoutRun):
     def local_node(self) -> Node:
         """This node, as last observed."""
         return self.request.get_local_node(self.observed)
-
-    @property
-    def names_argument(self) -> str:
-        """The argument of ``corosync.apply`` that has asked for the names to move."""
-        return "degraded=True" if self.degraded else "names=True"
 
     def make_plan(self, findings: Iterable[Finding] = ()) -> Plan:
         request = self.request
@@ -156,14 +156,25 @@ class NodeRun(LayoutRun):
             self.observed = complete_facts(
                 self.request, self.backend, self.observed, Purpose.CHANGE, findings
             )
+        if self.fails_back and self._has_outage():
+            self.degraded = True
         return findings
+
+    def _has_outage(self) -> bool:
+        """Return whether a node that answers lacks quorum, or an unstable network stalls the writes."""
+        nodes = self.request.view(self.observed).members.values()
+        return not all(node.quorate for node in nodes) or bool(quality.list_disturbing_paths(self.observed))
 
     def select_layout(self) -> None:
         """Select the layout from the latest facts, and decide whether the names follow a plain return."""
         if not self.touched:
             self.request = self.request.with_base(self.observed, anew=True)
             self.request = self.request.with_effective_layout(self.observed)
-        if self.degraded and not self.request.named_layout and self.names is not NameScope.NONE:
+        if (
+            self.degraded
+            and not (self.request.named_layout or self.fails_back)
+            and self.names is not NameScope.NONE
+        ):
             self._choose_failover()
         is_return = console_choice.is_return(self.request, self.observed)
         if is_return and self.names_on_return is not NameScope.NONE:

@@ -60,7 +60,7 @@ no-live-path/full | no sequence of reloads keeps all nodes connected; all link n
 absent-cut | {nodes:and} {nodes:is|are} skipped, but still connected; this change would disconnect {nodes:it|them}
     -> make {nodes:and} answer, or mount /etc/pve where it is missing; to disconnect {nodes:it|them}: {add:force=absent-cut}
 skip-stalls | {nodes:and} {nodes:is|are} skipped, but Corosync still sends to {nodes:it|them} over {networks:and}: writes would keep stalling
-    -> remove {nodes:and} from skip; if {nodes:it does|they do} not answer, type on every console: salt-call --local corosync.apply degraded=True
+    -> remove {nodes:and} from skip; if {nodes:it does|they do} not answer, type on every console: salt-call --local corosync.failover
 absent-cut/later | {nodes:and} {nodes:is|are} skipped, but still connected; the rest of this change would disconnect {nodes:it|them}
 
 # a plan that ends before the layout

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
@@ -18,8 +20,16 @@ def format_call(request: Request, function: str) -> str:
 
 def format_command(request: Request, function: str) -> str:
     """Return the command line that calls a function with the request's arguments."""
+    if function == "apply" and request.console and request.console.moves_names:
+        return format_console_move(request)
     call = format_call(request, function)
     return request.console.command(call) if request.console else commands.salt_run(call)
+
+
+def format_console_move(request: Request, nodes: Iterable[str] = ()) -> str:
+    """Return the command line for the whole change without a master, on these nodes or else on this one."""
+    call = commands.call_move(request.layout.name, request.config.default_layout, **request.options)
+    return (request.console or commands.Console()).command(call, nodes)
 
 
 def format_master_command(request: Request) -> str:
@@ -33,8 +43,8 @@ def format_master_command(request: Request) -> str:
 def suggest_command(request: Request, observed: Cluster) -> str:
     """Return the command line that executes the request's plan.
 
-    On a node's console, and for a pillar edit that affects only links, the command is ``corosync.apply``,
-    which changes only the links. Otherwise it is the master's command that also runs the later phases.
+    On a node's console, it is the command that the preview was of. For a pillar edit that affects only links,
+    it is ``corosync.apply``. Otherwise it is the master's command that also runs the later phases.
     """
     if request.console or _is_link_edit(request, observed):
         return format_command(request, "apply")

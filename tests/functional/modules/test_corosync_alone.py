@@ -372,7 +372,7 @@ def test_without_quorum_nothing_is_touched_and_the_command_is_named(pair):
     ret = pair.state("corosync.ring_layout", "links", layout="degraded")
     assert (ret["result"], ret["changes"]) == (False, {})
     assert "salt-run corosync.failover" in ret["comment"]
-    assert "salt-call --local corosync.apply degraded degraded=True" in ret["comment"]
+    assert "salt-call --local corosync.failover degraded" in ret["comment"]
     assert pair.texts() == before and not pair.one.calls("corosync-cfgtool")
 
 
@@ -401,7 +401,7 @@ def test_this_nodes_part_only_adds_and_is_done_once(pair):
     assert "pve1 is 10.66.0.1, not 198.51.100.10" in rows["primary on pve1"]["seen"]
     assert "pve-ssl.pem does not exist" in rows["certificate on pve1"]["seen"]
     assert (
-        "salt-call --local corosync.apply degraded degraded=True"
+        "salt-call --local corosync.failover degraded"
         in [item["remedy"] for item in told["findings"] if item["code"] == "part-done"][0]
     )
     doc = corosync_conf.parse(pair.one.local.read_text())

@@ -7,7 +7,7 @@ from pve_corosync.render import wrapping
 
 pytestmark = pytest.mark.slow
 
-DEGRADED = "salt-call --local corosync.apply degraded degraded=True"
+DEGRADED = "salt-call --local corosync.failover degraded"
 
 
 def screen(pair, function, *args, **kwargs):

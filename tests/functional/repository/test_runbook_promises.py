@@ -10,7 +10,7 @@ from tests.support.simulator.network_designs import DESIGNS, build_site
 pytestmark = pytest.mark.slow
 
 FAILOVER, FAILBACK = "salt-run corosync.failover", "salt-run corosync.failback"
-ON_CONSOLE = "salt-call --local corosync.apply degraded=True"
+ON_CONSOLE = "salt-call --local corosync.failover"
 REJOIN = "salt pve3.site.example corosync.apply rejoin=True"
 
 

@@ -78,9 +78,11 @@ def test_the_masters_pillar_goes_along_and_the_report_comes_back(door):
         (["pve1", "pve2"], "list", ["pve1", "pve2"]),
     ],
 )
-def test_a_node_learns_which_nodes_get_the_same_command(door, target, kind, minions):
+@pytest.mark.parametrize("function", ["corosync.apply", "corosync.failover", "corosync.failback"])
+def test_a_node_learns_which_nodes_get_the_same_command(door, function, target, kind, minions):
     door.master = {"tgt": target, "selected_target_option": kind}
-    door.call("corosync.apply")
+    door.call(function, test=True)
+    assert door.asked[0][:2] == [function, "test=true"]
     assert sorted(salt_module.list_ssh_targets(door.minion_opts)) == minions
 
 

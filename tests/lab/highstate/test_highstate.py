@@ -210,10 +210,10 @@ def test_a_node_alone_does_its_part_and_the_last_one_finishes(lab):
         single = ["state.single", "corosync.ring_layout", "name=links of the cluster", "layout=degraded"]
         row = layout_state(local(lab, "pve1", *single)[1])
         assert row["result"] is False and not row["changes"], row
-        assert "salt-call --local corosync.apply degraded degraded=True" in row["comment"], row
+        assert "salt-call --local corosync.failover degraded" in row["comment"], row
         assert files(lab) == before
         _, said = typed(lab, "Master cut off", 1, on="pve1")
-        assert "NO QUORUM" in said and said.count("corosync.apply degraded degraded=True") == 1, said
+        assert "NO QUORUM" in said and said.count("corosync.failover degraded") == 1, said
         code, report = local(lab, "pve1", "corosync.apply", "degraded")
         assert (code, report["result"]) == (1, "refused") and "alone-no-quorum" in [
             f["code"] for f in report["findings"]

@@ -13,7 +13,7 @@ from lab.consoles import type_in_turn
 from lab.runbook import commands
 from tests.compat import releases
 from tests.lab.support.installed import HIGHSTATE, PIP, SETUP, type_line, type_pip, upload
-from tests.lab.support.phases import PUBLIC, codes, members, run, starts, undisturbed
+from tests.lab.support.phases import PUBLIC, VRACK, codes, heal, members, run, starts, undisturbed
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3000)]
 
@@ -41,7 +41,7 @@ def check_alarm(lab):
 
 
 @pytest.mark.core
-def test_consoles_fail_over_without_a_master_after_a_repair_and_a_reboot(boot):
+def test_consoles_fail_over_and_back_without_a_master_after_a_repair_and_a_reboot(boot):
     lab = boot("salt")
     type_pip(lab, PIP)
     type_line(lab, f"{SETUP} protect=False && {HIGHSTATE}")
@@ -66,9 +66,14 @@ def test_consoles_fail_over_without_a_master_after_a_repair_and_a_reboot(boot):
     lab.cut("vrack")
     wait_for(lambda: not any(map(lab.quorate, lab.nodes)), 40, what="the nodes to lose quorum")
     with undisturbed(lab):
-        screens = type_in_turn(lab, shlex.split("salt-call --local corosync.apply degraded=True"))
+        screens = type_in_turn(lab, shlex.split("salt-call --local corosync.failover"))
     assert [code for code, _screen in screens.values()] == [0, 0], screens
     assert all(lab.healthy(node) and members(lab, node) == PUBLIC for node in lab.nodes)
+
+    heal(lab)
+    with undisturbed(lab):
+        lab.exec("pve2", ["salt-call", "--local", "corosync.failback"], timeout=300, check=True)
+    assert all(lab.healthy(node) and members(lab, node) == VRACK for node in lab.nodes)
 
 
 @pytest.mark.weekly

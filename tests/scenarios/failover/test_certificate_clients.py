@@ -51,7 +51,7 @@ def fail_back(site, way="master"):
         site.backend.sleep(700)
         highstate(site)
     elif way == "console":
-        assert site.type("salt-call --local corosync.apply nominal names=True", "pve1")["retcode"] == 0
+        assert site.type("salt-call --local corosync.failback", "pve1")["retcode"] == 0
     else:
         assert site.type("salt-run corosync.failback")["retcode"] == 0
     assert site.traffic()["names"] == "private"

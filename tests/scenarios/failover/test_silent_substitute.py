@@ -270,14 +270,14 @@ def test_it_does_so_between_the_master_and_a_console_which_share_no_journal(rent
     else:
         cut_off(world, "pve2")
     world.has_master = not typed_on
-    command = "salt-call --local corosync.apply degraded degraded=True" if typed_on else FAILOVER
+    command = "salt-call --local corosync.failover degraded" if typed_on else FAILOVER
     assert world.type(command, [typed_on])[0]["result"] == "failed"
     repair(world)
     world.has_master = not asked_on
 
     command = world.ask_status(asked_on)["command"]
 
-    assert command == ("salt-call --local corosync.apply nominal names=True" if asked_on else FAILBACK)
+    assert command == ("salt-call --local corosync.failback" if asked_on else FAILBACK)
     assert world.type(command, [asked_on])[0]["retcode"] == 0
 
 
@@ -319,7 +319,7 @@ def test_a_reason_ends_with_the_time_of_its_work(rent):
     world.nodes.sleep(7200)
     world.has_master = False
 
-    assert world.ask_status("pve1")["command"] == "salt-call --local corosync.apply nominal names=True"
+    assert world.ask_status("pve1")["command"] == "salt-call --local corosync.failback"
 
 
 def test_a_reason_does_not_keep_a_failover_whose_cause_was_a_fault(rent):

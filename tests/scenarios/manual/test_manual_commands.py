@@ -215,12 +215,12 @@ def play_master_cut_off(operator):
     world = operator.start()
     world.has_master = False
     operator.cut("private")
-    failover = "salt-call --local corosync.apply degraded=True"
+    failover = "salt-call --local corosync.failover"
     operator.type(failover, "waiting", on=["pve1"])
     assert operator.run(failover, on=["pve2", "pve3"])["retcode"] == 0
     assert operator.read_links() == ["public", "private"]
     world.sim.dead.clear()
-    operator.type("salt-call --local corosync.apply nominal names=True", "reached", on=["pve2"])
+    operator.type("salt-call --local corosync.failback", "reached", on=["pve2"])
     assert operator.read_links() == ["private"]
 
     world = operator.start()
@@ -427,7 +427,7 @@ def play_permanent_failover(operator):
 
 @situation(RUNBOOK, "Addresses have changed")
 def play_new_addresses(operator):
-    for line in ("salt-run corosync.failback", "salt-call --local corosync.apply nominal degraded=True"):
+    for line in ("salt-run corosync.failback", "salt-call --local corosync.failback"):
         world = operator.start()
         world.has_master = line.startswith("salt-run")
         new = {name: f"10.99.0.{name[-1]}" for name in world.running}

@@ -88,7 +88,7 @@ def test_a_failback_that_leaves_names_behind_warns_until_they_have_moved(world, 
     with monkeypatch.context() as patch:
         remove_salt(patch)
         (report,) = type_over_ssh(world, line)
-    command = f"salt-ssh -L {','.join(world.node_of)} corosync.apply nominal names=True"
+    command = f"salt-ssh -L {','.join(world.node_of)} corosync.failback"
     assert report["retcode"] == 0 and find_pending(report) == {"pve2": command, "pve3": command}
     assert type_over_ssh(world, line)[0]["retcode"] == 0 and list_networks(world) == {"private"}
 

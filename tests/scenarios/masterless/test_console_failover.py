@@ -11,7 +11,7 @@ from tests.support.simulator.simulated_minion import DENIED, Minion, PeerSsh
 
 pytestmark = pytest.mark.slow
 
-PLAIN = "salt-call --local corosync.apply degraded=True"
+PLAIN = "salt-call --local corosync.failover"
 
 
 def type_on(site, name, command):
@@ -80,7 +80,7 @@ def test_a_console_refuses_the_failback_before_the_repair(down):
         site.sim.dead = {down}
         type_on(site, "pve2", PLAIN)
         before = site.state(), dict(site.backend.reached)
-        report = type_on(site, "pve2", "salt-call --local corosync.apply nominal names=True")
+        report = type_on(site, "pve2", "salt-call --local corosync.failback")
         assert (report["result"], report["findings"][0]["code"]) == ("refused", "primary-dead")
         assert (site.state(), site.backend.reached) == before
 

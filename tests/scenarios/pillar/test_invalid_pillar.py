@@ -195,7 +195,7 @@ def test_the_nodes_fail_over_without_a_master(site, way):
     site.world.has_master = False
     site.sim.dead = {"private"}
     status = site.world._get_minion("pve1").call("corosync.status", **given)
-    assert "degraded=True" in status["verdict"]["command"] and "pillar-invalid" in list_codes(
+    assert "corosync.failover" in status["verdict"]["command"] and "pillar-invalid" in list_codes(
         status, "warning"
     )
     for name in site.nodes:

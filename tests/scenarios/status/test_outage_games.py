@@ -122,7 +122,7 @@ class Game(Outage):
         ran = {name: self.sim.daemons[name].version for name in had}
         near = self._near(had)
         try:
-            everywhere = "degraded=True" in command
+            everywhere = "corosync.failover" in command or ("corosync.failback" in command and own not in had)
             self.world.follow(command, verdict.get("on") or ([own] if own and not everywhere else None))
         except TwoSides:
             raise Harm("two sides have quorum") from None

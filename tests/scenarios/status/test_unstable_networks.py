@@ -65,7 +65,7 @@ def test_the_first_status_has_the_figure_the_place_and_the_failover(fault, firew
     verdict = report["verdict"]
     assert (verdict["kind"], report["retcode"]) == ("unstable", 1)
     assert finding["text"] in verdict["text"]
-    assert ("corosync.failover" if line == STATUS else "degraded=True") in verdict["command"]
+    assert "corosync.failover" in verdict["command"]
     assert [(row["quorate"], row["writable"]) for row in report["state"]] == [(True, False)] * 3
     marked = [name for name, row in report["networks"].items() if row["private"] == "UNSTABLE"]
     assert marked == (["pve2"] if fault == "one cable" else ["pve1", "pve2", "pve3"])

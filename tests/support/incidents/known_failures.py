@@ -36,8 +36,7 @@ KNOWN_FAILURES = {
     "consoles must return to the less unstable of two networks": KnownFailure(
         """guide/2/generated: private loses 10 %; operator; the master is cut off; public drops large packets;
         operator""",
-        "progress: salt-call --local corosync.apply nominal degraded=True was named, "
-        "and is refused: absent-cut",
+        "progress: salt-call --local corosync.failback was named, and is refused: absent-cut",
         "Status tries the plan for all nodes. A console plans alone, and may not renumber its last link.",
     ),
     "one pair has lost a network, and the only other one is unstable": KnownFailure(
@@ -92,7 +91,7 @@ KNOWN_FAILURES = {
     "a failover is typed on the console of a skipped node": KnownFailure(
         """home lab, cable as link 0/2/generated: lan loses 20 %; the pillar skips pve2;
         the master is cut off""",
-        "progress: salt-call --local corosync.apply avoid-lan-via-cable degraded=True has just changed "
+        "progress: salt-call --local corosync.failover avoid-lan-via-cable has just changed "
         "nothing, and is named again",
         "The other node does not move its names: without the skipped one it counts too few votes.",
         seeds=(524, 4_000_287),
@@ -156,7 +155,7 @@ KNOWN_FAILURES = {
     ),
     "a console must move the names, and Proxmox's firewall admits SSH only on their network": KnownFailure(
         "minimum/2/bare: Proxmox's firewall is on; lan fails; the master is cut off",
-        "progress: salt-call --local corosync.apply avoid-lan-via-ring0 degraded=True was named, "
+        "progress: salt-call --local corosync.failover avoid-lan-via-ring0 was named, "
         "and is refused: node-silent",
         "Without this project's firewall rules, no console reaches its peers. Quorum stays.",
         seeds=(8_000_074, 8_000_116, 8_000_129),

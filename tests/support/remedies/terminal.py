@@ -49,7 +49,7 @@ class Terminal:
         if line == UNINSTALL:
             return self._check_uninstall()
         program, *words = [word for word in shlex.split(line) if not word.startswith("-")]
-        if program == "salt-run" or "corosync.apply" in words:
+        if program == "salt-run" or {"corosync.apply", "corosync.failover", "corosync.failback"} & {*words}:
             return build_report(has_failed=True) | [{}, *self.world.type(line)][-1]
         if program != "salt":
             return build_report()

@@ -11,7 +11,7 @@ from tests.support.incidents.world import build_world
 
 FAILOVER = "salt-run corosync.failover"
 FAILBACK = "salt-run corosync.failback"
-CONSOLE = "salt-call --local corosync.apply degraded=True"
+CONSOLE = "salt-call --local corosync.failover"
 FAULTS = {
     "all cables": lambda sim, network: sim.lose(network, 30),
     "one cable": lambda sim, network: sim.lose(network, 20, "pve2"),

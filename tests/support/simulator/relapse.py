@@ -27,10 +27,8 @@ WAYS = {
     "master": lambda world: run(world, FAILBACK),
     "watch": fail_back_by_watch,
     "highstate": fail_back_by_highstate,
-    "console": lambda world: run(world, "salt-call --local corosync.apply nominal names=True"),
-    "salt-ssh": lambda world: type_over_ssh(
-        world, "salt-ssh pve1,pve2,pve3 corosync.apply nominal names=True"
-    )[0],
+    "console": lambda world: run(world, "salt-call --local corosync.failback"),
+    "salt-ssh": lambda world: type_over_ssh(world, "salt-ssh pve1,pve2,pve3 corosync.failback")[0],
 }
 
 

@@ -176,7 +176,7 @@ def test_a_failover_typed_without_skip_writes_nothing_and_names_the_command_that
 def test_each_node_does_its_part_of_the_same_failover(cut):
     world = cut(key=None)
     report = world.follow("salt-call --local corosync.apply nominal", ["pve1"])
-    assert report["verdict"]["command"] == "salt-call --local corosync.apply degraded skip=pve3 degraded=True"
+    assert report["verdict"]["command"] == "salt-call --local corosync.failover degraded skip=pve3"
     world.follow(report["verdict"]["command"])
     assert quorate(world.sim) == [["pve1", "pve2"]]
     assert version_of(world.sim.daemons["pve3"].local) == 5

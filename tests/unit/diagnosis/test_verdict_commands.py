@@ -54,13 +54,13 @@ def test_the_command_of_a_verdict_is_one_that_a_run_accepts(links, dead, silent)
 
 def test_a_command_works_where_it_is_read():
     verdict = judge(sim(dead={"vrack"}), on_node=Console())
-    assert verdict["command"] == "salt-call --local corosync.apply degraded degraded=True"
+    assert verdict["command"] == "salt-call --local corosync.failover degraded"
     assert verdict["also"] == [
         format_message("failover/master"),
         "  salt-run corosync.failover",
     ]
     verdict = judge(sim({0: "public", 1: "vrack"}), on_node=Console())
-    assert verdict["command"] == "salt-call --local corosync.apply nominal names=True"
+    assert verdict["command"] == "salt-call --local corosync.failback"
 
 
 def planned(request, seen):

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.slow
 minions = pytest.importorskip("tests.support.simulator.simulated_minion")  # it needs Salt
 
 APPLY = "salt-call --local corosync.apply"
-DEGRADED = f"{APPLY} degraded degraded=True"
+DEGRADED = "salt-call --local corosync.failover degraded"
 
 
 @pytest.fixture
@@ -86,7 +86,7 @@ def test_a_node_whose_names_do_not_move_fails_the_run_and_is_named(guide, monkey
 
 
 def test_a_run_of_only_the_links_advises_a_command_that_moves_the_names(guide):
-    *_, report = (guide.type(f"{DEGRADED} names=False", name) for name in guide.nodes)
+    *_, report = (guide.type(f"{APPLY} degraded degraded=True names=False", name) for name in guide.nodes)
     assert report["result"] == "reached" and guide.traffic()["names"] == "private"
     (item,) = [item for item in report["findings"] if item["code"] == "alone-to-follow"]
     command = item["remedy"][item["remedy"].index(APPLY) :]

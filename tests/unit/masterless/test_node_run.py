@@ -144,7 +144,7 @@ def test_the_quorate_nodes_name_who_must_do_its_part(sim):
     result = go(sim, 0)[1]
     assert result["result"] == "waiting" and sim.daemons["pve1"].version == 6
     (item,) = [item for item in result["findings"] if item["code"] == "part-done"]
-    command = "salt-call --local corosync.apply degraded degraded=True"
+    command = "salt-call --local corosync.failover degraded"
     assert item["remedy"] == format_message("type-on", nodes=["pve3"], command=command)
     again = go(sim, 0)[1]
     assert again["result"] == "waiting" and sim.daemons["pve1"].version == 6

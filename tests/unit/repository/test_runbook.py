@@ -69,7 +69,7 @@ def test_the_way_out_is_one_command():
 def test_a_console_gets_the_failover_before_status():
     """Without quorum, status takes seconds that HA's watchdog may not leave."""
     assert commands("Master cut off") == [
-        "salt-call --local corosync.apply degraded=True",
+        "salt-call --local corosync.failover",
         "salt-call --local corosync.status",
     ]
 
