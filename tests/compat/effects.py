@@ -19,7 +19,7 @@ PROGRAMS = {
     ),
     "apply moves only the links": (
         "guide/2/generated",
-        "salt-run corosync.apply degraded; salt-run corosync.apply",
+        "salt-run corosync.apply degraded; salt-run corosync.apply nominal",
     ),
     "previews": (
         "guide/2/generated",

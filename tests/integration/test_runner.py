@@ -27,7 +27,7 @@ def test_failover_and_return(site):
 
     ret = site.run("corosync.apply", "degraded")
     assert (ret.returncode, ret.data["result"]) == (0, "already"), ret
-    ret = site.run("corosync.apply")
+    ret = site.run("corosync.apply", "nominal")
     assert (ret.returncode, ret.data["result"]) == (1, "refused") and "goal-cannot-carry" in ret.codes, ret
     assert site.versions() == reached
 

@@ -182,7 +182,7 @@ def test_a_mistyped_address_on_the_network_that_was_left_stops_no_rollback(site,
     before = read_configuration(site)
     links.pop(1, None)
     site.pillar["nodes"]["pve2"]["addresses"]["public"] += "2"
-    assert site.world.run("corosync.apply", confirm=120)["result"] == "reached"
+    assert site.world.run("corosync.apply", "nominal", confirm=120)["result"] == "reached"
     reports = let_confirmation_expire(site)
     assert [row["retcode"] for row in reports] == [0, 0, 0], reports[0]["summary"]
     assert read_configuration(site) == before
@@ -208,7 +208,7 @@ def test_an_edit_that_costs_quorum_is_rolled_back_by_the_master(site):
 
 def test_a_rollback_does_not_move_the_node_names(site):
     assert site.world.run("corosync.apply", "degraded")["result"] == "reached"
-    assert site.world.run("corosync.apply", confirm=120)["confirm"]["layout"] == "degraded"
+    assert site.world.run("corosync.apply", "nominal", confirm=120)["confirm"]["layout"] == "degraded"
     let_confirmation_expire(site)
     assert (site.links()[0], site.traffic()["names"]) == ("public", "private")
 

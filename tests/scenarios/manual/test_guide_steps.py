@@ -33,8 +33,6 @@ def test_each_runner_of_the_table_succeeds_and_stays_on_the_failover(setup, prot
         routes = list_routes(line.world)
         for step in runners:
             command = step.replace("LAYOUT", layout)
-            if network == "lan" and step.endswith("move_primary"):  # the pillar's links still run
-                command += f" {layout}"
             (report,) = line.world.type(command)
             assert (report["retcode"], report["layout"]) == (0, layout), format_report(report)
             assert list_routes(line.world) == routes
@@ -48,11 +46,10 @@ def test_each_phase_succeeds_after_a_failover_that_has_moved_only_a_part(setup, 
     with open_watched_cluster(setup, protect=True) as line:
         if skip:
             line.world.power_off(skip)
-        layout = fail_over(line, network, skip=skip)
+        fail_over(line, network, skip=skip)
         routes = list_routes(line.world)
         for phase in ("move_primary", "update_certs", "reload_services", "replicate"):
-            named = layout if (network, phase) == ("bulk", "move_primary") else None
-            report = line.world.run(f"corosync.{phase}", layout=named, skip=skip)
+            report = line.world.run(f"corosync.{phase}", skip=skip)
             assert report["retcode"] == 0, format_report(report)
         assert list_routes(line.world) == routes
 
@@ -77,7 +74,7 @@ def test_the_names_return_once_the_pillars_links_run_and_its_network_is_up(setup
         fail_over(line, network)
         line.bring_up(network)
         for runner in runners:
-            assert line.world.run(f"corosync.{runner}")["retcode"] == 0
+            assert line.world.run(f"corosync.{runner}", "nominal")["retcode"] == 0
         assert list_routes(line.world) == routes
 
 
@@ -90,15 +87,15 @@ def test_a_named_layout_that_does_not_run_is_refused_in_plain_words():
 
 
 @pytest.mark.parametrize("network", ["lan", pytest.param("bulk", marks=pytest.mark.nightly)])
-def test_a_bare_move_fails_while_the_network_is_down_and_returns_once_it_answers(network):
-    """A script may repeat the command until it succeeds, so success must mean the pillar's layout."""
+def test_a_move_to_the_pillars_layout_fails_while_the_network_is_down_and_succeeds_afterwards(network):
     with open_watched_cluster("recommended/2") as line:
         home = list_routes(line.world)
         fail_over(line, network)
         away = list_routes(line.world)
-        report = line.world.run("corosync.move_primary")
+        report = line.world.run("corosync.move_primary", "nominal")
         assert (report["retcode"], report["layout"], list_routes(line.world)) == (1, "nominal", away)
         line.sim.lose(network, 10)
         line.bring_up(network)
-        report = line.world.run("corosync.move_primary")
+        assert line.world.run("corosync.move_primary")["retcode"] == 0 and list_routes(line.world) == away
+        report = line.world.run("corosync.move_primary", "nominal")
         assert (report["retcode"], report["layout"], list_routes(line.world)) == (0, "nominal", home)
