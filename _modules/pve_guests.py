@@ -8,7 +8,6 @@ The guests of this Proxmox VE node: whether each is running, starts at boot, and
 
 import contextlib
 import json
-import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Annotated
 
@@ -26,7 +25,7 @@ from pve_corosync.node import files, guest_tasks, storages
 from pve_corosync.node.moved_disks import compare_disks, list_suspects
 from pve_corosync.node.processes import ProcessTable
 from pve_corosync.tools import guests as guest_files
-from pve_corosync.tools import pve, storage, zfs
+from pve_corosync.tools import pve
 from pve_corosync.tools.corosync import OutputError
 from salt.exceptions import CommandExecutionError
 
@@ -141,17 +140,6 @@ def interrupted() -> dict:
             vms = guest_files.parse_qm_list(shell.run(["qm", "list"], LIST_TIMEOUT))
             running = [vmid for vmid, row in vms.items() if vmid in locked and row["runs"]]
     return {"locked": locked, "stale_locks": stale, "unstarted": unstarted, "running": running}
-
-
-@internal
-@public
-def replicas() -> dict:
-    """Return ``{volume: seconds since its last replication}`` of this node, for masters up to 0.8.0."""
-    config = _read_storage_cfg()
-    if all(row.type != "zfspool" for row in storage.parse_storages(config, files.host()).values()):
-        return {}
-    times = zfs.parse_sync_times(storages.read_snapshots(), storage.parse_pools(config))
-    return {volume: max(0, int(time.time()) - synced) for volume, synced in times.items()}
 
 
 @internal

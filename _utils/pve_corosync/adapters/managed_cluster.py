@@ -16,7 +16,7 @@ from pve_corosync.adapters.master_backend import MasterRunBackend
 from pve_corosync.adapters.pillar_compiler import PillarCompiler
 from pve_corosync.api.errors import RunError
 from pve_corosync.api.settings import build_facts_call, check_setting_names, parse_settings
-from pve_corosync.cluster import compat, sync_state
+from pve_corosync.cluster import sync_state
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts.active_layout import rebase_config
 from pve_corosync.cluster.pillar_match import describes_members
@@ -60,8 +60,6 @@ class ManagedCluster(MasterRunBackend):
         #: otherwise empty
         self.pillar_errors = last_good.list_validation_errors(self.findings)
         self.minions = reader.map_minions(self.pillar)
-        #: ``{node: keys of its facts}``; the keys show which optional arguments the node's code accepts
-        self.reported: dict[str, Collection[str]] = {}
         #: ``{node: return event}`` with the facts that the latest call returned, if that was
         #: ``corosync.finish``
         self._returned_facts: dict[str, dict] = {}
@@ -148,9 +146,6 @@ class ManagedCluster(MasterRunBackend):
     def observe(self, answers: dict[str, dict]) -> tuple[Cluster, list[Finding]]:
         """Return the cluster and the findings, as :meth:`gather` does, from facts that were already received.
 
-        This also records which facts each node reports. Later calls use that to send a node with an earlier
-        release only the arguments that it accepts.
-
         :param answers: ``{node: return event}`` of ``corosync.facts``.
         """
         cluster, findings = decode_cluster(
@@ -158,7 +153,6 @@ class ManagedCluster(MasterRunBackend):
         )
         nodes = cluster.answered
         self.is_admitted |= bool(nodes) and not errors(findings)
-        self.reported = {name: node.facts.keys() for name, node in nodes.items()}
         # Warn about nodes whose pillar differs from the master's, unless the master's pillar is broken. A
         # pillar refresh would then replace the good pillar in the minions' memory.
         if not has_pillar_error(self.findings):
@@ -212,18 +206,17 @@ class ManagedCluster(MasterRunBackend):
 
         self._returned_facts = {}
         answers: dict[str, dict] = {}
-        for group, arguments in compat.split_call(function, kwarg, names, self.reported):
-            if reachable := [minion for name in group if (minion := self.minions[name]) in self.accepted]:
-                answers |= self._publish(
-                    reachable,
-                    function,
-                    arguments,
-                    wait,
-                    optional={self.minions[name] for name in names if name in self.skip},
-                    on_response=on_response and (lambda minion, event: on_response(node_of[minion], event)),
-                    grace=grace,
-                    on_silence=report_silence,
-                )
+        if reachable := [minion for minion in node_of if minion in self.accepted]:
+            answers = self._publish(
+                reachable,
+                function,
+                kwarg,
+                wait,
+                optional={self.minions[name] for name in names if name in self.skip},
+                on_response=on_response and (lambda minion, event: on_response(node_of[minion], event)),
+                grace=grace,
+                on_silence=report_silence,
+            )
         events = {node_of[minion]: event for minion, event in answers.items()}
         if function == "corosync.finish":
             self._returned_facts = _extract_facts(events)

@@ -11,15 +11,13 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import TypedDict
 
-from pve_corosync.addresses import canonical, unusable
+from pve_corosync.addresses import canonical
 from pve_corosync.tools.corosync import GUESTS
 from pve_corosync.tools.interfaces import Interface, make_interface
 
 BACK = "back"
 LOST = "lost"
 ELSEWHERE = "elsewhere"
-#: The placeholder for a leased address in the fact ``next_boot.interfaces``, which earlier releases read.
-DYNAMIC = "dynamic"
 #: The kinds of interfaces, as ``ip`` names them, that count as network cards. A container's cards are veths.
 CARD_KINDS = ("", "veth")
 #: The kinds of interfaces that are gone after a reboot, unless ``/etc/network/interfaces`` creates them.
@@ -147,22 +145,6 @@ def predict_fates(config: Config, links: list[NetDevice], cards: dict[str, str])
             if address.host not in fates or fates[address.host]["fate"] == LOST:
                 fates[address.host] = next_boot.predict_fate(address, link)
     return fates
-
-
-def list_by_interface(config: Config, fates: dict[str, Fate], links: list[NetDevice]) -> dict[str, list[str]]:
-    """Return ``{interface: its addresses that a reboot does not lose}``, as earlier releases read it.
-
-    :param fates: ``{address: what a reboot does to it}``.
-    """
-    listed: dict[str, list[str]] = {}
-    for link in links:
-        planned = config.interfaces.get(link.name, Interface())
-        for address in link.addresses:
-            fate = fates[address.host]["fate"]
-            if fate != LOST and not unusable(address.host):
-                is_dynamic = fate == ELSEWHERE and address.version in planned.dynamic
-                listed.setdefault(link.name, []).append(DYNAMIC if is_dynamic else address.host)
-    return listed
 
 
 def make_fate(fate: str, cause: str = "", names: Iterable[str] = ()) -> Fate:

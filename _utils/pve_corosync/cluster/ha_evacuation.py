@@ -22,7 +22,7 @@ STALL_S = 60
 
 def is_in_maintenance(report: Mapping[str, Any]) -> bool:
     """Return whether the maintenance of a node has begun, by its answer to ``ha_manager.at_reboot``."""
-    return bool(report["maintenance"]) and report.get("state", "maintenance") == "maintenance"
+    return bool(report["maintenance"]) and report["state"] == "maintenance"
 
 
 class Evacuation:
@@ -39,10 +39,9 @@ class Evacuation:
         """Update ``failing`` and ``is_stalled`` from the node's next answer to ``ha_manager.at_reboot``.
 
         ``failing`` lists the services whose migration has failed too often. ``is_stalled`` means that
-        services remain, and none has been moving for :data:`STALL_S`. Earlier releases send no ``attempts``
-        (the ID of each current migration) and no ``state`` (the HA manager's state for the node).
+        services remain, and none has been moving for :data:`STALL_S`.
         """
-        attempts = report.get("attempts") or {}
+        attempts = report["attempts"]
         for service, uid in attempts.items():
             self._attempts[service].add(uid)
         self.failing = list(filter(self._has_failed_too_often, attempts))

@@ -13,7 +13,6 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from pve_corosync.cluster import compat
 from pve_corosync.texts import clean
 
 #: of anything that no shape is known of.
@@ -130,11 +129,6 @@ def one_of(*allowed: Any) -> Check:
     return fits(", ".join(map(str, allowed)), lambda value: value in allowed)
 
 
-def translated(form: Any, translate: Callable[[dict], dict]) -> Check:
-    """Return the check of an answer that earlier releases give in another form."""
-    return lambda value, place: translate(shaped(form, value, place))
-
-
 def maybe(form: Any) -> Check:
     """Return the check of a value that is None if it could not be read."""
     return lambda value, place: None if value is None else shaped(form, value, place)
@@ -234,7 +228,6 @@ GUARD = {
     "txn! layout! network!": text,
     "failed": number,
     "address blocked": text,
-    "restoring": flag,  # only the guards of 0.7.0 set it
     "back": {"layout!": text, "pillar!": plain, "is_in_pillar!": flag},
 }
 SERVERS = {
@@ -260,9 +253,8 @@ TIMED_WRITE = {
 #: the beacon's counts of the links that keep failing.
 FLAP_PINGS = {text: {link_word: {"failures! sent! lost!": COUNT}}}
 VMID = fits("a VMID", lambda value: isinstance(value, str) and value.isdecimal())
-#: as ``pve_guests.missing_disks`` and ``pve_guests.replicas`` return them.
+#: as ``pve_guests.missing_disks`` returns them.
 MISSING_DISKS = {VMID: {"folder!": one_of("qemu-server", "lxc"), "disks! missing! unreadable!": TEXTS}}
-REPLICAS = {text: number}
 TRANSFER = {"kind! guest! job! volume! task!": text, "pid!": COUNT}
 STALL = {
     "kind!": one_of("send", "receive", "migration", "backup"),
@@ -343,7 +335,7 @@ EXIT = {
 }
 #: every fact of a node: those that ``corosync.facts`` returns, and those that later calls add to them. What
 #: could not be read is None.
-FACT_FORMS = {
+FACTS = {
     "node minion pillar refused disk disk_folder gateway master_source": text,
     "time uptime unchecked_s": number,
     "has_newer_key quit_on_old_file watch_blocked lacks_sendmail lacks_watch_timer": flag,
@@ -361,7 +353,6 @@ FACT_FORMS = {
     "next_boot": {
         "units": {text: text},
         "name file unread": text,
-        "interfaces": {text: TEXTS},
         "addresses": {text: {"fate! cause!": text, "names!": TEXTS}},
     },
     "ha": HA,
@@ -391,7 +382,7 @@ FACT_FORMS = {
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
     "lacks_access_entries": flag,
-    "rolls_back disks_in_doubt lacks_qdevice reaches_arbiter guards_moves manages_firewall": flag,
+    "rolls_back disks_in_doubt lacks_qdevice reaches_arbiter manages_firewall": flag,
     "write_refused open_subnet disks_error": text,
     "restrictions": [{"service!": text, "sources!": TEXTS}],
     "lacks_port_rules has_open_ports has_bare_entries": flag,
@@ -405,14 +396,13 @@ FACT_FORMS = {
     "problems portless dummies in_vrf no_carrier noout stopped_services": TEXTS,
     "code": {"core modules": text},
     "reached": plain,  # a later release may have another format; ``LayoutRecord.read`` checks it
-    "combines_calls secures_migration lacks_exchange": flag,
+    "lacks_exchange": flag,
     "filtered": TEXTS,
     "write_error": text,
     "stalls_unknown": flag,
     "guests": INTERRUPTED_GUESTS,
     "exit": EXIT,
 }
-FACTS = translated(FACT_FORMS, compat.convert_facts)
 #: as ``corosync_look.look`` returns it.
 LOOK = {
     "state! node": text,
@@ -433,19 +423,19 @@ LAST_PILLAR = {
     "node! cluster!": maybe(text),
     "pillar!": maybe(plain),
     "since!": maybe(number),
-    "is_good": flag,
+    "is_good!": flag,
 }
 #: as ``corosync.stage`` returns it.
 STAGED = {
     "ok!": flag,
     "checks": [{"ok!": flag, "text code": text}],
     "back": text,
-    "look": LOOK,
     "ssh": {text: text},
 }
 #: what a step of a plan does.
 ACTS = ("local", "publish", "cluster", "restart")
-_OUTCOME = {
+#: the outcome of a step, as ``corosync.step`` returns it; ``cluster.step_outcome`` decodes it.
+OUTCOME = {
     "number!": COUNT,
     "ok!": flag,
     "node act phase error code": text,
@@ -459,5 +449,3 @@ _OUTCOME = {
     "seconds": {text: number},
     "without_quorum_s delivery_s": number,
 }
-#: the outcome of a step, as ``corosync.step`` returns it; ``cluster.step_outcome`` decodes it.
-OUTCOME = translated(_OUTCOME, compat.convert_outcome)

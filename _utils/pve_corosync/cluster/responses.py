@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
-from pve_corosync.cluster import compat
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node, NodeError
 from pve_corosync.cluster.response_schemas import FACTS, checked
@@ -37,8 +36,8 @@ def decode_error(answer: dict[str, Any]) -> NodeError | None:
         return NodeError(format_message("answer/no-code", error=text), "no-code")
     if kind == "damaged":
         return NodeError(text, "no-code")
-    if compat.is_upgrade_error(text):
-        return NodeError(compat.UPGRADE_ERROR, "upgrade")
+    if salt_errors.is_upgrade_error(text):
+        return NodeError(salt_errors.UPGRADE_ERROR, "upgrade")
     # A failed import means that the minion's process has mixed the modules of two releases of this project.
     if kind == "import-failed":
         return NodeError(format_message("answer/two-releases", error=text))
@@ -96,7 +95,6 @@ def decode_cluster(
         if (own_name := nodes[name].called) not in ("", name):
             variant = "known" if own_name in minions else ""
             findings.append(found("node-misnamed", variant, **identity, seen=own_name))
-    compat.restore_keys(node.facts for node in nodes.values())
     if code:
         findings += check_code(minions, nodes, code, skip, is_admitted)
     return Cluster(nodes, tuple(sorted(silent)), refusals), findings

@@ -1,6 +1,6 @@
 """The outcome of a step on one node: the record, and how it is built and decoded. Pure.
 
-The record is sent, stored and journaled as it is, and masters of other releases read it: do not rename a key.
+The record is sent, stored and journaled as it is, and the previous release sends it too: do not rename a key.
 """
 
 from __future__ import annotations
@@ -12,6 +12,8 @@ from typing import TypedDict, cast
 from pve_corosync.cluster import response_schemas
 from pve_corosync.texts import clean
 
+#: the code of a step whose deadline passed before it had its effect.
+TIMED_OUT = "timed-out"
 #: the code of a step whose test writes did not get through.
 WRITES_STALLED = "writes-stalled"
 #: the code of a step that was given up, because the network on which Corosync was sending has failed.

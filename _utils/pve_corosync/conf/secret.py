@@ -4,9 +4,8 @@ A node's return data goes to Salt's job cache and event bus, which users other t
 hides the key in every text that it sends, and restores its own key in every text that it receives. The
 placeholder contains a digest: nodes with different keys have different texts, and neither reveals its key.
 
-A placeholder is shorter than any key that corosync accepts (``TOTEM_PRIVATE_KEY_LEN_MIN``, 128 bytes). A node
-with an earlier release, which does not know placeholders, rejects the file in its check ("key is too short",
-measured with 3.1.7) and writes nothing.
+A placeholder is shorter than any key that corosync accepts (``TOTEM_PRIVATE_KEY_LEN_MIN``, 128 bytes). So a
+file that still has one fails Corosync's check ("key is too short", measured with 3.1.7).
 """
 
 from __future__ import annotations

@@ -219,9 +219,9 @@ def unreachable(case: Diagnosis) -> Conclusion | None:
 
 
 def other_code(case: Diagnosis) -> Conclusion | None:
-    """A node with other code than the master does not take part in a run."""
+    """A node with other code than the master does not take part in a run. A failover syncs it by itself."""
     differing = [item["data"] for item in errors(case.findings) if item["code"] == "code-differs"]
-    if not differing:
+    if not differing or case.networks.needs_failover:
         return None
     of_master = differing[0].get("nodes")  # one finding for all, else one a node
     nodes = sorted(of_master or {data["node"] for data in differing})

@@ -18,10 +18,10 @@ from dataclasses import dataclass, field
 from html import escape
 from typing import Any, Literal
 
-from pve_corosync.cluster import compat
 from pve_corosync.cluster.step_outcome import StepOutcome, decode_outcome
 from pve_corosync.findings import INFO
 from pve_corosync.history import journal
+from pve_corosync.history.old_journals import convert_journal
 from pve_corosync.messages import join_names, pluralize
 from pve_corosync.render.history_screens import align_times
 from pve_corosync.render.screen_blocks import group_diffs
@@ -106,7 +106,7 @@ class Account:
     """
 
     def __init__(self, lines: list[Line], short: PastRun | None = None):
-        notes = align_times(compat.convert_journal(lines))
+        notes = align_times(convert_journal(lines))
         row = short or journal.summarize_run(lines, True)
         first = notes[0]
         planned = [note for note in notes if note["event"] == "planned"]

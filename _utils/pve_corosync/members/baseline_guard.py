@@ -22,7 +22,7 @@ from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.members.ready_guests import GUESTS_SCHEMA, HA_SCHEMA
 from pve_corosync.messages import format_message
 from pve_corosync.run.survey import Purpose, complete_facts
-from pve_corosync.tools import salt_errors, storage
+from pve_corosync.tools import storage
 
 #: the event in the run's journal that stores the *baseline*: the resources (HA services, guests, storages,
 #: interfaces and networks) that work before a node's reboot.
@@ -149,14 +149,10 @@ class BaselineGuard:
     def _report_unknown(self, kind: Kind, node: str, error: str) -> None:
         """Raise :class:`Stopped` because one kind of resource could not be checked.
 
-        If ``reboot-unread`` is forced, or the node's release lacks the function, only mark the node as
-        unchecked and print a progress line.
+        If ``reboot-unread`` is forced, only mark the node as unchecked and print a progress line.
         """
         text = format_message(f"reboot/unknown-{kind}", node=node, error=error)
-        if (
-            salt_errors.classify_error(error) != "unavailable"
-            and "reboot-unread" not in self.run.request.force
-        ):
+        if "reboot-unread" not in self.run.request.force:
             raise Stopped(format_message("reboot/unknown/force", text=text))
         self.unchecked.add(node)
         self.run.backend.report_progress(text)
@@ -196,26 +192,13 @@ class BaselineGuard:
         observed = run.observe_active_layout()
         return run.request.view(complete_facts(run.request, run.backend, observed, Purpose.INVENTORY))
 
-    def _collect_states(self, nodes: Sequence[str]) -> dict[str, str]:
-        """Return ``{HA service: state}`` for the whole cluster.
-
-        All nodes are asked, because a node with an earlier release reports only the services that it runs.
-        """
-        own: dict[str, str] = {}
-        for report in self._ask(nodes, "ha_manager.at_reboot", HA_SCHEMA)[0].values():
-            if report.get("states") is not None:
-                return report["states"]
-            own |= report["services"] | dict.fromkeys(report.get("failed") or (), "error")
-        return own
-
     def _survey_guests(self, survey: Survey, node: str, ha_facts: dict[str, Any]) -> None:
         reports, errors = self._ask([node], "ha_manager.at_reboot", HA_SCHEMA)
         if errors and ha_facts.get("configured") is not False:
             survey.errors["service", ""] = errors[node]
         elif not errors and not reports[node].get("disarmed"):
             # Add HA's services only while HA is armed. Otherwise their states do not show which guests run.
-            states = reports[node].get("states")
-            survey.add_services(self._collect_states(sorted(survey.nodes)) if states is None else states)
+            survey.add_services(reports[node]["states"])
         guests, errors = self._ask([node], "pve_guests.list", GUESTS_SCHEMA)
         if errors:
             survey.errors["guest", node] = errors[node]

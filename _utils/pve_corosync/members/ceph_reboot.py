@@ -16,9 +16,6 @@ from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members.ceph import SURVEY_SCHEMA, check_ceph
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.messages import format_message
-from pve_corosync.plan import phases
-from pve_corosync.plan.request import Request
-from pve_corosync.run.backend import MasterBackend
 
 #: seconds to wait for a node to report the state of Ceph.
 SURVEY_S = 45
@@ -27,39 +24,6 @@ PAUSE_S = 3.0
 #: the most seconds that the run waits for Ceph to tolerate the next node's reboot, if the operator has forced
 #: the finding that Ceph does not.
 FORCED_S = 120
-#: the survey of a node without Ceph.
-NO_CEPH = {"configured": False}
-
-
-def mark_unchecked(
-    request: Request, backend: MasterBackend, nodes: Sequence[str], returned: dict[str, Any]
-) -> dict[str, Any]:
-    """Return the nodes' reboot facts, with Ceph marked as unknown on nodes with an earlier release.
-
-    An earlier release does not report Ceph. Such nodes are marked only if another node has Ceph.
-
-    :param nodes: All reachable members.
-    :param returned: ``{node: result of corosync.ready_facts}``.
-    """
-    outdated = {name: row for name, row in returned.items() if isinstance(row, dict) and "ceph" not in row}
-    if not outdated:
-        return returned
-    others = [name for name in nodes if name not in returned]
-    answers = backend.call_nodes(others, "corosync.ready_facts", {}, SURVEY_S) if others else {}
-    rows = returned | phases.values(others, answers)[0]
-    if not any(map(_has_ceph, rows.values())):
-        return returned
-    marked = dict(returned)
-    for name, row in outdated.items():
-        if isinstance(row.get("problems"), dict):
-            reason = format_message("reboot/ceph-earlier", minion=request.minions[name])
-            marked[name] = row | {"ceph": None, "problems": row["problems"] | {"ceph": reason}}
-    return marked
-
-
-def _has_ceph(facts: Any) -> bool:
-    """Return whether a node's reboot facts show that it has Ceph, even if the query of Ceph failed."""
-    return isinstance(facts, dict) and facts.get("ceph", NO_CEPH) != NO_CEPH
 
 
 def wait_until_stoppable(run: Procedure, node: str, patience: float) -> None:
@@ -152,14 +116,11 @@ def describe_noout(run: Procedure, node: str, osds: Sequence[str]) -> Finding:
 
 
 def _fetch_survey(run: Procedure, node: str) -> tuple[dict[str, Any] | None, str]:
-    """Return a node's report on Ceph and "", or None and the error.
-
-    A node with an earlier release does not report Ceph, and counts as a node without Ceph.
-    """
+    """Return a node's report on Ceph and "", or None and the error."""
     responses, failures = run.ask([node], "corosync.ready_facts", {}, SURVEY_S)
     if failures:
         return None, failures[node]
-    survey = responses[node].get("ceph", NO_CEPH)
+    survey = responses[node]["ceph"]
     if survey is None:
         return None, responses[node]["problems"]["ceph"]
     return checked(survey, SURVEY_SCHEMA)

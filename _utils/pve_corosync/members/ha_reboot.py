@@ -110,8 +110,8 @@ def wait_until_online(run: Procedure, node: str) -> None:
         responses, failures = run.ask([node], "ha_manager.at_reboot")
         if failures:
             return failures[node]
-        # A node with an earlier release does not report its HA state, and counts as online.
-        state = responses[node].get("state") or "online"
+        # The state is "" for a node that HA's manager does not list.
+        state = responses[node]["state"] or "online"
         if responses[node]["maintenance"] or state != "online":
             return format_message("reboot/not-online", node=node)
         return ""

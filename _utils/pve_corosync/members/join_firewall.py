@@ -30,8 +30,7 @@ def admit_masters(run: Procedure, node: str, member: str) -> Iterator[None]:
             text = format_message("admit/masters", node=node)
             run.run_on_node(member, text, "pve_firewall.admit_masters", call)
         except Stopped as error:
-            # Only warn if the masters could not be admitted: earlier releases lack ``list_masters`` and
-            # ``admit_masters``, and host.fw may already have rules that admit them.
+            # Only warn if the masters could not be admitted: host.fw may already have rules that admit them.
             run.add_findings(found("rebuild-firewall", node=node, words={"error": error}))
     try:
         yield

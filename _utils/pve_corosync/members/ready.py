@@ -43,7 +43,7 @@ FACTS_SCHEMA = {
     "boot!": response_schemas.text,
     "guests": GUESTS_SCHEMA,
     "jobs": JOBS_SCHEMA,
-    "ceph": SURVEY_SCHEMA,
+    "ceph!": response_schemas.maybe(SURVEY_SCHEMA),
     "ha": HA_SCHEMA,
     "tasks packages unfinished_packages": [response_schemas.text],
     "incoming": response_schemas.flag,
@@ -78,8 +78,6 @@ class RebootFacts:
         if jobs is not None:
             jobs = [_from_dict(Job, job | {"name": name}) for name, job in jobs.items()]
         ha = _from_dict(HaOnNode, row["ha"]) if row.get("ha") else None
-        # A node with an earlier release does not report Ceph, and counts as a node without Ceph.
-        ceph = row.get("ceph", {"configured": False})
         return cls(
             row["boot"],
             guests,
@@ -88,14 +86,14 @@ class RebootFacts:
             row.get("tasks"),
             row.get("packages"),
             row["problems"],
-            ceph,
+            row["ceph"],
             row.get("incoming"),
             row.get("unfinished_packages"),
         )
 
 
 def _from_dict(record_type: type[Row], row: dict[str, Any]) -> Row:
-    """Build a dataclass from a dict, ignoring keys that a later release may add."""
+    """Build a dataclass from a dict, ignoring its other keys."""
     return record_type(**{field.name: row.get(field.name) for field in fields(record_type)})  # type: ignore[arg-type]
 
 

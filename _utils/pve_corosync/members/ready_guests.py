@@ -28,7 +28,7 @@ GUESTS_SCHEMA = {
 HA_SCHEMA = {
     "policy! disarmed": response_schemas.text,
     "maintenance!": response_schemas.flag,
-    "services! unsettled states": {response_schemas.text: response_schemas.text},
+    "services! unsettled states!": {response_schemas.text: response_schemas.text},
     "stuck barred unchecked failed kept_free": [response_schemas.text],
     "obstacles": {response_schemas.text: [response_schemas.text]},
 }

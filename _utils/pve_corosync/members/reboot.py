@@ -156,8 +156,6 @@ def gather_readiness(
     reachable = [name for name in nodes if name in cluster.answered]
     answers = backend.call_nodes(reachable, "corosync.ready_facts", {}, ASK_S) if reachable else {}
     returned, errors = phases.values(reachable, answers)
-    joined = [name for name, node in cluster.answered.items() if not node.fresh]
-    returned = ceph_reboot.mark_unchecked(request, backend, joined, returned)
     facts_by_node: dict[str, RebootFacts] = {}
     for name, value in returned.items():
         facts, errors[name] = checked(value, ready.FACTS_SCHEMA)
@@ -397,10 +395,8 @@ def _find_rebooted_earlier(
             return node not in new_boots
         if node in new_boots or answer["boot"] == row["boot"]:
             return answer["boot"] == new_boots.get(node)
-        # Attribute the new boot to the interrupted run if it began within ``patience`` of the reboot command,
-        # or if its time is unknown: an earlier release does not report the boot time.
-        booted_at = answer.get("since")
-        return booted_at is None or row["time"] - CLOCK_SKEW_S < booted_at < row["time"] + patience
+        # Attribute the new boot to the interrupted run if it began within ``patience`` of the reboot command.
+        return row["time"] - CLOCK_SKEW_S < answer["since"] < row["time"] + patience
 
     return {
         node: PriorState.read(row, node in finished) for node, row in begun.items() if is_in_that_boot(row)

@@ -24,11 +24,10 @@ JOBS_SCHEMA = {
         "target!": response_schemas.text,
         "failed!": response_schemas.flag,
         "age_s!": response_schemas.maybe(response_schemas.number),
-        "due": response_schemas.COUNT,
+        "due!": response_schemas.COUNT,
     }
 }
-#: a replication job's ``due`` if its next run is in the future. Keep the numbers of ON_SCHEDULE, DUE and
-#: OVERDUE, because a master with this project's commit 05c8d87c reads them as the number of missed runs.
+#: a replication job's ``due`` if its next run is in the future.
 ON_SCHEDULE = 0
 #: a replication job's ``due`` if a run is pending, and the replica is recent enough.
 DUE = 1
@@ -48,9 +47,8 @@ class Job:
     target: str
     failed: bool
     age_s: float | None  #: seconds since the last successful run began; None if there was none
-    #: ON_SCHEDULE; DUE if a run is pending; OVERDUE if the replica is also too old or missing. None if a node
-    #: with this project's commit 05c8d87c did not understand the schedule.
-    due: int | None
+    #: ON_SCHEDULE; DUE if a run is pending; OVERDUE if the replica is also too old or missing.
+    due: int
 
 
 def describe_jobs(status: Mapping[str, Mapping[str, Any]], now: float) -> dict[str, dict[str, Any]]:

@@ -103,7 +103,6 @@ reboot/outage | the network failed during the reboot: {status}
 reboot/no-member | {node} has not rejoined the nodes that have quorum
 reboot/away | {node} did not come back within {minutes:g} min: look at its console
 reboot/ceph-wait | waiting for Ceph on {node}: {why}
-reboot/ceph-earlier | it has an earlier release ({sync:{minion}})
 reboot/ceph-unknown | noout could not be set for {node}: {error}
 reboot/ceph-noout | set noout on {osds}
 reboot/ceph-unset | remove noout from {osds}

@@ -41,21 +41,19 @@ def report_addresses(ip_text: str, may_query: bool, timeout: float) -> dict[str,
 
     :param ip_text: the output of ``ip -d -j addr``.
     :param may_query: whether there is time for ``ifquery`` if no answer is cached.
-    :returns: ``{"file", "addresses": {address: fate}, "interfaces", "unread"}``. ``file`` is the interfaces
+    :returns: ``{"file", "addresses": {address: fate}, "unread"}``. ``file`` is the interfaces
         file that the next boot uses. A fate says whether the address survives a reboot, and if not, why.
-        ``interfaces`` lists the surviving addresses by interface, for earlier releases. If nothing is known,
-        ``addresses`` and ``interfaces`` are None, and ``unread`` says why.
+        If nothing is known, ``addresses`` is None, and ``unread`` says why.
     """
     name = PENDING if os.path.isfile(files.path(PENDING)) else INTERFACES
     links = boot_addresses.read_links(corosync.ip_rows(ip_text))
     try:
         config = _load_config(files.path(name), links, may_query, timeout)
     except Unreadable as error:
-        return {"file": name, "addresses": None, "interfaces": None, "unread": str(error)}
+        return {"file": name, "addresses": None, "unread": str(error)}
     cards = boot_addresses.predict_cards(links, _read_link_files())
     fates = boot_addresses.predict_fates(config, links, cards)
-    by_interface = boot_addresses.list_by_interface(config, fates, links)
-    return {"file": name, "addresses": fates, "interfaces": by_interface, "unread": ""}
+    return {"file": name, "addresses": fates, "unread": ""}
 
 
 def list_configured(timeout: float) -> list[str]:

@@ -14,7 +14,6 @@ from typing import Any
 from pve_corosync import addresses as ip
 from pve_corosync import conf
 from pve_corosync.cluster import facts as node_facts
-from pve_corosync.cluster.compat import COMBINES_CALLS
 from pve_corosync.cluster.facts import CLUSTER_FW, VMLIST
 from pve_corosync.cluster.ha import MANAGER_GRACE
 from pve_corosync.cluster.networks import external_servers, flapping
@@ -142,9 +141,6 @@ def gather_facts(
         report["lacks_watch_timer"] = True
     if not mail.has_sendmail():
         report["lacks_sendmail"] = True
-    report["guards_moves"] = True
-    report["secures_migration"] = True
-    report[COMBINES_CALLS] = True
     if runs.is_locked(runs.GOING_BACK):
         report["rolls_back"] = True
     if sent := sent_files.read():

@@ -14,8 +14,7 @@ import time
 from collections.abc import Iterator
 
 from pve_corosync import conf
-from pve_corosync.cluster.compat import TIMED_OUT
-from pve_corosync.cluster.step_outcome import WRITES_STALLED, StepOutcome, make_outcome
+from pve_corosync.cluster.step_outcome import TIMED_OUT, WRITES_STALLED, StepOutcome, make_outcome
 from pve_corosync.node import (
     cluster_file,
     daemon,
@@ -152,7 +151,6 @@ class StepExecutor:
             self.try_links(self.step["trial"])
         if result["missing"] and not result["error"]:
             result["code"] = TIMED_OUT
-            # Keep the words "not seen within": masters of earlier releases recognize a timeout by them.
             self.fail(f"not seen within {self.end - self.start:g} s: " + "; ".join(result["missing"]))
         result["ok"] = not result["error"]
         self.record_time("total")

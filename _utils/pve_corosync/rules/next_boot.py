@@ -14,7 +14,7 @@ from statistics import multimode
 from typing import Any
 
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import compat, conf_copies
+from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.boot_addresses import LOST, Fate
 from pve_corosync.cluster.cluster import Cluster, in_order
 from pve_corosync.cluster.networks.network_usage import list_used_addresses
@@ -148,7 +148,7 @@ def _check_boot_config(cluster: Cluster, node: Node) -> Iterator[StartReason]:
     context = {"node": node.name, "minion": node.minion or node.name}
     units = boot.get("units") or {}
     name = boot.get("name")
-    fates = _get_fates(node)
+    fates = boot.get("addresses")
     unread = [unit for unit in system.OF_A_MEMBER if unit not in units]
     if name is None:
         unread += ["/etc/hostname"]
@@ -183,13 +183,6 @@ def _check_addresses(cluster: Cluster, node: Node, fates: dict[str, Fate]) -> It
             f"start-address-{cause}" if cause in CAUSES else "start-address", "", values
         )
         yield StartReason(ADDRESS, text, remedy=remedy)
-
-
-def _get_fates(node: Node) -> dict[str, Fate] | None:
-    """Return what a reboot does to each address of a node, None if that is not known."""
-    if "addresses" in node.next_boot:
-        return node.next_boot["addresses"]
-    return compat.derive_fates(node.next_boot.get("interfaces") or {}, node.own)
 
 
 def _list_needed_addresses(cluster: Cluster, node: Node) -> list[str]:

@@ -8,6 +8,11 @@ from __future__ import annotations
 from typing import Literal
 
 SaltError = Literal["unavailable", "damaged", "import-failed", "bad-arguments"]
+#: the error of a node during an upgrade (``node.upgrade``). Salt passes on only the text of an exception, so
+#: the text is the code.
+UPGRADE_ERROR = "an upgrade is under way here, try again in some seconds"
+#: the beginning of the error of a node that another run has locked. This text serves as an error code, too.
+BUSY_ERROR = "this node is being changed by run"
 
 
 def classify_error(text: str) -> SaltError | None:
@@ -22,6 +27,14 @@ def classify_error(text: str) -> SaltError | None:
     if "returned False" in text and "pve_corosync" in text:
         return "damaged" if "/__code__.zip " in text else "import-failed"
     return "bad-arguments" if text.startswith("Passed invalid arguments") else None
+
+
+def is_upgrade_error(text: str) -> bool:
+    return UPGRADE_ERROR in text
+
+
+def is_busy_error(text: str) -> bool:
+    return BUSY_ERROR in text
 
 
 def matches_no_minion(output: str) -> bool:

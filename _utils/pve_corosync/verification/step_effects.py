@@ -6,11 +6,11 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from pve_corosync import commands, conf
-from pve_corosync.cluster.compat import TIMED_OUT, is_busy_error
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import STAGED, checked
 from pve_corosync.cluster.responses import extract_error, shorten_error
 from pve_corosync.cluster.step_outcome import (
+    TIMED_OUT,
     WRITES_STALLED,
     ObservedState,
     StepError,
@@ -22,6 +22,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
 from pve_corosync.plan.plan import Step
+from pve_corosync.tools.salt_errors import is_busy_error
 
 #: the codes that are passed on to the finding if a node gives one as its reason for refusing or failing a
 #: step. Any other code is replaced by a general one.

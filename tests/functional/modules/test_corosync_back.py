@@ -212,7 +212,7 @@ def test_a_node_that_cannot_wait_for_the_confirmation_says_so_and_gives_its_lock
     armed.one.tool("systemd-run", "echo 'Failed to connect to bus' >&2; exit 1")
     with pytest.raises(CommandExecutionError, match="Failed to connect to bus"):
         armed.call("corosync.finish", "run1", confirm=30)
-    assert armed.call("corosync.busy") is None
+    assert armed.one.salt.run(runs.holder) is None
     with pytest.raises(CommandExecutionError, match="no way back is ready"):
         armed.call("corosync.finish", "run1", confirm=30)
 

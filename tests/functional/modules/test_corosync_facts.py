@@ -86,13 +86,15 @@ def test_what_the_next_boot_goes_by(node, network):
         "units": {"corosync": "enabled", "pve-cluster": "enabled", "networking": ""},
         "name": "pve1",
         "file": "/etc/network/interfaces",
-        "interfaces": {"eth0": ["10.66.0.1"]},
         "addresses": {"10.66.0.1": {"fate": "back", "cause": "", "names": []}},
         "unread": "",
     }
     (network / "interfaces.new").write_text("auto eth0\niface eth0 inet dhcp\n")
     told = node.salt["corosync.facts"]()["next_boot"]
-    assert told["file"] == "/etc/network/interfaces.new" and told["interfaces"]["eth0"] == ["dynamic"]
+    assert (
+        told["file"] == "/etc/network/interfaces.new"
+        and told["addresses"]["10.66.0.1"]["fate"] == "elsewhere"
+    )
 
 
 def test_the_storages_are_asked_with_a_time_limit(node):

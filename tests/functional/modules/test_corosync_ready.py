@@ -98,10 +98,6 @@ def test_ready_facts_report_all_that_a_reboot_would_affect(node):
     assert (own["ha"]["policy"], own["ha"]["services"], own["ha"]["unsettled"]) == ("conditional", {}, {})
 
 
-def test_units_that_do_not_start_at_boot_are_reported(node):
-    assert node.salt["corosync.ready_facts"]()["disabled"] == ["pve-cluster"]
-
-
 def test_a_part_that_cannot_be_read_hides_no_other(node):
     node.tool("qm", "echo 'Connection refused' >&2; exit 111")
     own = node.salt["corosync.ready_facts"]()

@@ -29,9 +29,6 @@ def test_another_nodes_facts_have_the_shape_of_its_own(pair):
     assert seen["silent"] == [] and seen["why"] == {}
     assert set(told) == set(own) - {
         "code",
-        "guards_moves",
-        "combines_calls",
-        "secures_migration",
         "bursts",
         "flaps",
         "flap_pings",
@@ -84,11 +81,6 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
     assert "package" in here and "package" not in there, "advice is the master's"
     del here["package"]
     assert here.pop("has_bare_entries", False) == (state == "unmounted"), "it is repaired on its own node"
-    del (
-        here["guards_moves"],
-        here["combines_calls"],
-        here["secures_migration"],
-    )  # they describe a node's code, and none of that runs over ssh
     assert here.pop("bursts") == here.pop("flaps") == {}, "a console measures its own paths"
     assert here.pop("lacks_sendmail") and here.pop("lacks_watch_timer"), "only the watch asks for these"
     del here["flap_pings"]  # they belong to the flaps

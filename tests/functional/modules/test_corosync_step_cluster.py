@@ -7,7 +7,7 @@ import time
 
 import pytest
 from pve_corosync.api.settings import parse_settings
-from pve_corosync.cluster.compat import TIMED_OUT
+from pve_corosync.cluster.step_outcome import TIMED_OUT
 from pve_corosync.node import cluster_file, daemon, etc_pve_client, files, runs
 from pve_corosync.node.step import GRACE_S
 

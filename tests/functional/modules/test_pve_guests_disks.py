@@ -9,7 +9,7 @@ from pve_corosync.messages import MESSAGES
 from pve_corosync.node import files
 from pve_corosync.run.checks import verify_layout
 from pve_corosync.run.guest_disks import add_missing_disks
-from pve_corosync.tools import storage
+from pve_corosync.tools import storage, zfs
 from pve_corosync.verification.guest_disks import check_guest_disks
 from salt.exceptions import CommandExecutionError
 
@@ -104,13 +104,16 @@ def test_a_pool_that_hangs_is_not_empty(node):
     assert node.salt["pve_guests.missing_disks"]()["200"] == LOST | {"unreadable": ["tank"]}
 
 
-def test_the_age_of_a_replica_is_that_of_its_newest_snapshot(node):
+def test_the_age_of_a_replica_is_that_of_its_newest_snapshot():
     snapshots = [
         f"{pool}/vm-200-disk-0@__replicate_200-0_{int(time.time()) - hours * 3600}__"
         for pool, hours in (("rpool/data", 2), ("rpool/data", 5), ("backup", 1))
     ]
-    node.tool("zfs", f"printf '%s\\n' {' '.join(snapshots)} rpool/data/vm-200-disk-1@manual")
-    assert {disk: age // 3600 for disk, age in node.salt["pve_guests.replicas"]().items()} == {FIRST: 2}
+    snapshots.append("rpool/data/vm-200-disk-1@manual")
+    times = zfs.parse_sync_times(
+        "\n".join(snapshots), {FIRST.partition(":")[0]: {"type": "zfspool", "place": "rpool/data"}}
+    )
+    assert {disk: (time.time() - synced) // 3600 for disk, synced in times.items()} == {FIRST: 2}
 
 
 def test_a_question_about_some_guests_raises_no_doubt_about_the_others(node):

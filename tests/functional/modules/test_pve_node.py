@@ -228,7 +228,7 @@ def test_the_rehearsal_sends_the_present_address_and_searches_the_running_binary
 
 def test_members_has_the_published_addresses(node):
     node.file("etc/pve/.members", members(*ADDRESSES.values()))
-    assert node.salt["pve_node.members"]() == {"own": "pve1", "nodes": ADDRESSES, "quorate": True}
+    assert {name: row["ip"] for name, row in node.salt["pmxcfs.members"]()["nodelist"].items()} == ADDRESSES
 
 
 def test_reload_services_reloads_and_restarts_nothing(node):

@@ -1,5 +1,4 @@
 import importlib.util
-import json
 import os
 import signal
 
@@ -285,30 +284,6 @@ def test_whoever_waits_for_the_exit_checklist_waits_longer_than_for_the_jobs():
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
     assert module.STATUS_TIMEOUT + 10 < parse_settings(None)["exit_timeout"]
-
-
-def test_accepted_logins_are_filtered_by_time_source_and_user(node):
-    logins = ((200, "root", "198.51.100.10"), (100, "root", "10.66.0.1"), (201, "alice", "10.66.0.1"))
-    entries = [
-        {
-            "MESSAGE": f"Accepted publickey for {user} from {address} port 5000 ssh2: RSA SHA256:x",
-            "__REALTIME_TIMESTAMP": str(when * 1_000_000),
-        }
-        for when, user, address in logins
-    ]
-    entries += [{"MESSAGE": "Failed publickey for root from 10.66.0.9 port 1 ssh2"}, {"MESSAGE": [65]}, []]
-    (node.path / "journal").write_text("\n".join([*map(json.dumps, entries), "no JSON"]))
-    node.tool("journalctl", 'cat "$WORLD/journal"')
-    accepted = node.salt["pvesr.accepted"]
-    assert accepted(150) == [
-        {"time": 200, "user": "root", "method": "publickey", "from": "198.51.100.10", "port": 5000}
-    ]
-    assert node.calls("journalctl") == ["journalctl --no-pager -o json --since @150 -t sshd -t sshd-session"]
-    assert [login["time"] for login in accepted(50)] == [100, 200]
-    assert [login["time"] for login in accepted(50, source="10.66.0.1")] == [100]
-    assert [login["time"] for login in accepted(50, user="alice")] == [201]
-    node.tool("journalctl", "exit 1")
-    assert accepted(0) == []
 
 
 def test_the_port_of_another_address_stands_beside_that_of_the_address_in_use(node):

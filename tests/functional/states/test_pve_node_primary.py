@@ -189,11 +189,3 @@ def test_a_node_that_cannot_ask_the_others_moves_nothing(pair, missed, monkeypat
     pair.deaf.touch()
     ret = pair.state("pve_node.primary", "names")
     assert (ret["result"], ret["changes"], missed.read_text()) == (False, {}, "migration: secure\n"), ret
-
-
-def test_for_a_master_of_an_earlier_release_the_guard_takes_the_nodes_pillar(pair, missed, monkeypatch):
-    """That master names no networks, and its record has no addresses."""
-    record = {"migration": {"value": " secure,network=10.77.0.0/24", "layout": "nominal"}}
-    pair.one.file("etc/pve/priv/pve-corosync-datacenter.json", json.dumps(record))
-    monkeypatch.setattr("pve_corosync.node.ping._ping", lambda *path: True)
-    assert pair.call("pve_node.data_network", "nominal", "nominal", [])["restored"] == ["10.77.0.0/24"]

@@ -3,7 +3,8 @@
 import functools
 
 import pytest
-from pve_corosync.cluster import compat, ha
+from pve_corosync.cluster import ha
+from pve_corosync.cluster.step_outcome import TIMED_OUT
 from pve_corosync.diagnosis.failover_search import Failover, search_failover
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.gaps import Purpose
@@ -134,7 +135,7 @@ def test_a_trial_that_ends_late_counts_only_with_its_test_writes(has_written):
             if step.get("trial"):
                 outcome |= {
                     "ok": False,
-                    "code": compat.TIMED_OUT,
+                    "code": TIMED_OUT,
                     "missing": ["quorate"],
                     "error": "not seen",
                 }

@@ -4,9 +4,9 @@ import itertools
 import threading
 
 import pytest
-from pve_corosync.cluster.compat import BUSY_ERROR
 from pve_corosync.node import runs
 from pve_corosync.run import name_phase
+from pve_corosync.tools.salt_errors import BUSY_ERROR
 from pve_corosync.watch import other_master, timers
 
 from tests.support.incidents.world import CHANGING

@@ -20,9 +20,7 @@ EXAMPLES = ("pve1", 1, True, "100", "600", "space", "qemu-server", "send", "orph
 
 def list_declared_facts():
     """Return ``{key: form}`` of a node's facts."""
-    return {
-        key.rstrip("!"): form for keys, form in response_schemas.FACT_FORMS.items() for key in keys.split()
-    }
+    return {key.rstrip("!"): form for keys, form in response_schemas.FACTS.items() for key in keys.split()}
 
 
 def build_example(form):

@@ -112,7 +112,6 @@ def facts(name, nodes=2, text=None):
         },
         "names": {n: [VRACK[n]] for n in rows},
         "next_boot": next_boot(name, [VRACK[name], PUBLIC[name]]),
-        "secures_migration": True,
         "authkey": {"sha256": "ab" * 32, "mode": "0400", "owner": "root:root"},
         "ha": {"armed": False, "configured": False},
         "busy": None,

@@ -21,9 +21,8 @@ import tempfile
 import pve_corosync
 import salt.utils.args
 from pve_corosync.adapters import base, master, node_journal, salt_master
-from pve_corosync.cluster import compat
 from pve_corosync.cluster.networks.samples import PINGS_S, count_lost_pings
-from pve_corosync.cluster.step_outcome import make_outcome
+from pve_corosync.cluster.step_outcome import TIMED_OUT, make_outcome
 from pve_corosync.diagnosis import next_outage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.masterless import rollback_timer
@@ -89,8 +88,7 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
             return self.sim.planned[name]
         if name in self.busy and self.clock > self.locked_at[name] + LOCK_TTL_S:
             del self.busy[name]
-        keys = [key for row in compat.OPTIONAL_ARGUMENTS.values() for key in row.values()]
-        current = dict.fromkeys(keys, True) | {"code": {"core": "old" if name in self.outdated else "new"}}
+        current = {"code": {"core": "old" if name in self.outdated else "new"}}
         daemon = self.sim.daemons[name]
         current |= {"uptime": self.clock - daemon.booted}
         if name in self.checked_at:
@@ -166,7 +164,7 @@ class Nodes(HangingSteps, DeviceFunctions, SimulatedCluster):
             if missing or step["wait"]["quorate"] and not outcome["seen"]["quorate"]:
                 self.wait_in_step(name, step["deadline_s"])
                 lacks = [str(row) for row in missing] or ["quorate"]
-                outcome |= {"ok": False, "code": compat.TIMED_OUT, "missing": lacks, "error": "not seen"}
+                outcome |= {"ok": False, "code": TIMED_OUT, "missing": lacks, "error": "not seen"}
         return outcome
 
     def start_corosync(self, name):

@@ -17,13 +17,12 @@ import itertools
 import json
 
 from pve_corosync.api.settings import parse_settings
-from pve_corosync.cluster import compat
 from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.cluster.networks import blame, carrier
 from pve_corosync.cluster.networks.samples import collect_evidence, count_lost_pings
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import decode_cluster
-from pve_corosync.cluster.step_outcome import CARRIER_FAILED, WRITES_STALLED, make_outcome
+from pve_corosync.cluster.step_outcome import CARRIER_FAILED, TIMED_OUT, WRITES_STALLED, make_outcome
 from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.commands import Console
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
@@ -37,6 +36,7 @@ from pve_corosync.plan.request import build_request, list_participants
 from pve_corosync.run.apply import apply
 from pve_corosync.run.run import Displaced
 from pve_corosync.tools import datacenter
+from pve_corosync.tools.salt_errors import BUSY_ERROR
 
 from tests.support.builders.clusters import as_cluster
 from tests.support.simulator import simulated_daemon, simulation
@@ -436,7 +436,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
 
     def corosync_stage(self, name, txn, steps, by, takes_over=(), back=None, rehearsal=None, **_how):
         if self.busy.get(name) not in (None, txn, *takes_over):
-            return f"{compat.BUSY_ERROR} {self.busy[name]}"
+            return f"{BUSY_ERROR} {self.busy[name]}"
         if takes_over:
             self.taken_over.append((name, list(takes_over)))
             self.in_flight.pop(name, lambda: None)()
@@ -518,7 +518,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             if not has_begun and step["act"] != "restart" and not self.send_through_totem(name, step):
                 if step["act"] == "local":
                     self.sim.daemons[name].local = step["conf"]
-                return outcome | {"error": STALLED, "code": compat.TIMED_OUT}
+                return outcome | {"error": STALLED, "code": TIMED_OUT}
             if not has_begun:
                 self.sleep(1 if self.guards else 0)  # as pmxcfs does before its reload
                 self.sim.take(Step.read(step))
@@ -551,7 +551,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
                 return outcome | {"error": STALLED, "code": CARRIER_FAILED}
             if step["wait"]["writable"] and not self.send_through_totem(name, step):
                 outcome["seen"]["writable"] = False
-                return outcome | {"error": "not seen", "code": compat.TIMED_OUT, "missing": ["writable"]}
+                return outcome | {"error": "not seen", "code": TIMED_OUT, "missing": ["writable"]}
             if step["wait"]["writable"]:
                 outcome["seconds"]["writable"] = 0.2
         outcome["ok"] = True

@@ -2,8 +2,7 @@
 
 from typing import NamedTuple
 
-from pve_corosync.cluster.compat import TIMED_OUT
-from pve_corosync.cluster.step_outcome import CARRIER_FAILED
+from pve_corosync.cluster.step_outcome import CARRIER_FAILED, TIMED_OUT
 from pve_corosync.run.step_call import SILENCE_S
 
 from tests.support.simulator.simulated_network import DISCONNECTING_LOSS

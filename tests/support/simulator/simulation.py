@@ -654,8 +654,6 @@ class Sim(Networks, Firewalls, PongCounts, Stalls, DeviceVotes):
             },
             "addresses": self.addresses(name),
             **({"missing_addresses": missing} if missing else {}),
-            "guards_moves": True,
-            "secures_migration": True,
             "flaps": {peer: counts for peer, counts in flaps.items() if counts and quorate},
             "bursts": {
                 self.address(net, peer): burst

@@ -65,17 +65,16 @@ def read_config(text, booted):
 
 
 def predict(booted, text, rows, link_files=()):
-    """Return the fates, and the addresses by interface."""
+    """Return the fates."""
     config = read_config(text, booted)
     links = boot_addresses.read_links(rows)
-    fates = boot_addresses.predict_fates(config, links, boot_addresses.predict_cards(links, link_files))
-    return fates, boot_addresses.list_by_interface(config, fates, links)
+    return boot_addresses.predict_fates(config, links, boot_addresses.predict_cards(links, link_files))
 
 
 @pytest.mark.parametrize("name", EDITS)
 def test_an_address_comes_back_only_with_its_cards_and_its_tag(name):
     before, after, lost = EDITS[name]
-    fates, _listed = predict(before, after, RUNNING[before])
+    fates = predict(before, after, RUNNING[before])
     assert {address: row["cause"] for address, row in fates.items() if row["fate"] != "back"} == lost
     assert all(cause in next_boot.CAUSES and f"start-address-{cause}" in MESSAGES for cause in lost.values())
 
@@ -83,12 +82,12 @@ def test_an_address_comes_back_only_with_its_cards_and_its_tag(name):
 def test_a_vlan_for_guests_on_a_bridge_that_never_had_a_port_comes_back():
     text = LINUX.replace("ports bond0", "ports none")
     rows = [row | {"master": ""} if row["ifname"] == "bond0" else row for row in RUNNING[LINUX]]
-    assert predict(text, text, rows)[0][RING]["fate"] == "back"
+    assert predict(text, text, rows)[RING]["fate"] == "back"
 
 
 def test_the_native_vlan_of_a_bridge_needs_no_entry_in_its_vids():
     text = LINUX.replace("2-100", "10\n bridge-pvid 20")
-    assert predict(text, text, RUNNING[LINUX])[0][RING]["fate"] == "back"
+    assert predict(text, text, RUNNING[LINUX])[RING]["fate"] == "back"
 
 
 @pytest.mark.parametrize("suffix", ["", ".10"], ids=["card", "VLAN"])
@@ -97,10 +96,4 @@ def test_a_leased_address_follows_its_card_to_a_pinned_name(suffix, name, fate):
     text = f"auto eno1{suffix}\niface eno1{suffix} inet dhcp\n"
     rows = [make_row("eno1", "", *[RING] * (not suffix), leased=True, address=MAC)]
     rows += [make_row("eno1.10", "vlan", RING, leased=True, tag=10, link="eno1")] * bool(suffix)
-    assert predict(text, text.replace("eno1", name), rows, [PIN])[0][RING]["fate"] == fate
-
-
-def test_only_an_interface_with_dhcp_is_listed_as_dynamic():
-    text = f"auto eno1\niface eno1 inet static\n address {RING}/24\nauto eno2\niface eno2 inet dhcp\n"
-    rows = [make_row("eno1", "", RING, "fe80::1", STORAGE), make_row("eno2", "", MANAGEMENT, leased=True)]
-    assert predict(text, text, rows)[1] == {"eno1": [RING, STORAGE], "eno2": ["dynamic"]}
+    assert predict(text, text.replace("eno1", name), rows, [PIN])[RING]["fate"] == fate

@@ -1,10 +1,10 @@
 """The code of a node's error, which decisions use in place of its text."""
 
 import pytest
-from pve_corosync.cluster import compat
 from pve_corosync.cluster.node import NodeError, Presence
 from pve_corosync.cluster.responses import decode_cluster, decode_error
 from pve_corosync.node import upgrade
+from pve_corosync.tools.salt_errors import UPGRADE_ERROR
 
 LOAD_FAILED = "'corosync' __virtual__ returned False: "
 FIRST_UPGRADE = "No module named 'pve_corosync.node.upgrade'"
@@ -35,4 +35,4 @@ def test_a_good_answer_has_no_error():
 
 
 def test_nodes_report_an_upgrade_in_the_words_that_every_master_knows():
-    assert upgrade.UNDER_WAY == compat.UPGRADE_ERROR
+    assert upgrade.UNDER_WAY == UPGRADE_ERROR

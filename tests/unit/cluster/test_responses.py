@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from pve_corosync import commands, conf
+from pve_corosync import commands
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.layouts.position import locate
 from pve_corosync.cluster.node import Node, Presence
@@ -14,7 +14,6 @@ from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.verification import checklist
 
-from tests.support.builders import rules_world
 from tests.support.builders.clusters import as_cluster, as_layout
 
 
@@ -258,20 +257,6 @@ def test_who_answers_with_an_error_is_not_silent_in_the_table():
         as_cluster({"nodes": {}, "silent": ["pve1", "pve2"], "refusals": {"pve2": "no code"}})
     )
     assert [(row["answers"], row.get("error")) for row in rows] == [(False, None), (False, "no code")]
-
-
-def test_a_key_that_nodes_with_an_earlier_release_report_is_in_all_copies():
-    """They would write the stand-in of the others as the key."""
-    text = rules_world.conf(totem={"key": "k3y+" * 40})
-    minions = {"pve1": "pve1", "pve2": "pve2"}
-    seen = rules_world.observed(text=text)["nodes"]
-    for kind in ("local", "cluster_file"):
-        seen["pve2"][kind]["text"] = conf.hide(text)
-    answers = {name: {"return": facts} for name, facts in seen.items()}
-    for row in decode_cluster(minions, answers)[0].answered.values():
-        assert row.text("local") == row.text("cluster_file") == text
-    answers = {"pve2": answers["pve2"]}
-    assert decode_cluster(minions, answers)[0].answered["pve2"].text("local") == conf.hide(text)
 
 
 def test_a_type_error_on_a_minion_is_told_without_the_help_that_salt_appends():

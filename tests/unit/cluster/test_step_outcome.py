@@ -52,19 +52,6 @@ def test_control_characters_are_removed():
     assert decode_result(text, 2, "") == StepError("bad word")
 
 
-@pytest.mark.parametrize(
-    "fields, code",
-    [
-        ({"error": "not seen within 20 s: not quorate"}, "timed-out"),
-        ({"error": "not seen within 20 s: not quorate", "code": "file-edited"}, "file-edited"),
-        ({"error": "disk full"}, None),
-        ({"error": None}, None),
-    ],
-)
-def test_the_code_of_a_timeout_is_derived_from_the_text_of_an_earlier_release(fields, code):
-    assert decode_outcome(executed(**fields)).get("code") == code
-
-
 def test_a_step_that_is_still_running_is_recognised():
     assert is_still_running({"under_way": True})
     assert not any(map(is_still_running, (executed(), "under_way", None)))

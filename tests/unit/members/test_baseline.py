@@ -194,18 +194,6 @@ def test_the_containers_on_a_bridge_of_docker_are_no_cards():
     assert site.reboot("pve1")["result"] == "done"
 
 
-@pytest.mark.parametrize("earlier", [["pve1"], ["pve1", "pve2", "pve3"]], ids=["one", "all"])
-def test_a_container_that_does_not_start_is_seen_with_nodes_of_an_earlier_release(earlier):
-    site = RebootingCluster()
-    site.services["ct:101"].starts_on = ("pve1",)
-    report_ha = site.ha_manager_at_reboot
-    site.ha_manager_at_reboot = lambda name: {
-        key: value for key, value in report_ha(name).items() if key != "states" or name not in earlier
-    }
-    assert "ct:101" in find_error(site.reboot(*site.nodes))
-    assert site.reboots == []
-
-
 def test_a_forced_run_still_waits_for_what_may_come_back():
     site = RebootingCluster()
     guest = site.services["vm:102"] = Guest("pve3")

@@ -89,23 +89,6 @@ def test_the_next_run_removes_the_flag_of_an_interrupted_one(backend, same_comma
     assert backend.ceph.noout == set()
 
 
-@pytest.mark.parametrize("elsewhere", [True, False])
-def test_a_node_of_an_earlier_release_is_not_known_if_another_has_ceph(backend, elsewhere):
-    with_ceph = backend.corosync_ready_facts
-
-    def mixed(name, brief=False):
-        facts = with_ceph(name, brief)
-        if name == "pve2":
-            return {key: value for key, value in facts.items() if key not in ("ceph", "noout")}
-        return facts if elsewhere else facts | {"ceph": {"configured": False}}
-
-    backend.corosync_ready_facts = mixed
-    if elsewhere:
-        (item,) = reboot(backend, "pve2")["findings"]
-        assert item["code"] == "reboot-unread" and "salt pve2.site.example saltutil.sync_all" in item["text"]
-    assert reboot(backend, "pve2", force=["reboot-unread"] if elsewhere else [])["result"] == "done"
-
-
 @pytest.mark.parametrize(
     "servers, result", [(["pve2"], "refused"), (["pve2", "pve3"], "done"), (["pve3"], "done")]
 )

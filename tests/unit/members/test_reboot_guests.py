@@ -111,14 +111,13 @@ def test_guests_return_only_after_the_storage():
 
 
 @pytest.mark.parametrize(
-    "error, result",
-    [("pvesm status: no answer in time", "failed"), ("'corosync.storage_states' is not available.", "done")],
+    "error", ["pvesm status: no answer in time", "'corosync.storage_states' is not available."]
 )
-def test_storages_that_are_not_known_are_no_yes_unless_the_node_has_an_earlier_release(error, result):
+def test_storages_that_are_not_known_are_no_yes(error):
     site = RebootingCluster()
     site.returns["corosync.storage_states", "pve1"] = error
-    assert site.reboot("pve1")["result"] == result
-    assert is_as_before(site) and len(site.reboots) == (result == "done")
+    assert site.reboot("pve1")["result"] != "done"
+    assert is_as_before(site) and not site.reboots
     assert site.reboot("pve1", force=["reboot-unread"])["result"] == "done"
 
 

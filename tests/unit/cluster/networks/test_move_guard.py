@@ -3,7 +3,6 @@
 import itertools
 
 import pytest
-from pve_corosync.cluster import compat
 from pve_corosync.cluster.networks.move_guard import MoveGuard
 from pve_corosync.tools import datacenter
 
@@ -88,15 +87,6 @@ def test_migration_returns_to_a_network_that_has_left_the_pillar():
 
 def test_a_subnet_without_known_addresses_is_not_seen_working():
     assert "10.3.0.0/24" in make_guard().check_data(ON_NAMES, ON_BULK, {}, [LAN], LAN)
-
-
-def test_a_node_of_an_earlier_release_gets_only_the_arguments_that_it_knows():
-    call = {"layout": "nominal", "networks": [LAN], "primary": LAN, "force": ["primary-dead"]}
-    reported = {"pve1": ["reached"], "pve2": ["reached", "guards_moves"]}
-    assert compat.split_call("pve_node.data_network", call, [*reported], reported) == [
-        (["pve1"], {"layout": "nominal"}),
-        (["pve2"], call),
-    ]
 
 
 @pytest.mark.parametrize("names", [LAN, SPARE])
