@@ -29,7 +29,7 @@ QUIET = {
     "ceph": {"configured": False},
     "guests": {},
     "jobs": {},
-    "ha": {"policy": "conditional", "maintenance": False, "services": {}},
+    "ha": {"policy": "conditional", "maintenance": False, "services": {}, "states": {}},
     "tasks": [],
     "packages": [],
     "problems": {},

@@ -27,7 +27,7 @@ CASES = int(os.environ.get("READY_CASES", 400))
 PARTS = 2  # pytest items, for two processors
 QUIET = {"boot": "a", "guests": {}, "jobs": {}, "ha": None, "tasks": [], "packages": [], "problems": {}}
 QUIET["ceph"] = {"configured": False}
-QUIET["ha"] = {"policy": "conditional", "maintenance": False, "services": {}}
+QUIET["ha"] = {"policy": "conditional", "maintenance": False, "services": {}, "states": {}}
 #: what can be wrong with the next boot: name -> (what a node reports, what the boot then lacks).
 NEXT_BOOTS = {
     "networking is disabled": ({"units": {"networking": "disabled"}}, ("vrack", "public", "third")),
