@@ -144,7 +144,7 @@ def under_ha(count=3, **own):
     world = observed(count)
     for facts in world["nodes"].values():
         facts["ha"] = {"armed": True, "configured": True, "resources": ["vm:101"]}
-    ha = {"policy": "conditional", "maintenance": False, "services": {"vm:101": "started"}}
+    ha = QUIET["ha"] | {"services": {"vm:101": "started"}}
     return world, {"guests": {"101": WEB}, "ha": ha | own}
 
 
@@ -361,7 +361,7 @@ def test_unreported_boot_facts_are_not_known():
         ({}, ["20261222"]),
         ({"incoming": True}, []),
         ({"tasks": ["UPID:pve2:1:vzdump:100:root@pam:"]}, []),
-        ({"ha": {"policy": "migrate", "maintenance": False, "services": {"vm:101": "migrate"}}}, []),
+        ({"ha": QUIET["ha"] | {"policy": "migrate", "services": {"vm:101": "migrate"}}}, []),
         ({"ha": QUIET["ha"] | {"unsettled": {"vm:101": "on pve1"}}}, []),  # it is about to come back
     ],
 )
