@@ -11,13 +11,19 @@ from tests.lab.support.seen import QuorumMonitor
 
 pytestmark = pytest.mark.nightly
 
-#: two types of message, and an error code (corosync-qdevice, msg.h and tlv.h).
-INIT_REPLY, SERVER_ERROR, TLS_REQUIRED = 4, 5, 3
-#: sends PREINIT with a cluster's name, and then INIT in place of STARTTLS.
+#: two types of message, and two error codes (corosync-qdevice, msg.h and tlv.h).
+INIT_REPLY, SERVER_ERROR = 4, 5
+NO_ERROR, TLS_REQUIRED = 0, 3
+#: registers as a node with ``tls: off`` does: PREINIT with a cluster's name, and then INIT with a nodeid, an
+#: algorithm, a heartbeat, a ring ID and a tie breaker.
 PLAIN_CLIENT = f"""
 import socket, struct
+def option(kind, form, *values):
+    return struct.pack("!HH" + form, kind, struct.calcsize("!" + form), *values)
+init = option(9, "I", 1) + option(11, "H", 1) + option(12, "I", 8000)
+init += option(13, "IQ", 1, 1) + option(21, "BI", 1, 0)
 with socket.create_connection(("{arbiter.DEVICE["host"]}", 5403), 10) as connection:
-    for kind, options in ((0, struct.pack("!HH4s", 1, 4, b"test")), (3, b"")):
+    for kind, options in ((0, option(1, "4s", b"test")), (3, init)):
         connection.sendall(struct.pack("!HI", kind, len(options)) + options)
         kind, length = struct.unpack("!HI", connection.recv(6, socket.MSG_WAITALL))
         answer = connection.recv(length, socket.MSG_WAITALL)
@@ -55,7 +61,7 @@ def answer_without_tls(lab):
 
 
 def test_with_an_arbiter_one_node_keeps_quorum_when_the_vrack_dies(cluster):
-    assert answer_without_tls(cluster)[0] == INIT_REPLY, "the package's own daemon serves such a client"
+    assert answer_without_tls(cluster) == (INIT_REPLY, NO_ERROR), "as the package installs it"
     with arbiter.offering_qnetd(cluster), QuorumMonitor(cluster) as seen:
         code, said = orchestrate(cluster, "device")
     assert code == 0 and "3 of 3 votes" in said and seen.lost == [], said
